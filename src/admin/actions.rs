@@ -1,6 +1,9 @@
-//! The changes that the console can make. Each is previewed first, with the equivalent command.
+//! The console's requests and responses for the actions of `logbus_actions`.
 
 mod action;
+mod input;
+pub(crate) mod render;
+pub(crate) mod undo_files;
 
 pub use action::{AclBinding, Action, ConfigResource, ConnectorOperation, Header, NewRecord, ResetTarget, Scalar};
 
@@ -8,7 +11,7 @@ use crate::ApiResult;
 use crate::access::Role;
 use logbus_client::{BoxFuture, Cluster, Properties};
 
-/// Previews and runs actions.
+/// Previews and runs actions in place of the built-in ones.
 pub trait ActionRunner: Send + Sync {
     /// Previews an action without changing anything. The preview's [`Plan`] runs it.
     fn preview<'a>(&'a self, context: &'a ActionContext, action: &'a Action) -> BoxFuture<'a, ApiResult<Preview>>;

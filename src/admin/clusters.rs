@@ -18,11 +18,13 @@ use axum::response::Response;
 pub(crate) use caller::{Caller, ClusterContext};
 
 use self::caller::{CachedData, Callers};
+use crate::actions::undo_files::UndoFiles;
 use crate::history::recorder::Recorder;
 use crate::metrics::ProbeConfig;
 use crate::metrics::group_lag::LagCache;
 use crate::metrics::probe::Probe;
 use crate::{ApiResult, Daemon, Problem};
+use logbus_actions::partitions::ThrottleWatcher;
 use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClient, ConnectError};
 use logbus_http_client::parse_url;
@@ -120,6 +122,8 @@ pub(crate) struct ManagedCluster {
     /// The lag of the groups that the local broker coordinates.
     pub(crate) node_lag: LagCache,
     pub(crate) probe: Probe,
+    pub(crate) undo_files: UndoFiles,
+    throttle_watcher: Arc<ThrottleWatcher>,
     /// The built-in Schema Registry.
     pub(crate) registry: Option<Registry>,
     /// The client for the registry that the properties name.
@@ -142,6 +146,8 @@ impl ManagedCluster {
             callers: Callers::default(),
             node_lag: LagCache::default(),
             probe: Probe::default(),
+            undo_files: UndoFiles::default(),
+            throttle_watcher: Arc::default(),
         })
     }
 

@@ -39,7 +39,9 @@ pub struct DaemonConfig {
     pub node_metrics: Option<Arc<dyn MetricsSource>>,
     /// The exporters whose metric names `/metrics` also serves for whole clusters.
     pub exporters: Vec<String>,
-    /// Previews and runs the console's actions. Without one, the console offers none.
+    /// Whether the console offers actions.
+    pub offers_actions: bool,
+    /// Replaces the console's built-in actions.
     pub actions: Option<Arc<dyn ActionRunner>>,
 }
 

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
+use logbus_actions::{ActionError, Failure};
 use logbus_client::{ClientError, ErrorKind};
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
@@ -153,6 +154,31 @@ impl From<OpsError> for Problem {
             OpsError::Leaderless { .. } => Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, error.to_string()),
         }
     }
+}
+
+#[doc(hidden)]
+impl From<ActionError> for Problem {
+    fn from(error: ActionError) -> Problem {
+        let problem = match (&error.cause, error.code, error.failure) {
+            (Some(cause), ..) => Problem::from(OpsError::clone(cause)),
+            (_, Some(code), _) => ClientError::refused("", code, None).into(),
+            (.., Failure::Usage) => Problem::bad_request(""),
+            (.., Failure::Unreachable) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, ""),
+            (.., Failure::Other) => Problem::internal(""),
+        };
+        problem.with_message(one_line(&error))
+    }
+}
+
+/// Formats an error as `message: details (hint)`.
+pub(crate) fn one_line(error: &ActionError) -> String {
+    let mut text = error.message.trim_end_matches('.').to_owned();
+    // A group may have thousands of members. The last detail may be the command that undoes a partial change.
+    if let Some((last, others)) = error.details.split_last() {
+        let others = if others.is_empty() { String::new() } else { logbus_actions::list(others.to_vec()) + "; " };
+        text = format!("{text}: {others}{last}");
+    }
+    error.hint.iter().filter(|_| !error.hint_is_for_commands).fold(text, |text, hint| format!("{text} ({hint})"))
 }
 
 /// Maps a Kafka error code to an HTTP status and a REST error code.

@@ -1,7 +1,6 @@
 //! The REST API below `/v3`, with one module per resource. Handlers translate HTTP into `ops` calls.
 
 mod acls;
-mod audit;
 mod client_quotas;
 mod cluster;
 mod configs;
@@ -22,6 +21,7 @@ mod reassignments;
 pub(crate) mod records;
 mod resource;
 pub(crate) mod routes;
+mod runner;
 mod snapshot;
 mod topics;
 mod transactions;

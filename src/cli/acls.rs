@@ -8,8 +8,14 @@ mod remove;
 use clap::{Args, Subcommand};
 
 use super::error::{CliError, Exit};
-use super::table::Table;
-use logbus_ops::acls::{self, Acl, CLUSTER_NAME, Pattern, PatternType, ResourceType};
+use crate::actions::{print_lines, print_notes};
+use crate::connect::block_on;
+use crate::output::Output;
+use logbus_actions::acls::{AclChange, ChangeAcls, line, parse_principal, table};
+use logbus_actions::{Context, preview_or_run};
+use logbus_client::Cluster;
+use logbus_ops::acls::{Acl, CLUSTER_NAME, Pattern, PatternType, ResourceType};
+use logbus_ops::cluster::Side;
 
 /// Subcommands of `logbus acls`.
 #[derive(Debug, Subcommand)]
@@ -80,37 +86,29 @@ impl Resources {
     }
 }
 
-/// Parses a principal such as `User:alice`.
-pub fn parse_principal(text: &str) -> Result<String, String> {
-    acls::parse_principal(text)
-        .map(|_| text.to_owned())
-        .map_err(|_| format!("invalid principal `{text}`: expected TYPE:NAME, such as User:alice"))
-}
-
-/// Returns a table with one row per ACL.
-pub fn table(found: &[Acl]) -> Table {
-    let mut table = Table::new(&["RESOURCE", "NAME", "PATTERN", "PRINCIPAL", "HOST", "OPERATION", "PERMISSION"]);
-    for Acl { pattern, entry } in found {
-        table.row([
-            pattern.kind.word().to_owned(),
-            pattern.name.clone(),
-            pattern.pattern.word().to_lowercase(),
-            entry.principal.clone(),
-            entry.host.clone(),
-            entry.operation.word().to_owned(),
-            entry.permission.word().to_lowercase(),
-        ]);
-    }
-    table
-}
-
-/// Formats an ACL as one line.
-pub fn line(Acl { pattern, entry }: &Acl) -> String {
-    let host = if entry.host == "*" { String::new() } else { format!(" from {}", entry.host) };
-    let verb = entry.permission.word().to_lowercase();
-    format!("{verb} {} {} on {pattern}{host}", entry.principal, entry.operation.word())
-}
-
 fn names(found: &[Acl]) -> Vec<String> {
     found.iter().map(line).collect()
+}
+
+/// Makes or previews a change, and prints it.
+fn change(
+    (cluster, side): (Cluster, Side),
+    output: &Output,
+    change: AclChange,
+    dry_run: bool,
+) -> Result<Exit, CliError> {
+    output.validate(&[(); 0], |_, _| table(&[]))?;
+    let (kind, apply_hint) = match (&change, dry_run) {
+        (AclChange::Create(_), true) => ("acls_to_add", Some("leave out --dry-run to add")),
+        (AclChange::Create(_), false) => ("added_acls", None),
+        (AclChange::Delete(_), true) => ("acls_to_remove", Some("add --yes to remove")),
+        (AclChange::Delete(_), false) => ("removed_acls", None),
+    };
+    let (report, acls) = block_on(preview_or_run(&Context::new(cluster), ChangeAcls(change, side), dry_run))??;
+    if output.is_table() {
+        print_lines(&report, apply_hint)?;
+    } else {
+        output.show(kind, &acls, || names(&acls), |_, _| table(&acls))?;
+    }
+    Ok(print_notes(&report))
 }

@@ -6,7 +6,8 @@ use serde::Serialize;
 use super::error::{CliError, Exit};
 use super::output::{Output, print_out};
 use super::table::Table;
-use logbus_cli_common::terminal::cell;
+use logbus_actions::{Report, Undo};
+use logbus_cli_common::terminal::{cell, line_for_err};
 
 /// The outcome for one resource.
 #[derive(Debug, Serialize)]
@@ -35,6 +36,8 @@ pub struct Actions<'a> {
     resource: &'static str,
     dry_run: bool,
     actions: Vec<Action>,
+    /// Whether a change was made, but its result is not the intended one.
+    has_problems: bool,
 }
 
 impl<'a> Actions<'a> {
@@ -47,7 +50,7 @@ impl<'a> Actions<'a> {
     ) -> Result<Actions<'a>, CliError> {
         output.validate(&[(); 0], |_, _| table(&[]))?;
         let action = if dry_run { format!("{action} (dry run)") } else { action.to_owned() };
-        Ok(Actions { output, action, resource, dry_run, actions: Vec::new() })
+        Ok(Actions { output, action, resource, dry_run, actions: Vec::new(), has_problems: false })
     }
 
     fn is_human_readable(&self) -> bool {
@@ -109,15 +112,27 @@ impl<'a> Actions<'a> {
         error.print();
     }
 
+    /// Records and prints the report of an action.
+    pub fn report(&mut self, report: &Report) -> Result<(), CliError> {
+        report.items.iter().for_each(|item| self.record(&item.name, None, item.error.clone().map(|e| e.message)));
+        report.lines.iter().try_for_each(|line| self.print(line))?;
+        self.has_problems |= !report.problems.is_empty();
+        print_notes(report);
+        Ok(())
+    }
+
+    /// Prints the report of a command's only action, and completes the output.
+    pub fn finish_with(mut self, report: &Report, apply_hint: &str) -> Result<Exit, CliError> {
+        self.report(report)?;
+        self.finish(apply_hint)
+    }
+
     /// Completes the output. `apply_hint` explains how to turn a dry run into a real one, such as `add --yes to
     /// delete`.
     pub fn finish(self, apply_hint: &str) -> Result<Exit, CliError> {
         let refused = self.actions.iter().filter(|action| !action.done).count();
-        let exit = match refused {
-            0 => Exit::Done,
-            n if n == self.actions.len() => Exit::Failed,
-            _ => Exit::Partly,
-        };
+        let exit =
+            Exit::after(refused, self.actions.len()).or(if self.has_problems { Exit::Partly } else { Exit::Done });
         if !self.is_human_readable() {
             let done = self.actions.iter().filter(|action| action.done);
             self.output.show(
@@ -131,6 +146,28 @@ impl<'a> Actions<'a> {
         }
         Ok(exit)
     }
+}
+
+/// Prints a report's warnings, errors and undo to stderr, and returns its exit code.
+pub fn print_notes(report: &Report) -> Exit {
+    let obstacles = report.blocked.iter().chain(&report.denied).filter(|_| report.has_changes);
+    for warning in report.warnings.iter().chain(obstacles.map(|error| &error.message)) {
+        // Only the indented items of a list start a new line, so that a name cannot forge a message.
+        note!("warning: {}", warning.split("\n  ").map(line_for_err).collect::<Vec<_>>().join("\n  "));
+    }
+    report.errors().for_each(|error| CliError::from(error.clone()).print());
+    report.undo.iter().filter_map(Undo::hint).for_each(|hint| note!("{hint}"));
+    match report.errors().next() {
+        None => Exit::Done,
+        Some(_) if report.failure().is_some() => Exit::Failed,
+        Some(_) => Exit::Partly,
+    }
+}
+
+/// Prints a report's sentences. In a dry run with changes, `apply_hint` then says how to make them.
+pub fn print_lines(report: &Report, apply_hint: Option<&str>) -> Result<(), CliError> {
+    let hint = apply_hint.filter(|_| report.has_changes).map(|hint| format!("Nothing was changed: {hint}."));
+    report.lines.iter().chain(&hint).try_for_each(|line| print_out(&format!("{}\n", cell(line))))
 }
 
 fn table(actions: &[Action]) -> Table {

@@ -1,7 +1,6 @@
 //! `logbus admin`: runs the admin daemon for any number of clusters in the foreground.
 
 mod access;
-mod actions;
 mod clusters;
 mod config;
 mod secret;
@@ -14,8 +13,6 @@ use std::sync::Arc;
 use sd_notify::NotifyState;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
-
-pub(crate) use actions::ConsoleActions;
 
 use self::access::{AccessArgs, Exposure};
 use self::clusters::ClusterArgs;
@@ -131,7 +128,8 @@ impl Args {
             allowed_hosts: AllowedHosts::standalone(&listen.host, &public_url, allowed_hosts),
             public_url,
             exporters,
-            actions: Some(Arc::new(ConsoleActions::default())),
+            offers_actions: true,
+            actions: None,
             node_metrics: None,
         };
         Ok((listen, registry, config))

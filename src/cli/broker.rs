@@ -20,7 +20,6 @@ use tokio::task::JoinHandle;
 
 use self::container::Variables;
 use self::status_socket::Status;
-use super::admin::ConsoleActions;
 use super::error::{CliError, Exit};
 use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
@@ -239,7 +238,7 @@ async fn start_admin(server: &Server, address: &str, names: AllowedHosts) -> Res
         None => None,
     };
     let state = AdminState::for_broker(Arc::clone(server.broker())).with_allowed_hosts(names);
-    let state = state.with_actions(Arc::new(ConsoleActions::default()));
+    let state = state.offering_actions();
     let url = admin_url(bound, state.is_secured());
     let state = state.with_url(&url);
     let (stop, stopped) = oneshot::channel::<()>();

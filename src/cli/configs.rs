@@ -7,7 +7,6 @@ pub mod set;
 use clap::{Args, Subcommand};
 
 use super::error::{CliError, Exit};
-use logbus_model::SuggestedCommand;
 use logbus_ops::configs::Resource;
 
 /// Subcommands of `logbus configs`.
@@ -70,20 +69,6 @@ impl ConfigResourceArgs {
             ConfigResourceArgs { broker_logger: Some(id), .. } => Resource::broker_logger(*id),
             ConfigResourceArgs { broker, .. } => Resource::broker(*broker),
         }
-    }
-
-    /// Returns the command that lists this resource's configs.
-    fn describe_command(&self) -> SuggestedCommand {
-        let command = SuggestedCommand::new("configs describe");
-        let command = match self {
-            ConfigResourceArgs { topic: Some(name), .. } => command.option("--topic", name),
-            ConfigResourceArgs { group: Some(name), .. } => command.option("--group", name),
-            ConfigResourceArgs { client_metrics: Some(name), .. } => command.option("--client-metrics", name),
-            ConfigResourceArgs { broker_logger: Some(id), .. } => command.option("--broker-logger", id),
-            ConfigResourceArgs { broker: Some(id), .. } => command.option("--broker", id),
-            ConfigResourceArgs { .. } => command.flag("--all-brokers"),
-        };
-        command.flag("--all")
     }
 }
 

@@ -11,8 +11,9 @@ use parking_lot::Mutex;
 use super::error::{CliError, Exit};
 use super::partial_result::PartialResult;
 use super::{display, note, progress};
+use logbus_actions::{Action, Context, Report, preview_or_run};
 use logbus_cli_common::run_future::run_future;
-use logbus_client::{ClientConfig, Cluster, Properties, parse_bootstrap};
+use logbus_client::{ClientConfig, Cluster, Guard, Properties, parse_bootstrap};
 use logbus_connect::{ConnectClient, URL_CONFIG, is_credential};
 use logbus_machine::profiles::Profiles;
 use logbus_model::{shell_quoted, shell_word};
@@ -204,6 +205,19 @@ impl Connect {
 }
 
 impl Connect {
+    /// Runs an action, or previews it in a dry run.
+    pub fn act<A: Action>(&self, action: A, dry_run: bool) -> Result<(Report, A::Output), CliError> {
+        let context = Context::new(self.cluster()?);
+        Ok(block_on(progress::with_spinner("waiting for the cluster", preview_or_run(&context, action, dry_run)))??)
+    }
+
+    /// Returns the context of an action that sends nothing to brokers. Only the profile's restrictions apply to it.
+    pub fn context_without_brokers(&self) -> Result<Context, CliError> {
+        let mut config = ClientConfig::new(Vec::new());
+        config.guard = Guard::from_properties(&self.properties()?)?;
+        Ok(Context { command_options: self.typed_options(), ..Context::new(Cluster::new(config)) })
+    }
+
     /// Runs a read-only command, then checks that an active controller and every expected broker respond. If one does
     /// not, the output may be incomplete: the missing nodes are reported and the exit code is not 0.
     ///

@@ -3,7 +3,7 @@
 mod change_offsets;
 mod config;
 mod describe;
-pub(super) mod lifecycle;
+mod lifecycle;
 mod list;
 mod offsets;
 mod options;
@@ -12,7 +12,7 @@ mod plugins;
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
-use logbus_connect::{CLASS_KEY, ConnectError, Transition};
+use logbus_connect::Transition;
 
 pub use options::ConnectUrl;
 
@@ -62,27 +62,6 @@ impl Verb {
             Verb::Offsets(args) => args.run(),
             Verb::Plugins(args) => args.run(),
         }
-    }
-}
-
-impl From<ConnectError> for CliError {
-    fn from(error: ConnectError) -> CliError {
-        let failed = CliError::failed(error.to_string());
-        let failed = match &error {
-            ConnectError::Client(error) => error.clone().into(),
-            ConnectError::Invalid(_) => failed.with_exit(Exit::Usage),
-            ConnectError::InvalidConfig { keys, .. } => {
-                let lines = keys.iter().flat_map(|key| key.errors.iter().map(|error| format!("{}: {error}", key.key)));
-                failed.with_details(lines.collect()).with_hint(if keys.iter().any(|key| key.key == CLASS_KEY) {
-                    "`logbus connect plugins` lists the installed plugins"
-                } else {
-                    "`logbus connect plugins CLASS` describes a plugin's keys"
-                })
-            }
-            _ if error.is_unreachable() && !error.is_tls_failure() => failed.with_exit(Exit::Unreachable),
-            _ => failed,
-        };
-        error.hint().into_iter().fold(failed, CliError::with_hint)
     }
 }
 

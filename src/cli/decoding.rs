@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use crate::connect::Connect;
-use crate::error::{CliError, Exit};
+use crate::error::CliError;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_records::{Decoder, LocalSchema, Part};
-use logbus_registry::{RegistryClient, RegistryError};
+use logbus_registry::RegistryClient;
 
 /// The `--schema-registry` option.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -112,16 +112,5 @@ pub fn print_warnings(decoder: &Decoder) {
         if !decoder.has_schemas() {
             note!("hint: add --schema-registry URL or --schema-file FILE, or --raw for plain bytes");
         }
-    }
-}
-
-impl From<RegistryError> for CliError {
-    fn from(error: RegistryError) -> CliError {
-        let failed = match &error {
-            RegistryError::Client(error) => error.clone().into(),
-            _ if error.is_unavailable() => CliError::failed(error.to_string()).with_exit(Exit::Unreachable),
-            _ => CliError::failed(error.to_string()),
-        };
-        error.hint().into_iter().fold(failed, CliError::with_hint)
     }
 }

@@ -4,11 +4,12 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
+use logbus_actions::{ActionError, Failure};
 use logbus_cli_common::terminal::line_for_err;
 use logbus_client::ClientError;
 use logbus_client::text_file::how_to_save;
-use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
+use logbus_ops::workflows::offset_reset::OffsetsError;
 
 pub use logbus_cli_common::Exit;
 
@@ -19,14 +20,12 @@ pub struct CliError {
     message: String,
     details: Vec<String>,
     hint: Option<String>,
-    /// The error of the operation, from which the console derives an HTTP status.
-    cause: Option<Box<OpsError>>,
 }
 
 impl CliError {
     /// Creates a general failure.
     pub fn failed(message: impl Into<String>) -> CliError {
-        CliError { exit: Exit::Failed, message: message.into(), details: Vec::new(), hint: None, cause: None }
+        CliError { exit: Exit::Failed, message: message.into(), details: Vec::new(), hint: None }
     }
 
     /// Appends a line to the details.
@@ -43,16 +42,7 @@ impl CliError {
 
     /// Creates an error for a failed file operation.
     pub fn file(action: &str, path: &Path, error: &io::Error) -> CliError {
-        let failed = CliError::failed(format!("cannot {action} {}: {error}", path.display()));
-        if let Some(hint) = how_to_save(error) {
-            return failed.with_hint(hint);
-        }
-        failed.with_hint(match error.kind() {
-            io::ErrorKind::NotFound if path.is_relative() => "check the path; it is relative to the current directory",
-            io::ErrorKind::NotFound => "check the path",
-            io::ErrorKind::PermissionDenied => "run the command as the user that owns the file",
-            _ => "check the path's type and permissions with `ls -ld`",
-        })
+        ActionError::file(action, path, error).into()
     }
 
     /// Adds a hint about `--help` to a usage error that has no hint yet.
@@ -104,28 +94,6 @@ impl CliError {
         self.exit
     }
 
-    /// Records the Kafka error code behind the message.
-    #[must_use]
-    pub(crate) fn with_code(mut self, code: ErrorCode) -> CliError {
-        self.cause = Some(Box::new(ClientError::refused(self.message.clone(), code, None).into()));
-        self
-    }
-
-    /// Returns the error of the operation, if one failed.
-    pub(crate) fn cause(&self) -> Option<&OpsError> {
-        self.cause.as_deref()
-    }
-
-    /// Returns the lines between the message and the hint.
-    pub(crate) fn details(&self) -> &[String] {
-        &self.details
-    }
-
-    /// Returns the hint.
-    pub(crate) fn hint(&self) -> Option<&str> {
-        self.hint.as_deref()
-    }
-
     /// Returns the message, details and hint as separate lines.
     pub fn lines(&self) -> Vec<String> {
         let hint = self.hint.iter().map(|hint| format!("hint: {hint}"));
@@ -157,31 +125,30 @@ impl std::fmt::Display for CliError {
     }
 }
 
-impl From<OpsError> for CliError {
-    fn from(error: OpsError) -> CliError {
-        let hint = error.hint();
-        let exit = match &error {
-            OpsError::Client(e) if e.is_unreachable() => Exit::Unreachable,
-            // The broker responded but timed out itself, for example because there is no active controller.
-            OpsError::Client(e) if e.code() == Some(ErrorCode::RequestTimedOut) => Exit::Unreachable,
-            OpsError::Leaderless { .. } => Exit::Unreachable,
-            OpsError::Client(ClientError::Config(_)) | OpsError::Invalid(_) => Exit::Usage,
-            _ => Exit::Failed,
+#[doc(hidden)]
+impl From<ActionError> for CliError {
+    fn from(ActionError { failure, message, details, hint, .. }: ActionError) -> CliError {
+        let exit = match failure {
+            Failure::Usage => Exit::Usage,
+            Failure::Unreachable => Exit::Unreachable,
+            Failure::Other => Exit::Failed,
         };
-        let message = error.to_string();
-        let details = match &error {
-            OpsError::Blocked { details, .. } => details.clone(),
-            _ => Vec::new(),
-        };
-        CliError { exit, message, details, hint, cause: Some(Box::new(error)) }
+        CliError { exit, message, details, hint }
     }
 }
 
-impl From<ClientError> for CliError {
-    fn from(error: ClientError) -> CliError {
-        OpsError::from(error).into()
-    }
+/// Converts errors as actions do, so that a command that only reads reports them in the same way.
+macro_rules! from_action_errors {
+    ($($error:ty),*) => {$(
+        impl From<$error> for CliError {
+            fn from(error: $error) -> CliError {
+                ActionError::from(error).into()
+            }
+        }
+    )*};
 }
+
+from_action_errors!(OpsError, ClientError, OffsetsError, logbus_connect::ConnectError, logbus_registry::RegistryError);
 
 impl From<io::Error> for CliError {
     fn from(error: io::Error) -> CliError {
@@ -193,6 +160,7 @@ impl From<io::Error> for CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use logbus_model::ErrorCode;
 
     #[test]
     fn exit_codes_distinguish_failure_usage_and_unreachable() {

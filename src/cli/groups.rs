@@ -1,18 +1,17 @@
 //! `logbus groups`.
 
 mod application;
-pub(super) mod delete;
+mod delete;
 mod describe;
 mod list;
-pub(super) mod reset_offsets;
-pub(super) mod restore;
+mod reset_offsets;
+mod restore;
 pub(super) mod translated;
 
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 use logbus_model::SuggestedCommand;
-use logbus_ops::workflows::offset_reset::OffsetsError;
 
 /// The `groups` subcommands.
 #[derive(Debug, Subcommand)]
@@ -64,19 +63,4 @@ fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
 /// Returns the command that describes a group.
 fn describe_command(group: &str) -> SuggestedCommand {
     SuggestedCommand::new("groups describe").arg(group)
-}
-
-/// Returns the line that shows how to restore the offsets in an undo file.
-pub fn undo_hint(file: &std::path::Path) -> String {
-    format!("to undo: {}", SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--execute"))
-}
-
-impl From<OffsetsError> for CliError {
-    fn from(OffsetsError { cause, undo_file }: OffsetsError) -> CliError {
-        let error = CliError::from(cause);
-        match undo_file {
-            Some(file) => error.with_extra_detail(undo_hint(&file)),
-            None => error,
-        }
-    }
 }

@@ -1,7 +1,7 @@
 //! The native commands, with one module per top-level command. The Kafka-named tools are in `cli/kafka`.
 //!
-//! Each subcommand's file defines its arguments, calls `ops` and formats the result. Shared code is in `connect`
-//! (connection options), `output`, `table`, `display` (numbers, sizes and times) and `error` (exit codes and hints).
+//! Each subcommand's file defines its arguments, calls `ops` or runs an action, and formats the result. Shared code is
+//! in `connect` (connection options), `output`, `actions` (the output of a change) and `error` (exit codes and hints).
 
 #[macro_use]
 mod note;
@@ -24,7 +24,6 @@ mod connectors;
 mod consume;
 mod copy;
 mod decoding;
-mod display;
 pub mod docs;
 mod doctor;
 pub mod dump_log;
@@ -34,7 +33,6 @@ mod explain;
 mod features;
 mod groups;
 mod health;
-mod interactive;
 mod isr;
 mod lag;
 mod links;
@@ -60,8 +58,6 @@ mod schemas;
 mod sim;
 mod sql;
 mod storage;
-mod style;
-pub mod table;
 mod tokens;
 mod top;
 mod topics;
@@ -71,10 +67,13 @@ mod wait;
 mod watch;
 mod yaml;
 
+use logbus_text::{display, style};
+
 pub use app::{Cli, command, main};
 #[allow(deprecated)]
 pub use compat::human;
 pub use error::{CliError, Exit};
 pub use logbus_kafka_tools as kafka;
+pub use logbus_text::table;
 pub use output::{Format, Output};
 pub use style::Style;

@@ -106,7 +106,7 @@ async fn describe(cluster: &Cluster, files: &[NodeConfig]) -> Result<(Status, Op
         "a majority of the voters must run the same software; pass their server.properties to check them".to_owned()
     });
     let error = CliError::failed(format!("cluster {} has no active controller", quorum.cluster_id));
-    Ok((status, Some(error.with_code(ErrorCode::NotController).with_exit(exit).with_hint(hint))))
+    Ok((status, Some(error.with_exit(exit).with_hint(hint))))
 }
 
 impl Args {

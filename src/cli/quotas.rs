@@ -1,11 +1,12 @@
 //! `logbus quotas`.
 
-pub(super) mod change;
+mod change;
 mod show;
 
 use clap::{Args, Subcommand};
 
 use super::error::{CliError, Exit};
+use logbus_actions::quotas::entity_text;
 use logbus_ops::quotas::{EntityType, Filter, Part};
 
 /// Subcommands of `logbus quotas`.
@@ -73,19 +74,5 @@ impl Entity {
     fn filters(&self) -> Vec<(EntityType, Filter)> {
         let filter = |part: Part| (part.kind, part.name.map_or(Filter::Default, Filter::Named));
         self.parts().into_iter().map(filter).collect()
-    }
-}
-
-/// Formats an entity as `user alice, client (default)`.
-pub fn entity_text(parts: &[Part]) -> String {
-    let part = |part: &Part| format!("{} {}", entity_type_name(part.kind), part.name.as_deref().unwrap_or("(default)"));
-    parts.iter().map(part).collect::<Vec<_>>().join(", ")
-}
-
-const fn entity_type_name(kind: EntityType) -> &'static str {
-    match kind {
-        EntityType::User => "user",
-        EntityType::ClientId => "client",
-        EntityType::Ip => "ip",
     }
 }

@@ -4,6 +4,7 @@ mod actions;
 
 use std::io::{ErrorKind, IsTerminal as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -14,10 +15,11 @@ use crate::connectors::ConnectUrl;
 use crate::decoding::Decoding;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::interactive::commands::with_connection_options;
 use crate::output::Output;
 use crate::partitions::execute;
 use crate::table::Table;
+use logbus_actions::partitions::ThrottleWatcher;
+use logbus_actions::{Context, with_connection_options};
 use logbus_cli_common::terminal;
 use logbus_client::{ClientError, Cluster};
 use logbus_connect::Connector;
@@ -167,8 +169,10 @@ impl Args {
         // Use two threads, so that a slow cluster does not delay key presses.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let cluster = Cluster::new(config);
-        let runner = actions::ActionRunner::new(cluster.clone(), self.connect.typed_options(), self.throttle);
-        let drains = runner.drains();
+        let drains = Arc::<ThrottleWatcher>::default();
+        let (command_options, watcher) = (self.connect.typed_options(), Some(Arc::clone(&drains)));
+        let context = Context { command_options, watcher, ..Context::new(cluster.clone()) };
+        let runner = actions::Dialogs::new(context, self.throttle);
         let source = ClusterSource::new(&cluster).with_connect(self.connect_url.client(&self.connect)?);
         let source = source.with_decoder(self.decoding.decoder(&self.connect)?);
         let result = match self.output {

@@ -1,8 +1,8 @@
 //! `logbus topics`.
 
-pub(super) mod alter;
-pub(super) mod create;
-pub(super) mod delete;
+mod alter;
+mod create;
+mod delete;
 mod describe;
 mod list;
 mod skew;
@@ -11,8 +11,6 @@ mod trim;
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
-use logbus_model::{ErrorCode, SuggestedCommand};
-use logbus_ops::{Outcome, Refusal};
 
 /// The `topics` subcommands.
 #[derive(Debug, Subcommand)]
@@ -46,57 +44,4 @@ impl Verb {
             Verb::Trim(args) => args.run(),
         }
     }
-}
-
-/// Prints the failures and returns the exit code for all, some or none having succeeded.
-fn report_failures<T>(verb: &str, outcomes: &[Outcome<T>]) -> Exit {
-    let mut refused = 0;
-    for outcome in outcomes {
-        if let Err(refusal) = &outcome.result {
-            refused += 1;
-            topic_error(verb, &outcome.name, refusal).print();
-        }
-    }
-    match refused {
-        0 => Exit::Done,
-        n if n == outcomes.len() => Exit::Failed,
-        _ => Exit::Partly,
-    }
-}
-
-/// Converts a broker's error into a command error with a hint.
-pub(super) fn topic_error(verb: &str, name: &str, refusal: &Refusal) -> CliError {
-    let error = CliError::failed(format!("cannot {verb} topic {name}: {}", first_line(refusal.text())));
-    let error = error.with_code(refusal.code);
-    match hint(refusal, name) {
-        Some(hint) => error.with_hint(hint),
-        None => error,
-    }
-}
-
-fn first_line(text: &str) -> &str {
-    text.lines().next().unwrap_or(text)
-}
-
-fn hint(refusal: &Refusal, name: &str) -> Option<String> {
-    Some(match refusal.code {
-        ErrorCode::TopicAlreadyExists => {
-            format!(
-                "`{}` shows the topic; add --if-not-exists to ignore this error",
-                SuggestedCommand::new("topics describe").arg(name)
-            )
-        }
-        ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the existing topics".into(),
-        ErrorCode::InvalidReplicationFactor => {
-            "use --replication-factor 1, or start more brokers; `logbus brokers list` shows the available brokers"
-                .into()
-        }
-        ErrorCode::InvalidPartitions => "the partition count must be at least 1, and can only be increased".into(),
-        ErrorCode::InvalidConfig => {
-            let describe = SuggestedCommand::new("configs describe").option("--topic", name).flag("--all");
-            format!("`{describe}` shows the config names and values")
-        }
-        ErrorCode::TopicDeletionDisabled => "delete.topic.enable is false on the brokers".into(),
-        _ => return None,
-    })
 }

@@ -17,6 +17,8 @@ from listing import EXHAUSTIVE, Fact, Listing, list_api
 from rustdoc import Workspace
 
 HERE = Path(__file__).resolve().parent
+# Types without a public path that moved to another crate since the release. Their old crate re-exports them.
+MOVED = {"(logbus_admin)::Role": "(logbus_actions)::Role"}
 ADVICE = {
     "break": "Restore it; a renamed item keeps a #[deprecated] alias in its crate's compat.rs.",
     "new": "Keep it private, mark it #[doc(hidden)], or add `new PATH` to tests/api/changes.txt.",
@@ -79,7 +81,10 @@ def without_listed(differences: list[Difference], changes: str) -> list[Differen
 
 
 def read(file: Path) -> set[Fact]:
-    lines = gzip.decompress(file.read_bytes()).decode().splitlines()
+    text = gzip.decompress(file.read_bytes()).decode()
+    for old, new in MOVED.items():
+        text = text.replace(old, new)
+    lines = text.splitlines()
     return {(path, text) for path, *texts in (line.split("\t") for line in lines) for text in texts}
 
 

@@ -4,37 +4,15 @@ use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use serde::{Deserialize, Serialize};
 
 use crate::{ApiResult, ClusterConfig, Problem};
+pub use logbus_actions::Role;
 use logbus_client::{BoxFuture, Cluster};
 use logbus_model::TimestampMs;
 use logbus_model::acl::{Operation, ResourceType};
 
 /// The principal of a caller that did not authenticate, on a cluster with ACLs.
 pub const ANONYMOUS: &str = "User:ANONYMOUS";
-
-/// What a caller may change. Each role includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// May change nothing.
-    Viewer,
-    /// May run the cluster from day to day.
-    Operator,
-    /// May also delete data and change security settings.
-    Admin,
-}
-
-impl std::fmt::Display for Role {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Role::Viewer => "viewer",
-            Role::Operator => "operator",
-            Role::Admin => "admin",
-        })
-    }
-}
 
 /// An authenticated caller.
 #[derive(Clone)]

@@ -1,11 +1,14 @@
-//! Actions as the console sends them, with their titles and required roles.
+//! Actions as the console sends them.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
+use super::input;
+use super::render::capitalize;
 use crate::access::Role;
 
 /// Maximum length of a name, in bytes. Names appear in titles, messages and the audit log.
@@ -194,77 +197,21 @@ pub enum ConnectorOperation {
 impl Action {
     /// Returns a short imperative description, which holds no secret and no record content.
     pub fn title(&self) -> String {
-        let scope = |topic: &Option<String>, partition: &Option<i32>| match (topic, partition) {
-            (Some(topic), Some(partition)) => format!("{topic}-{partition}"),
-            (Some(topic), None) => format!("topic {topic}"),
-            (None, _) => "all topics".to_owned(),
-        };
         match self {
-            Action::ElectLeaders { topic, partition } => {
-                format!("Elect preferred leaders for {}", scope(topic, partition))
-            }
-            Action::CreateTopic { topic, .. } => format!("Create topic {topic}"),
-            Action::AddPartitions { topic, .. } => format!("Add partitions to topic {topic}"),
-            Action::DeleteTopic { topic } => format!("Delete topic {topic}"),
-            Action::AlterConfigs { resource_type, name, .. } => {
-                let name = name.as_ref().map_or("", |name| &name.0);
-                match resource_type {
-                    ConfigResource::Topic => format!("Change the configs of topic {name}"),
-                    ConfigResource::Broker => format!("Change the configs of broker {name}"),
-                    ConfigResource::Cluster => "Change the cluster-wide broker defaults".to_owned(),
-                }
-            }
-            Action::ResetOffsets { group, .. } => format!("Reset the offsets of group {group}"),
-            Action::DeleteGroup { group } => format!("Delete group {group}"),
             Action::RestoreOffsets { group, .. } => format!("Restore the offsets of group {group}"),
-            Action::DrainBroker { broker, .. } => format!("Drain broker {broker}"),
             Action::RestoreReplicas { broker, .. } => format!("Move the replicas back to broker {broker}"),
-            Action::CancelReassignments { topic, partition } => {
-                format!("Cancel the reassignments of {}", scope(topic, partition))
-            }
-            Action::ClearThrottles {} => "Remove all replication throttles".to_owned(),
-            Action::CreateAcl(acl) => format!("Create an ACL for {}", acl.principal),
-            Action::DeleteAcl(acl) => format!("Delete an ACL of {}", acl.principal),
-            Action::AlterQuota { user, client_id, .. } => {
-                let parts = user.iter().map(|user| format!("user {user}"));
-                let parts: Vec<String> = parts.chain(client_id.iter().map(|id| format!("client {id}"))).collect();
-                format!("Change the quotas of {}", parts.join(", "))
-            }
-            Action::Produce(record) => format!("Produce a record to {}", record.topic),
-            Action::Connector { name, operation } => match operation {
-                ConnectorOperation::Pause => format!("Pause connector {name}"),
-                ConnectorOperation::Resume => format!("Resume connector {name}"),
-                ConnectorOperation::Stop => format!("Stop connector {name}"),
-                ConnectorOperation::Restart => format!("Restart connector {name}"),
-                ConnectorOperation::RestartFailed => format!("Restart the failed tasks of connector {name}"),
-                ConnectorOperation::Delete => format!("Delete connector {name}"),
-            },
+            _ => capitalize(&self.title_and_role().0),
         }
     }
 
     /// Returns the role that the action requires. Its preview may show that it deletes records, and so requires more.
     pub fn required_role(&self) -> Role {
-        match self {
-            Action::DeleteTopic { .. }
-            | Action::DeleteGroup { .. }
-            | Action::AlterConfigs { resource_type: ConfigResource::Broker | ConfigResource::Cluster, .. }
-            | Action::CreateAcl(_)
-            | Action::DeleteAcl(_)
-            | Action::AlterQuota { .. }
-            | Action::Connector { operation: ConnectorOperation::Delete, .. } => Role::Admin,
-            Action::ElectLeaders { .. }
-            | Action::CreateTopic { .. }
-            | Action::AddPartitions { .. }
-            | Action::AlterConfigs { resource_type: ConfigResource::Topic, .. }
-            | Action::ResetOffsets { .. }
-            | Action::RestoreOffsets { .. }
-            | Action::DrainBroker { .. }
-            | Action::RestoreReplicas { .. }
-            | Action::CancelReassignments { .. }
-            | Action::ClearThrottles {}
-            | Action::Produce(_)
-            | Action::Connector { .. } => Role::Operator,
-        }
+        self.title_and_role().1
+    }
+
+    fn title_and_role(&self) -> (String, Role) {
+        let action = input::parse(self.clone(), &|_, _| Ok(PathBuf::new()));
+        action.map_or(("invalid action".to_owned(), Role::Admin), |action| action.title_and_role())
     }
 
     /// Checks the number and the lengths of the names in the action.
@@ -299,31 +246,6 @@ impl Action {
             Some(name) if name.is_empty() => Err("a name is empty: fill it in, or omit an optional field".to_owned()),
             Some(_) => Err(format!("a name is longer than {MAX_NAME_BYTES} bytes")),
             None => Ok(()),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn deletions_and_security_changes_require_an_admin() {
-        let role = |action: Value| serde_json::from_value::<Action>(action).ok().map(|action| action.required_role());
-        for (action, expected) in [
-            (json!({"type": "delete_topic", "topic": "t"}), Role::Admin),
-            (json!({"type": "delete_group", "group": "g"}), Role::Admin),
-            (json!({"type": "alter_quota", "user": "u"}), Role::Admin),
-            (json!({"type": "alter_configs", "resource_type": "cluster"}), Role::Admin),
-            (json!({"type": "alter_configs", "resource_type": "broker", "name": 1}), Role::Admin),
-            (json!({"type": "connector", "name": "c", "operation": "delete"}), Role::Admin),
-            (json!({"type": "connector", "name": "c", "operation": "stop"}), Role::Operator),
-            (json!({"type": "alter_configs", "resource_type": "topic", "name": "t"}), Role::Operator),
-            (json!({"type": "clear_throttles"}), Role::Operator),
-        ] {
-            assert_eq!(role(action.clone()), Some(expected), "{action}");
         }
     }
 }

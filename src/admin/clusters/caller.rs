@@ -14,6 +14,7 @@ use super::monitor::Monitor;
 use super::{ClusterConfig, ManagedCluster, Selected};
 use crate::access::{Identity, KafkaUser};
 use crate::{ApiResult, Problem};
+use logbus_actions::Context;
 use logbus_client::{ClientError, Cluster, Target};
 use logbus_connect::ConnectClient;
 use logbus_model::ErrorCode;
@@ -91,6 +92,16 @@ impl ClusterContext {
             }
         };
         Ok(ClusterContext { cluster, data, managed: Arc::clone(managed), identity })
+    }
+
+    /// Returns the context in which the caller's actions run.
+    pub(crate) fn action_context(&self) -> Context {
+        Context {
+            role: self.identity.role,
+            command_options: self.managed.config.command_options.clone(),
+            watcher: Some(Arc::clone(&self.managed.throttle_watcher)),
+            ..Context::new(self.cluster.clone())
+        }
     }
 
     /// Returns whether the caller sees the daemon's own data, rather than what their ACLs allow.

@@ -94,10 +94,17 @@ impl AdminState {
         self
     }
 
-    /// Enables the console's actions.
+    /// Enables the console's actions, with another runner than the built-in one.
     #[must_use]
     pub fn with_actions(self, actions: Arc<dyn ActionRunner>) -> AdminState {
-        AdminState(DaemonConfig { actions: Some(actions), ..self.0 })
+        AdminState(DaemonConfig { actions: Some(actions), ..self.0 }).offering_actions()
+    }
+
+    /// Enables the console's actions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn offering_actions(self) -> AdminState {
+        AdminState(DaemonConfig { offers_actions: true, ..self.0 })
     }
 
     /// Returns whether the daemon serves HTTPS.

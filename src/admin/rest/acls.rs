@@ -8,15 +8,15 @@ use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 
-use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Resource, ResourcePath};
-use crate::clusters::{Caller, ClusterContext};
+use super::runner::Runner;
+use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
+use logbus_actions::acls::{AclChange, ChangeAcls};
 use logbus_client::Topics;
-use logbus_model::SortRows as _;
 use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};
 use logbus_ops::acls::{self, Acl, Entry, Filter, Pattern};
 use logbus_ops::cluster::Side;
@@ -237,22 +237,6 @@ fn resource(cluster: &ResourcePath, cluster_id: &str, acl: Acl) -> Resource<AclD
     Resource::with_link("KafkaAcl", link, data)
 }
 
-fn summarize(acls: &[Acl]) -> String {
-    audit::list(acls.iter().map(|Acl { pattern, entry }| {
-        let (permission, operation) = (entry.permission.name(), entry.operation.name());
-        format!("{permission} {} {operation} on {pattern} from {}", entry.principal, entry.host)
-    }))
-}
-
-async fn add(state: &ClusterContext, audit: &Audit, requested: &[Acl]) -> ApiResult<()> {
-    audit.change(format!("create ACLs: {}", summarize(requested)));
-    for (acl, outcome) in acls::add(&state.cluster, Side::Brokers, requested).await? {
-        let about = || format!("cannot create the ACL on {} for {}", acl.pattern, acl.entry.principal);
-        outcome.map_err(|refusal| Problem::from(refusal.about(about())))?;
-    }
-    Ok(())
-}
-
 /// Lists the ACLs that match a filter.
 #[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL", params(ClusterPath, AclsQuery, AclNamesQuery),
     responses((status = 200, body = Collection<AclData>), (status = 400, body = ErrorBody),
@@ -279,14 +263,14 @@ pub(crate) async fn list_acls(
 pub(crate) async fn create_acl(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateAclRequest>, JsonRejection>,
 ) -> ApiResult<impl IntoResponse> {
     let (Path(path), Json(body)) = (path?, body?);
     let requested = body.into_acl()?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    add(&state, &audit, std::slice::from_ref(&requested)).await?;
+    runner.run(ChangeAcls(AclChange::Create(vec![requested.clone()]), Side::Brokers), false).await?;
     Ok((StatusCode::CREATED, [(LOCATION, link(&cluster, &requested))]))
 }
 
@@ -298,7 +282,7 @@ pub(crate) async fn create_acl(
 pub(crate) async fn create_acls(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateAclsRequest>, JsonRejection>,
 ) -> ApiResult<StatusCode> {
@@ -312,7 +296,7 @@ pub(crate) async fn create_acls(
     let requested = body.data.into_iter().map(CreateAclRequest::into_acl).collect::<ApiResult<Vec<_>>>()?;
     resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     if !requested.is_empty() {
-        add(&state, &audit, &requested).await?;
+        runner.run(ChangeAcls(AclChange::Create(requested), Side::Brokers), false).await?;
     }
     Ok(StatusCode::CREATED)
 }
@@ -325,20 +309,15 @@ pub(crate) async fn create_acls(
 pub(crate) async fn delete_acls(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<ClusterPath>, PathRejection>,
     query: Result<Query<DeleteAclsQuery>, QueryRejection>,
     names: Result<Query<AclNamesQuery>, QueryRejection>,
 ) -> ApiResult<Json<DeleteAclsResponse>> {
     let (Path(path), Query(query), Query(names)) = (path?, query?, names?);
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    let mut data = Vec::new();
-    for deleted in acls::remove(&state.cluster, Side::Brokers, &[names.add_to(query.into())]).await? {
-        let deleted = deleted.map_err(|refusal| Problem::from(refusal.about("cannot delete ACLs")))?;
-        data.extend(deleted);
-    }
-    data.sort_rows();
-    audit.change(format!("delete ACLs: {}", summarize(&data)));
+    let (_, data) =
+        runner.run(ChangeAcls(AclChange::Delete(vec![names.add_to(query.into())]), Side::Brokers), false).await?;
     Ok(Json(DeleteAclsResponse {
         data: data.into_iter().map(|acl| resource(&cluster, cluster_id_of(&path), acl)).collect(),
     }))

@@ -6,14 +6,15 @@ use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
-use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::configs::AlterOperation;
 use super::resource::{Base, Collection, Resource, ResourcePath};
+use super::runner::Runner;
 use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
+use logbus_actions::quotas::AlterQuotas;
 use logbus_client::Topics;
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 
@@ -157,15 +158,6 @@ fn validate_entity(entity: &[Part]) -> ApiResult<()> {
     }
 }
 
-fn describe_change(entity: &[Part], changes: &[(String, Option<f64>)]) -> String {
-    let parts = entity.iter().map(|part| format!("{} {}", part.kind.name(), part.name.as_deref().unwrap_or(DEFAULT)));
-    let changes = changes.iter().map(|(name, value)| match value {
-        Some(value) => format!("set {name} to {value}"),
-        None => format!("delete {name}"),
-    });
-    format!("alter the quotas of {}: {}", audit::list(parts), audit::list(changes))
-}
-
 /// Builds the resource for an entity's quotas, with a URL that filters for the entity.
 fn resource(cluster: &ResourcePath, cluster_id: &str, quotas: Quotas) -> Resource<ClientQuotasData> {
     let field = |kind| match kind {
@@ -209,7 +201,7 @@ pub(crate) async fn list_quotas(
 pub(crate) async fn alter_quotas(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<AlterQuotasRequest>, JsonRejection>,
 ) -> ApiResult<StatusCode> {
@@ -218,9 +210,8 @@ pub(crate) async fn alter_quotas(
         body.entity.into_iter().map(|part| Part { kind: part.entity_type.into(), name: part.entity_name }).collect();
     validate_entity(&entity)?;
     let changes = body.data.into_iter().map(AlterQuota::into_change).collect::<ApiResult<Vec<_>>>()?;
-    audit.change_unless(body.validate_only, describe_change(&entity, &changes));
     resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    quotas::alter(&state.cluster, &entity, &changes, body.validate_only).await?;
+    runner.run(AlterQuotas { entity, changes }, body.validate_only).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

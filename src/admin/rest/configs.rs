@@ -8,14 +8,15 @@ use axum::extract::rejection::{JsonRejection, PathRejection};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
-use super::audit::{self, Audit};
 use super::cluster::{BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Resource, ResourcePath};
+use super::runner::Runner;
 use super::topics::{TopicPath, topic_place};
 use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
+use logbus_actions::configs::AlterConfigs;
 use logbus_client::Topics;
 use logbus_model::ErrorCode;
 use logbus_ops::configs::{self, Change, ConfigEntry, Source};
@@ -262,21 +263,14 @@ async fn read<O: Owner>(state: &ClusterContext, base: &Base, owner: &O) -> ApiRe
 async fn change<O: Owner>(
     state: &ClusterContext,
     base: &Base,
-    audit: &Audit,
+    runner: &Runner,
     owner: &O,
     changes: &[(String, Change)],
     validate_only: bool,
 ) -> ApiResult<StatusCode> {
-    // Values are left out, because they may be secrets.
-    let names = changes.iter().map(|(name, change)| match change {
-        Change::Set(_) => format!("set {name}"),
-        Change::Unset => format!("delete {name}"),
-        Change::Append(_) => format!("append to {name}"),
-        Change::Subtract(_) => format!("subtract from {name}"),
-    });
-    audit.change_unless(validate_only, format!("alter the configs of {}: {}", owner.resource(), audit::list(names)));
     resolve_cluster(state, base, owner.cluster_id(), Topics::None).await?;
-    configs::alter(&state.cluster, &owner.resource(), changes, validate_only).await?;
+    let action = AlterConfigs { resource: owner.resource(), changes: changes.to_vec(), measures_impact: false };
+    runner.run(action, validate_only).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -379,13 +373,13 @@ macro_rules! routes {
         pub(crate) async fn $set(
             Caller(state): Caller,
             base: Base,
-            audit: Audit,
+            runner: Runner,
             path: Result<Path<$owner>, PathRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
             body: Result<Json<UpdateConfigRequest>, JsonRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Path(config), Json(body)) = (path?, config?, body?);
-            change(&state, &base, &audit, &owner, &[(config.name, Change::Set(body.value))], false).await
+            change(&state, &base, &runner, &owner, &[(config.name, Change::Set(body.value))], false).await
         }
 
         /// Deletes a config override, so that the next source in order of precedence applies.
@@ -395,12 +389,12 @@ macro_rules! routes {
         pub(crate) async fn $unset(
             Caller(state): Caller,
             base: Base,
-            audit: Audit,
+            runner: Runner,
             path: Result<Path<$owner>, PathRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Path(config)) = (path?, config?);
-            change(&state, &base, &audit, &owner, &[(config.name, Change::Unset)], false).await
+            change(&state, &base, &runner, &owner, &[(config.name, Change::Unset)], false).await
         }
 
         /// Alters several configs atomically. With `validate_only`, only validates the changes.
@@ -410,13 +404,13 @@ macro_rules! routes {
         pub(crate) async fn $alter(
             Caller(state): Caller,
             base: Base,
-            audit: Audit,
+            runner: Runner,
             path: Result<Path<$owner>, PathRejection>,
             body: Result<Json<AlterConfigsRequest>, JsonRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Json(body)) = (path?, body?);
             let changes = body.data.into_iter().map(AlterConfig::into_change).collect::<Result<Vec<_>, Problem>>()?;
-            change(&state, &base, &audit, &owner, &changes, body.validate_only).await
+            change(&state, &base, &runner, &owner, &changes, body.validate_only).await
         }
     };
 }

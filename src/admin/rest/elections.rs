@@ -5,16 +5,17 @@ use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use serde::{Deserialize, Serialize};
 
-use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Body, Collection, Resource, ResourcePath};
+use super::runner::Runner;
 use super::topics::{PartitionPath, partition_place};
-use crate::clusters::{Caller, ClusterContext};
+use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
+use logbus_actions::partitions::{ElectLeaders, Partitions};
 use logbus_client::Topics;
-use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
+use logbus_ops::elections::{Election, ElectionOutcome, ElectionType};
 
 /// A request to elect the leader of a partition.
 #[derive(Debug, Default, Deserialize)]
@@ -78,20 +79,6 @@ fn resource(cluster: &ResourcePath, cluster_id: &str, election: Election) -> Res
     Resource::new("KafkaElection", &place, data)
 }
 
-async fn elect(
-    state: &ClusterContext,
-    kind: ElectionType,
-    partitions: Option<&[(String, i32)]>,
-    validate_only: bool,
-) -> ApiResult<Vec<Election>> {
-    let result = if validate_only {
-        elections::preview(&state.cluster, kind, partitions).await
-    } else {
-        elections::elect(&state.cluster, kind, partitions).await
-    };
-    Ok(result?)
-}
-
 /// Elects the leader of a partition.
 #[cfg_attr(test, utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}:elect",
     tag = "Partition", params(PartitionPath), request_body = Option<ElectLeaderRequest>,
@@ -100,24 +87,20 @@ async fn elect(
 pub(crate) async fn elect_leader(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<PartitionPath>, PathRejection>,
     Body(body): Body<ElectLeaderRequest>,
 ) -> ApiResult<Json<Resource<ElectionData>>> {
     let Path(PartitionPath { cluster_id, topic_name: topic, partition_id: index }) = path?;
-    let (kind, leader) = match body.election_type {
-        Candidates::Preferred => (ElectionType::Preferred, "the preferred leader"),
-        Candidates::Unclean => (ElectionType::Unclean, "an unclean leader"),
+    let kind = match body.election_type {
+        Candidates::Preferred => ElectionType::Preferred,
+        Candidates::Unclean => ElectionType::Unclean,
     };
-    audit.change_unless(body.validate_only, format!("elect {leader} of {topic}-{index}"));
     let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
-    let context = format!("cannot elect a leader for {topic}-{index}");
-    let elections = elect(&state, kind, Some(&[(topic, index)]), body.validate_only).await?;
-    let first = elections.into_iter().next();
-    match first.ok_or_else(|| Problem::bad_request("the controller returned no result for the partition"))? {
-        Election { outcome: ElectionOutcome::Refused(refusal), .. } => Err(refusal.about(context).into()),
-        election => Ok(Json(resource(&cluster, &cluster_id, election))),
-    }
+    let (_, mut elections) =
+        runner.run(ElectLeaders(kind, Partitions::of([(topic, index)])), body.validate_only).await?;
+    let election = elections.pop().ok_or_else(|| Problem::bad_request("the controller returned no result"))?;
+    Ok(Json(resource(&cluster, &cluster_id, election)))
 }
 
 /// Elects the preferred leader of every partition.
@@ -130,17 +113,14 @@ pub(crate) async fn elect_leader(
 pub(crate) async fn elect_leaders(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<ClusterPath>, PathRejection>,
     Body(body): Body<ElectLeadersRequest>,
 ) -> ApiResult<Json<Collection<ElectionData>>> {
     let Path(path) = path?;
-    audit.change_unless(body.validate_only, "elect all preferred leaders".to_owned());
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    let elections = elect(&state, ElectionType::Preferred, None, body.validate_only).await?;
-    let elected = elections.iter().filter(|election| election.outcome == ElectionOutcome::Elected);
-    let elected = audit::list(elected.map(|election| format!("{}-{}", election.topic, election.partition)));
-    audit.change_unless(body.validate_only, format!("elect all preferred leaders: {elected}"));
+    let (_, elections) =
+        runner.run_each(ElectLeaders(ElectionType::Preferred, Partitions(None)), body.validate_only).await?;
     let needed = elections.into_iter().filter(|election| election.outcome != ElectionOutcome::NotNeeded);
     let list = needed.map(|election| resource(&cluster, cluster_id_of(&path), election)).collect();
     Ok(Json(Collection::new("KafkaElectionList", &cluster, list)))

@@ -1,6 +1,5 @@
 //! Endpoints that preview, apply and undo a reset of a consumer group's offsets.
 
-use std::future::Future;
 use std::time::Duration;
 
 use axum::Json;
@@ -8,22 +7,20 @@ use axum::extract::Path;
 use axum::extract::rejection::{JsonRejection, PathRejection};
 use serde::{Deserialize, Serialize};
 
-use super::audit::{self, Audit};
 use super::cluster::resolve_cluster;
 use super::groups::{GroupPath, group_path};
 use super::resource::{Base, Body, Relationship, Resource, ResourcePath, yes};
+use super::runner::Runner;
 use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
+use logbus_actions::Report;
+use logbus_actions::groups::{OffsetChanges, OffsetsSource, ResetOffsets, RestoreOffsets};
 use logbus_client::{Cluster, Topics};
 use logbus_model::TimestampMs;
-use logbus_model::acl::ResourceType;
 use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetTo, Scope};
-use logbus_ops::groups::saved::{self, Restored};
-use logbus_ops::groups::undo_file;
-use logbus_ops::workflows::offset_reset::{self, ActiveMembers, OffsetsChanged, OffsetsError};
-use logbus_ops::{OpsError, times};
+use logbus_ops::times;
 
 /// Maximum wait for leaders. It is below the request timeout, so that the response names the leaderless partitions.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -117,34 +114,6 @@ pub(crate) struct OffsetChange {
     note: Option<ClampReason>,
 }
 
-impl From<&OffsetReset> for OffsetChange {
-    fn from(m: &OffsetReset) -> OffsetChange {
-        OffsetChange {
-            topic_name: m.topic.clone(),
-            partition_id: m.partition,
-            current_offset: m.committed,
-            new_offset: Some(m.new),
-            change: m.change(),
-            timestamp: m.time_ms.map(times::rfc3339),
-            note: m.note,
-        }
-    }
-}
-
-impl From<Restored> for OffsetChange {
-    fn from(r: Restored) -> OffsetChange {
-        OffsetChange {
-            topic_name: r.topic,
-            partition_id: r.partition,
-            current_offset: r.committed,
-            new_offset: r.new,
-            change: r.committed.zip(r.new).map(|(committed, new)| new - committed),
-            timestamp: None,
-            note: None,
-        }
-    }
-}
-
 impl ResetOffsetsRequest {
     fn scope(&self) -> ApiResult<Scope> {
         match (&self.topic, self.all_topics, &self.partitions) {
@@ -179,43 +148,36 @@ impl ResetOffsetsRequest {
     }
 }
 
-/// Lists the old and new offsets of the partitions that change.
-fn summarize(offsets: &[OffsetChange]) -> String {
-    let text = |offset: Option<i64>| offset.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
-    let changed = offsets.iter().filter(|o| o.current_offset != o.new_offset);
-    audit::list(changed.map(|o| {
-        format!("{}-{} from {} to {}", o.topic_name, o.partition_id, text(o.current_offset), text(o.new_offset))
-    }))
-}
-
-/// Awaits `apply`, which writes the undo file and commits the offsets, unless this is a preview or nothing would
-/// change.
-async fn preview_or_apply(
+/// Builds the response. `planned` has the details of a reset, and is empty for an undo.
+async fn respond(
     state: &ClusterContext,
     cluster: &ResourcePath,
-    path: GroupPath,
-    validate_only: bool,
-    offsets: Vec<OffsetChange>,
-    apply: impl Future<Output = Result<OffsetsChanged, OffsetsError>> + Send,
+    (path, validate_only): (GroupPath, bool),
+    (report, changes): (Report, OffsetChanges),
+    planned: &[OffsetReset],
 ) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let group = &path.consumer_group_id;
-    let changes = offsets.iter().any(|offset| offset.current_offset != offset.new_offset);
-    let (mut blocked_by, mut undo_file) = (None, None);
-    if changes && !validate_only {
-        undo_file = Some(apply.await.map_err(|error| error.cause)?.undo_file);
-    } else {
-        match reset::check_inactive(&state.cluster, group).await {
-            Err(e @ OpsError::Blocked { .. }) if validate_only => blocked_by = Some(Problem::from(e).into_message()),
-            other => other?,
-        }
+    // This API rejects the reset of an active group even if it would change nothing.
+    if !validate_only && !report.has_changes {
+        reset::check_inactive(&state.cluster, group).await?;
     }
+    let offsets = changes.partitions.into_iter().enumerate().map(|(row, change)| OffsetChange {
+        change: change.records(),
+        topic_name: change.offsets.topic,
+        partition_id: change.offsets.partition,
+        current_offset: change.offsets.committed,
+        new_offset: change.offsets.new,
+        timestamp: planned.get(row).and_then(|reset| reset.time_ms).map(times::rfc3339),
+        note: planned.get(row).and_then(|reset| reset.note),
+    });
+    let undo_file = report.undo.as_ref().and_then(|undo| undo.file());
     let place = group_path(cluster, group);
     let data = OffsetsResetData {
         validate_only,
-        blocked_by,
+        blocked_by: report.blocked.map(|error| Problem::from(error).into_message()),
         undo: undo_file.is_some().then(|| place.link_to("offsets:undo-reset")),
         undo_file: undo_file.map(|file| file.display().to_string()),
-        offsets,
+        offsets: offsets.collect(),
         cluster_id: path.cluster_id,
         consumer_group_id: path.consumer_group_id,
     };
@@ -232,22 +194,19 @@ async fn preview_or_apply(
 pub(crate) async fn reset_offsets(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    mut runner: Runner,
     path: Result<Path<GroupPath>, PathRejection>,
     body: Result<Json<ResetOffsetsRequest>, JsonRejection>,
 ) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let (Path(path), Json(body)) = (path?, body?);
-    let change = format!("reset the offsets of group {}", path.consumer_group_id);
-    audit.change_unless(body.validate_only, change.clone());
     let (scope, to) = (body.scope()?, body.target()?);
     let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let mut config = state.cluster.config().clone();
     config.set_timeout(ELECTION_TIMEOUT);
-    let plan = offset_reset::plan(&Cluster::new(config), &path.consumer_group_id, &scope, &to).await?;
-    let offsets: Vec<_> = plan.moves.iter().map(OffsetChange::from).collect();
-    audit.change_unless(body.validate_only, format!("{change}: {}", summarize(&offsets)));
-    let apply = offset_reset::apply(&state.cluster, &plan, ActiveMembers::Reject, None);
-    preview_or_apply(&state, &cluster, path, body.validate_only, offsets, apply).await
+    runner.context.cluster = Cluster::new(config);
+    let action = ResetOffsets::new(path.consumer_group_id.clone(), scope, to);
+    let (report, reset) = runner.run(action, body.validate_only).await?;
+    respond(&state, &cluster, (path, body.validate_only), (report, reset.changes), &reset.plan.moves).await
 }
 
 /// Undoes the last offset reset of a consumer group.
@@ -261,27 +220,15 @@ pub(crate) async fn reset_offsets(
 pub(crate) async fn undo_reset(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<GroupPath>, PathRejection>,
     Body(body): Body<UndoResetRequest>,
 ) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let Path(path) = path?;
-    let change = format!("undo the last offset reset of group {}", path.consumer_group_id);
-    audit.change_unless(body.validate_only, change.clone());
     let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
-    let group = &path.consumer_group_id;
-    // The undo file is shared by all callers, and no broker authorizes reading it.
-    state.authorize_describe(ResourceType::Group, group).await?;
-    let saved = undo_file::last(&state.cluster, group).await?.ok_or_else(|| {
-        Problem::not_found(format!("No offset reset of group {group} is recorded on the admin daemon's host."))
-    })?;
-    for offsets in saved.offsets.chunk_by(|a, b| a.topic == b.topic).collect::<Vec<_>>() {
-        state.authorize_describe(ResourceType::Topic, &offsets[0].topic).await?;
-    }
-    let offsets: Vec<_> = saved::diff(&state.cluster, &saved).await?.into_iter().map(OffsetChange::from).collect();
-    audit.change_unless(body.validate_only, format!("{change}: {}", summarize(&offsets)));
-    let apply = offset_reset::restore(&state.cluster, &saved, None);
-    preview_or_apply(&state, &cluster, path, body.validate_only, offsets, apply).await
+    let source = OffsetsSource::LastUndoFile(path.consumer_group_id.clone());
+    let result = runner.run(RestoreOffsets { source, undo_file: None }, body.validate_only).await?;
+    respond(&state, &cluster, (path, body.validate_only), result, &[]).await
 }
 
 #[cfg(test)]

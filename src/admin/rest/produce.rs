@@ -22,8 +22,8 @@ use self::body::{Received, receive};
 #[cfg(test)]
 use self::request::ProduceRequest;
 use self::request::{DecodedRecord, EncodedPayload, PayloadType};
-use super::audit::Audit;
 use super::resource::Base;
+use super::runner::Runner;
 use super::topics::{TopicPath, fetch_topic};
 use crate::access::Outcome;
 use crate::clusters::{Caller, ClusterContext};
@@ -200,7 +200,7 @@ async fn send(
 pub(crate) async fn produce(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<TopicPath>, PathRejection>,
     request: Request,
 ) -> ApiResult<Response> {
@@ -209,7 +209,7 @@ pub(crate) async fn produce(
     let body = match receive(request).await? {
         Received::Whole(body) => body,
         Received::Stream(body) => {
-            audit.change(format!("open a produce stream to topic {}", path.topic_name));
+            (runner.context.audit)(format!("open a produce stream to topic {}", path.topic_name));
             fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
             // Asks nginx and similar proxies not to hold back the receipts.
             let unbuffered = [("x-accel-buffering", "no")];
@@ -219,7 +219,7 @@ pub(crate) async fn produce(
     let records: Vec<_> = request::parse(&body)?.into_iter().map(Ok).collect();
     fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let outcomes = send(&state, &path, records).await;
-    audit.change(describe_change(&path, &outcomes));
+    (runner.context.audit)(describe_change(&path, &outcomes));
     if let [Err(problem)] = &outcomes[..] {
         return Err(problem.clone());
     }

@@ -8,20 +8,19 @@ use axum::extract::rejection::PathRejection;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
-use super::audit::{self, Audit};
 use super::cluster::{ALL_REASSIGNMENTS, BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Body, Collection, Relationship, Resource, ResourcePath, yes};
+use super::runner::Runner;
 use super::topics::{PartitionPath, TopicPath, fetch_topic, partition_place, topic_place};
 use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
-use logbus_client::{At, ClientConfig, Cluster, Topics};
-use logbus_ops::reassign::apply::{self, StartOptions, Throttle};
+use logbus_actions::partitions::{CancelReassignments, Goal, Partitions, Reassign, Reassignment};
+use logbus_client::{At, Topics};
+use logbus_model::ErrorCode;
+use logbus_ops::reassign::Move;
 use logbus_ops::reassign::progress::{self, PartitionProgress};
-use logbus_ops::reassign::{Move, Plan, plan};
-use logbus_ops::undo;
-use logbus_ops::workflows::drain::{self, DrainError};
 
 /// A partition reassignment in progress.
 #[derive(Debug, Serialize)]
@@ -187,26 +186,14 @@ pub(crate) async fn get_reassignment(
 pub(crate) async fn cancel_reassignment(
     Caller(state): Caller,
     base: Base,
+    runner: Runner,
     path: Result<Path<PartitionPath>, PathRejection>,
 ) -> ApiResult<StatusCode> {
     let Path(path) = path?;
     resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
-    let only = BTreeSet::from([(path.topic_name.clone(), path.partition_id)]);
-    let (cancelled, _) = apply::cancel(&state.cluster, Some(&only), None).await?;
+    let partitions = Partitions::of([(path.topic_name.clone(), path.partition_id)]);
+    let (_, cancelled) = runner.run(CancelReassignments { partitions, prior_throttles: None }, false).await?;
     if cancelled.is_empty() { Err(no_reassignment(&path)) } else { Ok(StatusCode::NO_CONTENT) }
-}
-
-/// Adjusts the throttle during a reassignment and removes it at the end.
-///
-/// Runs on a detached thread, so that the daemon does not wait for it at shutdown. The reassignment itself continues
-/// without it.
-fn spawn_throttle_monitor(config: ClientConfig, plan: Plan, throttle: Throttle) {
-    let watch = move || {
-        let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
-        // If this fails, `logbus partitions reassign status` removes the leftover throttle.
-        let _ = runtime.block_on(apply::finish(&Cluster::new(config), &plan, Some(&throttle), |_| {}));
-    };
-    let _ = std::thread::Builder::new().name("drain".to_owned()).spawn(watch);
 }
 
 /// Moves all replicas off a broker so that it can be decommissioned.
@@ -219,43 +206,33 @@ fn spawn_throttle_monitor(config: ClientConfig, plan: Plan, throttle: Throttle) 
 pub(crate) async fn drain_broker(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<BrokerPath>, PathRejection>,
     Body(body): Body<DrainBrokerRequest>,
 ) -> ApiResult<(StatusCode, Json<Resource<DrainData>>)> {
     let Path(BrokerPath { cluster_id, broker_id: id }) = path?;
-    audit.change_unless(body.validate_only, format!("drain broker {id}"));
     if body.throttle == Some(0) {
         return Err(Problem::bad_request("throttle must be at least 1: a throttle of 0 would stall the reassignment"));
     }
     let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
-    let plan = drain::plan(&state.cluster, id).await.map_err(|e| match e {
-        DrainError::Plan(plan::PlanError::NoSuchBroker(_)) => {
-            Problem::not_found(format!("Broker {id} cannot be found."))
+    let action = Reassign { goal: Goal::Drain(id), throttle: body.throttle, undo_file: None };
+    let (report, Reassignment { plan, .. }) = match runner.run_each(action, body.validate_only).await {
+        Err(error) if error.code == Some(ErrorCode::BrokerIdNotRegistered) => {
+            return Err(Problem::not_found(format!("Broker {id} cannot be found.")));
         }
-        other => logbus_ops::OpsError::from(other).into(),
-    })?;
-    let moves = plan.moves.iter().map(|m| format!("{}-{} from {:?} to {:?}", m.topic, m.partition, m.from, m.to));
-    audit.change_unless(body.validate_only, format!("drain broker {id}: {}", audit::list(moves)));
+        result => result?,
+    };
     let place = broker_path(&cluster, id);
-    let mut data = DrainData {
+    let data = DrainData {
         cluster_id,
         broker_id: id,
         validate_only: body.validate_only,
         replicas_count: plan.replicas(),
         total_bytes: plan.bytes(),
-        undo_file: None,
+        undo_file: report.undo.and_then(|undo| Some(undo.file()?.display().to_string())),
         reassignment: cluster.link_to(ALL_REASSIGNMENTS),
         partitions: plan.moves.iter().map(PlannedMove::from).collect(),
     };
-    if body.validate_only || plan.moves.is_empty() {
-        return Ok((StatusCode::OK, Json(Resource::new("KafkaBrokerDrain", &place, data))));
-    }
-    let file = undo::file("drain");
-    let throttle = apply::start(&state.cluster, &plan, StartOptions { throttle: body.throttle, undo: &file }).await?;
-    data.undo_file = Some(file.display().to_string());
-    if let Some(throttle) = throttle {
-        spawn_throttle_monitor(state.cluster.config().clone(), plan, throttle);
-    }
-    Ok((StatusCode::ACCEPTED, Json(Resource::new("KafkaBrokerDrain", &place, data))))
+    let status = if data.undo_file.is_some() { StatusCode::ACCEPTED } else { StatusCode::OK };
+    Ok((status, Json(Resource::new("KafkaBrokerDrain", &place, data))))
 }

@@ -4,8 +4,8 @@ use axum::Router;
 use axum::routing::{get, patch, post, put};
 
 use super::{
-    acls, audit, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, groups, health,
-    log_dirs, partitions, produce, query, reassignments, records, snapshot, topics, transactions, users,
+    acls, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, groups, health, log_dirs,
+    partitions, produce, query, reassignments, records, runner, snapshot, topics, transactions, users,
 };
 use crate::Daemon;
 
@@ -129,7 +129,7 @@ pub(crate) fn router() -> Router<Daemon> {
             post(elections::elect_leader),
         )
         .route("/clusters/{cluster_id}/transactions/{transactional_id}/~abort", post(transactions::abort_transaction))
-        .layer(axum::middleware::from_fn(audit::attach_note))
+        .layer(axum::middleware::from_fn(runner::attach_notes))
         .layer(axum::middleware::from_fn(evidence::add_warnings))
         // These routes report unreachable nodes in their bodies, so they need no `Warning` header.
         .route("/clusters/{cluster_id}/picture", get(snapshot::get_picture))

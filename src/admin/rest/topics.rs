@@ -10,17 +10,18 @@ use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 
-use super::audit::{self, Audit};
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
+use super::runner::Runner;
 use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
-use logbus_client::{ClientError, Metadata, Partition, Target, Topic, Topics};
-use logbus_model::acl::{Operation, ResourceType};
-use logbus_ops::topics::{self, NewPartitions, NewTopic};
-use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use logbus_actions::authorized_operations;
+use logbus_actions::topics::{AddPartitions, CreateTopics, DeleteTopics};
+use logbus_client::{ClientError, Metadata, Partition, Topic, Topics};
+use logbus_model::acl::Operation;
+use logbus_ops::topics::NewTopic;
 
 /// Path parameters that identify a topic.
 #[derive(Debug, Deserialize)]
@@ -213,27 +214,20 @@ pub(crate) async fn list_topics(
 pub(crate) async fn create_topic(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<CreateTopicRequest>, JsonRejection>,
 ) -> ApiResult<impl IntoResponse> {
     let (Path(path), Json(body)) = (path?, body?);
     let validate_only = body.validate_only;
     let new_topic = body.into_topic()?;
-    let configs = audit::list(new_topic.configs.iter().map(|(name, _)| name.clone()));
-    audit.change_unless(validate_only, format!("create topic {} (configs: {configs})", new_topic.name));
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    let outcomes = topics::create(&state.cluster, std::slice::from_ref(&new_topic), validate_only).await?;
-    let outcome = outcomes.into_iter().next();
-    let created =
-        outcome.ok_or_else(|| Problem::bad_request("the controller returned no result for the topic"))?.result;
-    let created =
-        created.map_err(|refusal| Problem::from(refusal.about(format!("cannot create {}", new_topic.name))))?;
+    let action = CreateTopics { topics: vec![new_topic.clone()], if_not_exists: false };
+    let created = runner.run(action, validate_only).await?.1.into_iter().find_map(|outcome| outcome.result.ok());
+    let created = created.ok_or_else(|| Problem::bad_request("the controller returned no result for the topic"))?;
     let count = |reported: i64, requested: Option<usize>| usize::try_from(reported).ok().or(requested).unwrap_or(0);
     let partitions = count(created.partitions.into(), Some(new_topic.assignment.len()));
     let replicas = count(created.replication_factor.into(), new_topic.assignment.first().map(Vec::len));
-    let layout = format!("{}, replication factor {replicas}", logbus_model::plural(partitions, "partition"));
-    audit.change_unless(validate_only, format!("create topic {} ({layout}, configs: {configs})", new_topic.name));
     let topic = new_topic_resource(&cluster, cluster_id_of(&path), &new_topic.name, false, partitions, replicas);
     let status = if validate_only { StatusCode::OK } else { StatusCode::CREATED };
     Ok((status, [(LOCATION, topic.link().to_owned())], Json(topic)))
@@ -260,25 +254,6 @@ impl CreateTopicRequest {
     }
 }
 
-/// Returns the operations that the caller's Kafka principal may perform on a topic (KIP-430).
-async fn authorized_operations(state: &ClusterContext, name: &str) -> ApiResult<Vec<Operation>> {
-    let request = MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() }]),
-        allow_auto_topic_creation: false,
-        include_topic_authorized_operations: true,
-        ..Default::default()
-    };
-    let response = state.cluster.request(Target::Any, &request).await?;
-    let bits = response.topics.first().map(|topic| topic.topic_authorized_operations).filter(|bits| *bits >= 0);
-    let bits = bits.ok_or_else(|| Problem::bad_request("the cluster does not report authorized operations"))?;
-    Ok(ResourceType::Topic
-        .operations()
-        .iter()
-        .copied()
-        .filter(|operation| bits & (1 << operation.code()) != 0)
-        .collect())
-}
-
 /// Returns a topic.
 #[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath, TopicQuery),
     responses((status = 200, body = Resource<TopicData>), (status = 404, body = ErrorBody))))]
@@ -292,7 +267,9 @@ pub(crate) async fn get_topic(
     let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let mut resource = topic_resource(&cluster, &path.cluster_id, &topic);
     if query.include_authorized_operations == Some(true) {
-        resource.data.authorized_operations = Some(authorized_operations(&state, &topic.name).await?);
+        let found = authorized_operations(&state.cluster, &[topic.name]).await?.into_values().next();
+        let unreported = || Problem::bad_request("the cluster does not report authorized operations");
+        resource.data.authorized_operations = Some(found.ok_or_else(unreported)?);
     }
     Ok(Json(resource))
 }
@@ -305,22 +282,14 @@ pub(crate) async fn get_topic(
 pub(crate) async fn update_topic(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<TopicPath>, PathRejection>,
     body: Result<Json<UpdateTopicRequest>, JsonRejection>,
 ) -> ApiResult<Json<Resource<TopicData>>> {
     let (Path(path), Json(body)) = (path?, body?);
-    let change = format!("increase the partitions of topic {} to {}", path.topic_name, body.partitions_count);
-    audit.change_unless(body.validate_only, change);
     let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
-    let new_partitions =
-        NewPartitions { topic: topic.name.clone(), count: body.partitions_count, assignment: Vec::new() };
-    for outcome in topics::create_partitions(&state.cluster, &[new_partitions], body.validate_only).await? {
-        let context = format!("cannot add partitions to {}", topic.name);
-        outcome.result.map_err(|refusal| Problem::from(refusal.about(context)))?;
-    }
+    runner.run(AddPartitions { topic: topic.name.clone(), count: body.partitions_count }, body.validate_only).await?;
     let replicas = topic.partitions.first().map_or(0, |p| p.replicas.len());
-    // Use the requested count, because a broker's metadata may not include the new partitions yet.
     let partitions = usize::try_from(body.partitions_count).unwrap_or(topic.partitions.len());
     Ok(Json(new_topic_resource(&cluster, &path.cluster_id, &topic.name, topic.internal, partitions, replicas)))
 }
@@ -331,13 +300,12 @@ pub(crate) async fn update_topic(
 pub(crate) async fn delete_topic(
     Caller(state): Caller,
     base: Base,
+    runner: Runner,
     path: Result<Path<TopicPath>, PathRejection>,
 ) -> ApiResult<StatusCode> {
     let Path(path) = path?;
     resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
-    for outcome in topics::delete(&state.cluster, std::slice::from_ref(&path.topic_name)).await? {
-        outcome.result.map_err(|refusal| Problem::from(refusal.about(format!("cannot delete {}", path.topic_name))))?;
-    }
+    runner.run(DeleteTopics { names: vec![path.topic_name], if_exists: false }, false).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

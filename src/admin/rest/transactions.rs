@@ -8,11 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{ClusterPath, broker_path, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Relationship, Resource, ResourcePath};
+use super::runner::Runner;
 use super::topics::{PartitionPath, fetch_topic, find_partition, partition_place};
 use crate::clusters::Caller;
 use crate::error::ApiResult;
 #[cfg(test)]
 use crate::error::ErrorBody;
+use logbus_actions::transactions::AbortTransaction;
 use logbus_client::{At, Topics};
 use logbus_ops::times::rfc3339;
 use logbus_ops::transactions::{self, Described, HeldBack, ListFilter, Listed};
@@ -157,13 +159,12 @@ pub(crate) async fn get_transaction(
 pub(crate) async fn abort_transaction(
     Caller(state): Caller,
     base: Base,
+    runner: Runner,
     path: Result<Path<TransactionPath>, PathRejection>,
 ) -> ApiResult<StatusCode> {
     let Path(path) = path?;
     resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
-    // Check that the id exists, because terminating an unknown id would create it.
-    transactions::describe(&state.cluster, &path.transactional_id).await?;
-    transactions::terminate(&state.cluster, &path.transactional_id).await?;
+    runner.run(AbortTransaction::Id(path.transactional_id), false).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -10,12 +10,14 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Collection, Resource, ResourcePath};
+use super::runner::Runner;
 use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
+use logbus_actions::credentials::AlterCredential;
 use logbus_client::Topics;
-use logbus_model::{ErrorCode, ScramMechanism};
+use logbus_model::ScramMechanism;
 use logbus_ops::scram::{self, Change, User};
 
 /// Path parameters of a user.
@@ -157,6 +159,7 @@ pub(crate) async fn get_user(
 pub(crate) async fn delete_user(
     Caller(state): Caller,
     base: Base,
+    runner: Runner,
     path: Result<Path<UserPath>, PathRejection>,
 ) -> ApiResult<StatusCode> {
     let Path(path) = path?;
@@ -165,9 +168,10 @@ pub(crate) async fn delete_user(
     let user = users.into_iter().next().ok_or_else(|| user_not_found(&path.user_name))?;
     let about = format!("cannot describe user {}", path.user_name);
     let known = user.credentials.map_err(|refusal| Problem::from(refusal.about(about)))?;
-    let changes: Vec<Change> =
-        known.iter().filter_map(|known| ScramMechanism::from_name(known.mechanism)).map(Change::Delete).collect();
-    scram::alter(&state.cluster, &path.user_name, &changes).await?;
+    // Kafka accepts only one change per user in a request.
+    for mechanism in known.iter().filter_map(|known| ScramMechanism::from_name(known.mechanism)) {
+        runner.run(AlterCredential(path.user_name.clone(), Change::Delete(mechanism)), false).await?;
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -179,6 +183,7 @@ pub(crate) async fn delete_user(
 pub(crate) async fn set_password(
     Caller(state): Caller,
     base: Base,
+    runner: Runner,
     path: Result<Path<UserPath>, PathRejection>,
     mechanism: Result<Path<MechanismPath>, PathRejection>,
     body: Result<Json<SetPasswordRequest>, JsonRejection>,
@@ -195,7 +200,7 @@ pub(crate) async fn set_password(
     }
     resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let change = Change::Set { mechanism: mechanism.into(), iterations, password: body.password.into_bytes() };
-    scram::alter(&state.cluster, &path.user_name, &[change]).await?;
+    runner.run(AlterCredential(path.user_name, change), false).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -207,17 +212,12 @@ pub(crate) async fn set_password(
 pub(crate) async fn delete_password(
     Caller(state): Caller,
     base: Base,
+    runner: Runner,
     path: Result<Path<UserPath>, PathRejection>,
     mechanism: Result<Path<MechanismPath>, PathRejection>,
 ) -> ApiResult<StatusCode> {
     let (Path(path), Path(MechanismPath { mechanism })) = (path?, mechanism?);
     resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
-    let mechanism = ScramMechanism::from(mechanism);
-    match scram::alter(&state.cluster, &path.user_name, &[Change::Delete(mechanism)]).await {
-        Err(logbus_ops::OpsError::Client(e)) if e.code() == Some(ErrorCode::ResourceNotFound) => {
-            let text = format!("User {} has no password for {}.", path.user_name, mechanism.name());
-            Err(Problem::not_found(text))
-        }
-        done => Ok(done.map(|()| StatusCode::NO_CONTENT)?),
-    }
+    runner.run(AlterCredential(path.user_name, Change::Delete(mechanism.into())), false).await?;
+    Ok(StatusCode::NO_CONTENT)
 }

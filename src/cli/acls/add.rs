@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Resources, line, names, parse_principal, table};
-use crate::connect::{Connect, Controllers, block_on};
+use super::{AclChange, Resources, parse_principal};
+use crate::connect::{Connect, Controllers};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, print_out};
-use logbus_client::Cluster;
-use logbus_ops::acls::{self, Acl, Entry, Filter, Operation, PatternType, Permission};
-use logbus_ops::cluster::Side;
+use crate::output::Output;
+use logbus_ops::acls::{self, Acl, Entry, Operation, PatternType, Permission};
 
 /// Add ACLs that allow or deny operations
 #[derive(Debug, clap::Args)]
@@ -52,45 +50,8 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let wanted = self.requested_acls()?;
-        self.output.validate(&[(); 0], |_, _| table(&[]))?;
-        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
-        if self.dry_run {
-            return self.preview(&cluster, side, &wanted);
-        }
-        let outcomes = block_on(acls::add(&cluster, side, &wanted))??;
-        let mut added = Vec::new();
-        for (acl, result) in outcomes {
-            match result {
-                Ok(()) => added.push(acl),
-                Err(refusal) => CliError::from(refusal.about("the authorizer")).print(),
-            }
-        }
-        if self.output.is_table() {
-            added.iter().try_for_each(|acl| print_out(&format!("added {}\n", line(acl))))?;
-        } else {
-            self.output.show("added_acls", &added, || names(&added), |_, _| table(&added))?;
-        }
-        Ok(match added.len() {
-            n if n == wanted.len() => Exit::Done,
-            0 => Exit::Failed,
-            _ => Exit::Partly,
-        })
-    }
-
-    fn preview(&self, cluster: &Cluster, side: Side, wanted: &[Acl]) -> Result<Exit, CliError> {
-        // This fails on a cluster without an authorizer, as adding the ACLs would.
-        let existing = block_on(acls::list(cluster, side, &Filter::default()))??;
-        if !self.output.is_table() {
-            self.output.show("acls_to_add", wanted, || names(wanted), |_, _| table(wanted))?;
-            return Ok(Exit::Done);
-        }
-        for acl in wanted {
-            let suffix = if existing.contains(acl) { " (already exists)" } else { "" };
-            print_out(&format!("would add {}{suffix}\n", line(acl)))?;
-        }
-        print_out("Nothing was changed: leave out --dry-run to add.\n")?;
-        Ok(Exit::Done)
+        let change = AclChange::Create(self.requested_acls()?);
+        super::change(self.connect.cluster_or_controllers(&self.controllers)?, &self.output, change, self.dry_run)
     }
 
     fn requested_acls(&self) -> Result<Vec<Acl>, CliError> {

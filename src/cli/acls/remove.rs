@@ -1,11 +1,10 @@
 //! `logbus acls remove`.
 
-use super::{Resources, line, names, parse_principal, table};
-use crate::connect::{Connect, Controllers, block_on};
+use super::{AclChange, Resources, parse_principal};
+use crate::connect::{Connect, Controllers};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, print_out};
-use logbus_model::SortRows as _;
-use logbus_ops::acls::{self, Acl, Filter, Operation, PatternType, Permission};
+use crate::output::Output;
+use logbus_ops::acls::{Filter, Operation, PatternType, Permission};
 
 /// Remove ACLs (dry run without --yes)
 #[derive(Debug, clap::Args)]
@@ -46,44 +45,8 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let filters = self.filters()?;
-        self.output.validate(&[(); 0], |_, _| table(&[]))?;
-        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
-        let (mut found, mut failures): (Vec<Acl>, usize) = (Vec::new(), 0);
-        if self.yes {
-            for taken in block_on(acls::remove(&cluster, side, &filters))?? {
-                match taken {
-                    Ok(taken) => found.extend(taken),
-                    Err(refusal) => {
-                        failures += 1;
-                        CliError::from(refusal.about("the authorizer")).print();
-                    }
-                }
-            }
-        } else {
-            for filter in &filters {
-                found.extend(block_on(acls::list(&cluster, side, filter))??);
-            }
-        }
-        found.sort_rows();
-        found.dedup();
-        if self.output.is_table() {
-            let verb = if self.yes { "removed" } else { "would remove" };
-            found.iter().try_for_each(|acl| print_out(&format!("{verb} {}\n", line(acl))))?;
-            match (found.is_empty(), self.yes) {
-                (true, _) => print_out("No ACLs match; nothing was changed.\n")?,
-                (_, false) => print_out("Nothing was changed: add --yes to remove.\n")?,
-                _ => {}
-            }
-        } else {
-            let kind = if self.yes { "removed_acls" } else { "acls_to_remove" };
-            self.output.show(kind, &found, || names(&found), |_, _| table(&found))?;
-        }
-        Ok(match failures {
-            0 => Exit::Done,
-            n if n == filters.len() => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        let change = AclChange::Delete(self.filters()?);
+        super::change(self.connect.cluster_or_controllers(&self.controllers)?, &self.output, change, !self.yes)
     }
 
     fn filters(&self) -> Result<Vec<Filter>, CliError> {

@@ -5,10 +5,9 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::partitions::execute::{self, ExecuteArgs};
-use logbus_ops::OpsError;
+use logbus_actions::partitions::Goal;
 use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, gather};
-use logbus_ops::workflows::drain;
 
 /// Move all replicas off a broker
 #[derive(Debug, clap::Args)]
@@ -56,12 +55,7 @@ struct CommonArgs {
 
 impl DrainArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let broker = self.broker;
-        let plan = self
-            .common
-            .connect
-            .run(|cluster| async move { drain::plan(&cluster, broker).await.map_err(OpsError::from) })?;
-        self.common.run("drain", &plan)
+        self.common.run(Goal::Drain(self.broker))
     }
 }
 
@@ -76,7 +70,7 @@ impl RebalanceArgs {
             Plan::default()
         };
         if !self.leaders {
-            return common.run("rebalance", &plan);
+            return common.run(Goal::Rebalance(plan));
         }
         let plan = even_leaders(&layout, &plan);
         if !common.execute {
@@ -87,7 +81,7 @@ impl RebalanceArgs {
             }
             return Ok(Exit::Done);
         }
-        let exit = common.run("rebalance", &plan)?;
+        let exit = common.run(Goal::Rebalance(plan.clone()))?;
         // Reordering replicas takes effect at once, but a new replica cannot lead until it is in sync.
         if plan.replicas() > 0 && (exit != Exit::Done || !common.carrying.waits()) {
             note!("next: logbus partitions elect --all   once the reassignment has finished");
@@ -105,14 +99,7 @@ impl CommonArgs {
         })
     }
 
-    fn run(&self, operation: &str, plan: &Plan) -> Result<Exit, CliError> {
-        if self.execute {
-            return self.carrying.execute(&self.connect, &self.output, plan, &execute::undo_file(operation));
-        }
-        execute::show(plan, &self.output)?;
-        if !plan.moves.is_empty() && self.output.is_table() {
-            print_out("Nothing was changed: add --execute to start the reassignment.\n")?;
-        }
-        Ok(Exit::Done)
+    fn run(&self, goal: Goal) -> Result<Exit, CliError> {
+        self.carrying.run(&self.connect, &self.output, goal, (!self.execute).then_some("add --execute"))
     }
 }

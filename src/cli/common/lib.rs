@@ -7,6 +7,6 @@ pub mod lines;
 pub mod prompt;
 pub mod record_json;
 pub mod run_future;
-pub mod terminal;
 
 pub use exit::Exit;
+pub use logbus_text::terminal;

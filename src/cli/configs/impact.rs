@@ -1,104 +1,14 @@
 //! Shows the effects of config changes, for `configs`, `topics`, `plan` and `apply`.
 
-use std::collections::BTreeSet;
-
+use crate::confirm;
 use crate::error::CliError;
 use crate::output::{Output, print_out};
-use crate::{confirm, display};
-use logbus_model::SortRows as _;
-use logbus_ops::configs::impact::{Cause, Effective, Impact, MinIsrExcess, RecordsAtRisk, ValueChange};
-use logbus_ops::configs::{ResourceType, Source};
-
-/// Maximum number of topics listed in one warning. A broker default may affect thousands.
-const MAX_LISTED: usize = 20;
-
-/// The text that is shown instead of a sensitive value.
-pub const SECRET: &str = "(secret)";
-
-/// Formats a change as `retention.ms: 604800000 (7d, default) -> 1000 (1s)`.
-pub fn value_line(change: &ValueChange) -> String {
-    let [old, new] = old_and_new(change);
-    format!("{}: {old} -> {new}", change.name)
-}
-
-/// Formats the values before and after a change, with secrets masked.
-pub fn old_and_new(change: &ValueChange) -> [String; 2] {
-    [&change.old, &change.new].map(|value| match value {
-        _ if change.sensitive => SECRET.to_owned(),
-        Some(value) => value_text(change, value),
-        None => "(not set or unknown)".to_owned(),
-    })
-}
-
-fn value_text(change: &ValueChange, value: &Effective) -> String {
-    let readable = match value.value.trim().parse::<i64>() {
-        Ok(-2) if change.name.contains("local.retention.") => Some("same as the total retention".to_owned()),
-        Ok(-1) if change.name.contains("retention.") => Some("unlimited".to_owned()),
-        Ok(ms @ 1000..) if change.name.ends_with(".ms") => Some(display::millis(ms)),
-        Ok(bytes @ 1024..) if change.name.ends_with(".bytes") => Some(display::size(bytes)),
-        _ => None,
-    };
-    let notes: Vec<String> = readable.into_iter().chain(inherited_from(change, value).map(str::to_owned)).collect();
-    let text = if value.value.is_empty() { "\"\"" } else { &value.value };
-    if notes.is_empty() { text.to_owned() } else { format!("{text} ({})", notes.join(", ")) }
-}
-
-/// Returns the level that a value is inherited from, or `None` if it is set on the resource itself.
-pub fn inherited_from(change: &ValueChange, value: &Effective) -> Option<&'static str> {
-    let is_broker = change.resource.kind == ResourceType::Broker;
-    match value.source {
-        Source::Default => Some("default"),
-        Source::StaticBroker => Some("broker file"),
-        Source::DynamicBrokerDefault if !(is_broker && change.resource.name.is_empty()) => Some("all brokers"),
-        Source::DynamicBroker if !is_broker => Some("broker"),
-        _ => None,
-    }
-}
-
-fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
-    let (records, total) = (display::grouped(risk.records), display::grouped(risk.total_records));
-    let reason = match risk.cause {
-        Cause::RetentionMs(ms) => format!("older than {}", display::millis(ms)),
-        Cause::RetentionBytes(bytes) => format!("beyond {} per partition", display::size(bytes)),
-        Cause::Compaction => "all but the latest of each key".to_owned(),
-        Cause::MinCompactionLagMs(ms) => format!("superseded and older than {}", display::millis(ms)),
-        Cause::DeleteRetentionMs(ms) => format!("tombstones older than {}", display::millis(ms)),
-        _ => "no longer retained".to_owned(),
-    };
-    let reason = if risk.remote_size_estimated {
-        format!("{reason}; the size in remote storage is an estimate")
-    } else {
-        reason
-    };
-    let bound = if matches!(risk.cause, Cause::RetentionBytes(_)) { "about" } else { "up to" };
-    let counted = format!("{}: {bound} {records} of {total} records ({reason})", risk.topic);
-    let partitions = logbus_watch::format::plural(risk.uncounted_partitions, "partition", "partitions");
-    let uncounted = format!("{}: unknown number of records in {partitions} ({reason})", risk.topic);
-    let lines = [(risk.records > 0, counted), (risk.uncounted_partitions > 0, uncounted)];
-    lines.into_iter().filter_map(|(applies, line)| applies.then_some(line)).collect()
-}
-
-fn indented_list(mut lines: Vec<String>) -> String {
-    let more = lines.len().saturating_sub(MAX_LISTED);
-    lines.truncate(MAX_LISTED);
-    lines.extend((more > 0).then(|| format!("and {more} more")));
-    lines.iter().map(|line| format!("\n  {line}")).collect()
-}
-
-/// Describes the records that the changes remove, the largest loss first.
-pub fn removal_warning(impact: &Impact) -> Option<String> {
-    let mut risks: Vec<&RecordsAtRisk> = impact.at_risk.iter().collect();
-    risks.sort_rows_by_key(|risk| std::cmp::Reverse(risk.records));
-    let verb = if risks.iter().any(|risk| risk.records > 0) { "deletes" } else { "may delete" };
-    let lines = risks.into_iter().flat_map(risk_lines).chain(impact.uncounted.iter().cloned());
-    impact
-        .may_remove_records()
-        .then(|| format!("warning: this change {verb} records permanently:{}", indented_list(lines.collect())))
-}
+use logbus_actions::configs::impact::{min_isr_warning, removal_warning};
+use logbus_ops::configs::impact::Impact;
 
 /// Prints the warnings of an impact. In a table preview, the records at risk are part of the result and go to stdout.
 pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), CliError> {
-    match removal_warning(impact) {
+    match removal_warning(impact).map(|text| format!("warning: {text}")) {
         Some(text) if is_preview && output.is_table() && !output.is_arranged() => print_out(&format!("{text}\n"))?,
         Some(text) => note!("{text}"),
         None => {}
@@ -106,40 +16,8 @@ pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), Cl
     for text in &impact.notes {
         note!("note: {text}");
     }
-    warn_min_isr(&impact.min_isr);
-    warn_no_effect(&impact.no_effect);
+    min_isr_warning(&impact.min_isr).iter().chain(&impact.no_effect).for_each(|text| note!("warning: {text}"));
     Ok(())
-}
-
-/// Warns about configs that logbus stores but does not apply.
-pub fn warn_no_effect(warnings: &BTreeSet<String>) {
-    for text in warnings {
-        note!("warning: {text}");
-    }
-}
-
-/// Warns about topics whose `min.insync.replicas` exceeds their replication factor.
-pub fn warn_min_isr(excesses: &[MinIsrExcess]) {
-    if let Some(text) = min_isr_warning(excesses) {
-        note!("{text}");
-    }
-}
-
-/// Returns the text that [`warn_min_isr`] prints.
-pub fn min_isr_warning(excesses: &[MinIsrExcess]) -> Option<String> {
-    if excesses.is_empty() {
-        return None;
-    }
-    let line = |excess: &MinIsrExcess| {
-        let MinIsrExcess { topic, min_insync_replicas, replication_factor, .. } = excess;
-        format!("{topic}: min.insync.replicas={min_insync_replicas}, replication factor {replication_factor}")
-    };
-    Some(format!(
-        "warning: min.insync.replicas exceeds the replication factor:{}\n  \
-         Writes with acks=all fail while any replica is out of the ISR.\n  \
-         Older Kafka versions always reject them.",
-        indented_list(excesses.iter().map(line).collect())
-    ))
 }
 
 /// Returns whether to prompt before making the changes.

@@ -8,8 +8,10 @@ use crate::confirm;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_ops::configs::impact::preview;
-use logbus_ops::configs::{self, Change};
+use logbus_actions::configs::{AlterConfigs, impact::value_line, without_unit};
+use logbus_actions::{Context, Report, preview};
+use logbus_ops::configs::Change;
+use logbus_ops::configs::impact::Impact;
 
 /// Set configs
 #[derive(Debug, clap::Args)]
@@ -82,7 +84,7 @@ fn parse_change((name, value): (String, String)) -> (String, Change) {
     match (name.strip_suffix('+'), name.strip_suffix('-')) {
         (Some(name), _) => (name.to_owned(), Change::Append(value)),
         (_, Some(name)) => (name.to_owned(), Change::Subtract(value)),
-        _ => (name, Change::Set(value)),
+        _ => (name.clone(), Change::Set(without_unit(&name, value))),
     }
 }
 
@@ -93,38 +95,34 @@ fn apply(
     changes: Vec<(String, Change)>,
     Mode { dry_run, yes }: Mode,
 ) -> Result<Exit, CliError> {
-    let proposed = &[(subject.resource(), changes)];
-    let [(resource, changes)] = proposed;
+    let resource = subject.resource();
     let mut actions = Actions::new(output, "alter", resource.kind.name(), dry_run)?;
-    let alter = |validate_only| {
-        let result =
-            connect.run(|cluster| async move { configs::alter(&cluster, resource, changes, validate_only).await });
-        let hint = format!("`{}` lists the configs and their values", subject.describe_command());
-        result.map_err(|e| if e.has_hint() { e } else { e.with_hint(hint) })
+    let action = AlterConfigs { resource: resource.clone(), changes, measures_impact: true };
+    let values =
+        |effects: &Impact| -> Vec<_> { effects.values.iter().map(|v| format!("  {}", value_line(v))).collect() };
+    let mut was_shown = false;
+    let (report, effects) = if dry_run || yes || !confirm::is_interactive() {
+        connect.act(action, dry_run)?
+    } else {
+        let previewed = connect.run(|cluster| async move { preview(&Context::new(cluster), action).await })?;
+        was_shown = previewed.output.may_remove_records() && previewed.report.denied.is_none();
+        if was_shown {
+            note!("about to change the configs of {resource}\n{}", values(&previewed.output).join("\n"));
+            impact::warn(&previewed.output, output, false)?;
+            confirm::ask("Apply this change?")?;
+        }
+        connect.run(|cluster| async move { previewed.run(&Context::new(cluster)).await })?
     };
-    let effects =
-        connect.run_with_spinner("checking the effect", |cluster| async move { preview(&cluster, proposed).await })?;
-    let values: Vec<String> = effects.values.iter().map(|value| format!("  {}", impact::value_line(value))).collect();
-    let names = changes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
-    let needs_prompt = !dry_run && impact::needs_confirmation(&effects, yes);
-    if needs_prompt {
-        alter(true)?;
-        note!("about to change {names} of {resource}\n{}", values.join("\n"));
-        impact::warn(&effects, output, false)?;
-        confirm::ask("Apply this change?")?;
-    }
-    alter(dry_run)?;
-    let verb = if dry_run { "would change" } else { "changed" };
-    let name = if resource.name.is_empty() { "(default)" } else { &resource.name };
-    actions.succeeded(name, &format!("{verb} {names} of {resource}"))?;
+    actions.succeeded(if resource.name.is_empty() { "(default)" } else { &resource.name }, &report.lines[0])?;
     if dry_run || effects.may_remove_records() {
         actions.detail("changes", json!(effects.values));
         actions.detail("records_at_risk", json!(effects.at_risk));
         actions.detail("uncounted_risks", json!(effects.uncounted));
     }
-    if !needs_prompt {
-        values.iter().try_for_each(|line| actions.print(line))?;
+    if !was_shown {
+        values(&effects).iter().try_for_each(|line| actions.print(line))?;
         impact::warn(&effects, output, dry_run)?;
     }
-    actions.finish("leave out --dry-run to apply the change")
+    let rest = Report { lines: Vec::new(), warnings: Vec::new(), ..report };
+    actions.finish_with(&rest, "leave out --dry-run to apply the change")
 }

@@ -1,11 +1,11 @@
 //! `logbus connect describe`.
 
-use super::list::overall_state;
 use super::options::{Workers, wait_for};
 use super::short_class;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
+use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::{cell, for_out};
 use logbus_connect::{Connector, State, health};
 

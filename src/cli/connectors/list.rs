@@ -5,9 +5,9 @@ use super::short_class;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
+use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::cell;
 use logbus_connect::{Connector, State, health};
-use logbus_model::plural;
 
 /// List connectors with their state, and the cause of each failure
 #[derive(Debug, clap::Args)]
@@ -44,15 +44,6 @@ impl Args {
         }
         text
     }
-}
-
-/// Returns the state to show. Connect reports a connector as `RUNNING` even if all its tasks have failed.
-pub(super) fn overall_state(connector: &Connector) -> String {
-    let tasks = |state| {
-        let count = connector.tasks_in(state).count();
-        (count > 0 && connector.state != State::Failed).then(|| format!("{} {state}", plural(count, "task")))
-    };
-    tasks(State::Failed).or_else(|| tasks(State::Unassigned)).unwrap_or_else(|| connector.state.to_string())
 }
 
 fn table(connectors: &[Connector], wide: bool) -> Table {

@@ -9,8 +9,9 @@ use std::time::Duration;
 use crate::connect::{Connect, block_on};
 use crate::error::CliError;
 use crate::{display, progress};
+use logbus_actions::Context;
 use logbus_connect::ConnectClient;
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, shell_word};
 
 /// Far more than Connect can store: a config is one Kafka record.
 const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -56,6 +57,15 @@ impl Workers {
             )
         })?;
         Ok(client.with_timeout(self.timeout))
+    }
+
+    /// Returns the context for actions on connectors.
+    pub fn context(&self) -> Result<Context, CliError> {
+        let context =
+            Connect::new(None, self.profile.clone(), self.command_config.clone()).context_without_brokers()?;
+        let url: String =
+            self.url.connect_url.iter().map(|url| format!(" --connect-url {}", shell_word(url))).collect();
+        Ok(Context { connect: Some(self.client()?), command_options: url + &context.command_options, ..context })
     }
 
     /// Starts a suggested command that selects the same cluster.

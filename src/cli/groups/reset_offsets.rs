@@ -6,25 +6,25 @@ use std::time::Duration;
 
 use rustix::fs::{FileType, XattrFlags, fsetxattr, fstat, getxattr};
 
-use super::{describe_command, undo_hint};
+use super::describe_command;
+use crate::actions::print_notes;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::style::Style;
 use crate::table::Table;
+use logbus_actions::groups::{OffsetChanges, Reset, ResetOffsets};
 use logbus_client::read_text;
-use logbus_model::{TimestampMs, plural};
+use logbus_model::TimestampMs;
 use logbus_ops::groups::origin::Origin;
-use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::reset::{self, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{Member, describe_one};
-use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
+use logbus_ops::times;
 
 /// The extended attribute of an exported file that holds the cluster and topic IDs.
 const ORIGIN_ATTRIBUTE: &str = "user.logbus.origin";
 /// `XATTR_SIZE_MAX` of Linux.
 const MAX_ATTRIBUTE_BYTES: usize = 65_536;
-use logbus_ops::{OpsError, times};
 
 /// Reset a group's offsets; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
@@ -156,56 +156,37 @@ impl Args {
                     .with_hint(format!("`{}` shows the group's topics", describe_command(&self.group))));
             }
         };
-        let (group, execute) = (self.group.clone(), self.execute || self.yes);
-        let plan =
-            self.connect.run(|cluster| async move { offset_reset::plan(&cluster, &group, &scope, &to).await })?;
+        let empty = ResetPlan { group: self.group.clone(), state: String::new(), moves: Vec::new() };
+        self.output.validate(&empty, |_, _| Table::new(&Reset::COLUMNS))?;
+        let action = ResetOffsets { group: empty.group, scope, to, evict: self.evict, undo_file: self.backup.clone() };
+        let runs = self.yes || self.execute && !self.evict;
+        let (mut report, reset) = self.connect.act(action, !runs)?;
+        let plan = &reset.plan;
         if let Some(text) = &file {
-            self.warn_about_origin(&self.to.origin(text), &plan)?;
+            self.warn_about_origin(&self.to.origin(text), plan)?;
         }
-        let has_changes = plan.moves.iter().any(|m| m.change() != Some(0));
-        if execute && has_changes {
-            self.output.validate(&plan, |_, style| table(&plan, style))?;
-            if self.evict && !self.yes {
-                return self.preview_eviction();
-            }
-            let members = if self.evict { ActiveMembers::Evict } else { ActiveMembers::Reject };
-            let (plan, backup) = (&plan, self.backup.as_deref());
-            let changed = self
-                .connect
-                .run(|cluster| async move { offset_reset::apply(&cluster, plan, members, backup).await })?;
-            match &changed.evicted[..] {
-                _ if !self.evict => {}
-                [] => note!("the group had no members to remove"),
-                evicted => note!("removed members: {}", evicted.join(", ")),
-            }
-            note!("{}", undo_hint(&changed.undo_file));
+        if self.execute && !runs && report.has_changes {
+            return self.preview_eviction();
         }
+        report.lines.iter().skip(1).for_each(|line| note!("{line}"));
         if self.export {
-            print_out(&reset::to_csv(&plan))?;
-            self.export_origin(&plan)?;
-            return Ok(Exit::Done);
+            print_out(&reset::to_csv(plan))?;
+            self.export_origin(plan)?;
+            return Ok(print_notes(&report));
         }
         let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
-        self.output.show("reset-offsets", &plan, names, |_, style| table(&plan, style))?;
-        if !execute && has_changes {
-            // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
-            let group = &plan.group;
-            match self
-                .connect
-                .run(|cluster| async move { Ok::<_, CliError>(reset::check_inactive(&cluster, group).await) })?
-            {
-                Err(OpsError::Blocked { message, .. }) if !self.dry_run => note!("{message}"),
-                other => other?,
-            }
+        self.output.show("reset-offsets", plan, names, |_, style| reset.table(style))?;
+        // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
+        if let Some(error) = report.blocked.take_if(|_| self.dry_run && report.has_changes) {
+            return Err(error.into());
         }
+        let exit = print_notes(&report);
         if self.output.is_table() {
-            print_out(&summary(&plan, execute))?;
+            print_out(&summary(&reset.changes, self.execute || self.yes))?;
         }
-        Ok(Exit::Done)
+        Ok(exit)
     }
-}
 
-impl Args {
     fn origin_of(&self, plan: &ResetPlan) -> Result<Origin, CliError> {
         let mut topics: Vec<String> = plan.moves.iter().map(|m| m.topic.clone()).collect();
         topics.dedup();
@@ -255,93 +236,12 @@ impl Args {
     }
 }
 
-fn change(m: &OffsetReset, style: Style) -> String {
-    match m.change() {
-        None => display::EMPTY.into(),
-        Some(0) => "0".into(),
-        Some(n) if n > 0 => format!("+{} skipped", style.grouped(n)),
-        Some(n) => format!("{} replayed", style.grouped(n)),
-    }
-}
-
-fn note(m: &OffsetReset, style: Style) -> String {
-    match (m.note, m.time_ms) {
-        (Some(ClampReason::PastEnd), _) => "clamped to the log end offset".into(),
-        (Some(ClampReason::BeforeStart), _) => "clamped to the log start offset".into(),
-        (Some(ClampReason::NothingThatLate), _) => "log end offset (no later record)".into(),
-        (None, Some(ms)) if ms >= 0 => style.time_millis(ms),
-        _ => display::EMPTY.into(),
-    }
-}
-
-/// Returns a table of old and new offsets, with one row per partition.
-pub fn table(plan: &ResetPlan, style: Style) -> Table {
-    let mut table = Table::new(&["TOPIC", ">P", ">COMMITTED", ">NEW", ">CHANGE", "TIME OF NEW OFFSET"]);
-    for m in &plan.moves {
-        table.row([
-            m.topic.clone(),
-            m.partition.to_string(),
-            display::or_empty(m.committed, |n| style.grouped(n)),
-            style.grouped(m.new),
-            change(m, style),
-            note(m, style),
-        ]);
-    }
-    table
-}
-
-/// Describes the effect of a reset, as a phrase that follows "would" or "done:".
-pub fn describe_effect(plan: &ResetPlan) -> String {
-    let changes = || plan.moves.iter().filter_map(OffsetReset::change);
-    let skipped: i64 = changes().filter(|n| *n > 0).sum();
-    let replayed: i64 = changes().filter(|n| *n < 0).sum();
-    let moved = plan.moves.iter().filter(|m| m.change() != Some(0)).count();
-    let mut parts = Vec::new();
-    if skipped > 0 {
-        parts.push(format!("skip {}", plural(display::grouped(skipped), "record")));
-    }
-    if replayed < 0 {
-        parts.push(format!("replay {}", plural(display::grouped(-replayed), "record")));
-    }
-    match (parts.is_empty(), moved) {
-        (true, 0) => "change nothing".to_owned(),
-        (true, n) => format!("set {}", plural(n, "offset")),
-        (false, n) => format!("{} in {}", parts.join(" and "), plural(n, "partition")),
-    }
-}
-
-fn summary(plan: &ResetPlan, executed: bool) -> String {
-    let effect = describe_effect(plan);
-    if executed {
-        let is_skip_or_replay = plan.moves.iter().any(|m| m.change().is_some_and(|records| records != 0));
-        if is_skip_or_replay { format!("done: the group will {effect}.\n") } else { format!("done: {effect}.\n") }
-    } else if plan.moves.iter().all(|m| m.change() == Some(0)) {
-        "would change nothing.\n".to_owned()
-    } else {
-        format!("would {effect}. Nothing was changed: add --execute to apply.\n")
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn one(committed: Option<i64>, new: i64) -> OffsetReset {
-        OffsetReset { topic: "t".into(), partition: 0, committed, new, time_ms: None, note: None }
-    }
-
-    #[test]
-    fn summary_counts_skipped_and_replayed_records() {
-        let plan =
-            ResetPlan { group: "g".into(), state: "Empty".into(), moves: vec![one(Some(5), 1_005), one(Some(9), 2)] };
-        assert_eq!(
-            summary(&plan, false),
-            "would skip 1,000 records and replay 7 records in 2 partitions. \
-             Nothing was changed: add --execute to apply.\n"
-        );
-        assert_eq!(change(&plan.moves[0], Style::Human), "+1,000 skipped");
-        assert_eq!(change(&plan.moves[1], Style::Human), "-7 replayed");
-        let fresh = ResetPlan { moves: vec![one(None, 0)], ..plan };
-        assert_eq!(summary(&fresh, true), "done: set 1 offset.\n");
+fn summary(changes: &OffsetChanges, executed: bool) -> String {
+    let effect = changes.effect();
+    match executed {
+        true if changes.skipped_and_replayed() == (0, 0) => format!("done: {effect}.\n"),
+        true => format!("done: the group will {effect}.\n"),
+        false if changes.changed().next().is_none() => format!("would {effect}.\n"),
+        false => format!("would {effect}. Nothing was changed: add --execute to apply.\n"),
     }
 }

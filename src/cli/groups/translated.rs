@@ -1,9 +1,9 @@
 //! The output about translated group offsets, for `backup restore` and `copy`.
 
-use super::undo_hint;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::table::Table;
+use logbus_actions::Undo;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_model::plural;
 use logbus_ops::groups::translated::{GroupTranslation, TranslationState};
@@ -35,8 +35,8 @@ pub fn render(groups: &[GroupTranslation], wide: bool) -> String {
 /// Reports undo files and the groups that were not moved. Returns [`Exit::Partly`] if a group was skipped.
 pub fn report_problems(groups: &[GroupTranslation]) -> Exit {
     for group in groups {
-        if let Some(file) = &group.undo_file {
-            note!("{}", undo_hint(file));
+        if let Some(hint) = group.undo_file.clone().and_then(|file| Undo::Offsets(file).hint()) {
+            note!("{hint}");
         }
         if let count @ 1.. = group.ahead().count() {
             let (name, partitions) = (line_for_err(&group.group), plural(count, "partition"));

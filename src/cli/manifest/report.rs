@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::subjects::SubjectRow;
-use crate::configs::impact;
 use crate::error::CliError;
 use crate::output::{Output, print_out};
 use crate::table::Table;
+use logbus_actions::configs::impact;
 use logbus_cli_common::terminal;
 use logbus_ops::configs::ResourceType;
 use logbus_ops::configs::impact::{Effective, Impact, RecordsAtRisk, ValueChange};

@@ -1,30 +1,25 @@
 //! Shared by all commands that reassign replicas: shows a plan, and executes it with a throttle, an undo file and a
 //! progress bar.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use crate::actions::Actions;
+use crate::actions::{Actions, print_notes};
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::style::Style;
-use crate::table::Table;
+use logbus_actions::Undo;
+use logbus_actions::partitions::reassign::{Goal, Reassign, Reassignment, summary, table};
+use logbus_actions::partitions::throttle::down_broker_lines;
 use logbus_cli_common::terminal;
-use logbus_client::{At, read_text};
 use logbus_model::{SuggestedCommand, plural};
-use logbus_ops::configs::impact::min_isr_above;
-use logbus_ops::reassign::apply::{self, ProgressUpdate, StartOptions};
-use logbus_ops::reassign::prior_throttles::PriorThrottles;
-use logbus_ops::reassign::throttle::Limits;
-use logbus_ops::reassign::{Plan, file, name};
+use logbus_ops::reassign::apply::{self, ProgressUpdate};
+use logbus_ops::reassign::{Plan, name};
 
-/// Plan size from which a missing throttle causes a warning. Smaller copies finish before a throttle would matter.
-const UNTHROTTLED_WARNING_BYTES: u64 = 50_000_000;
+pub use logbus_actions::partitions::throttle::parse_rate;
 
 /// Flags that control how a reassignment is executed.
 #[derive(Clone, Debug, clap::Args)]
@@ -41,14 +36,6 @@ pub struct ExecuteArgs {
     /// Wait for the reassignment to finish (the default)
     #[arg(long, conflicts_with = "no_wait", help_heading = "Reassignment")]
     wait: bool,
-}
-
-/// Parses a rate such as `50MB` or `50MB/s`. Brokers require at least 1 byte per second.
-pub fn parse_rate(text: &str) -> Result<u64, String> {
-    match display::parse_size(text.trim().trim_end_matches("/s"))? {
-        0 => Err("the rate must be above 0, or replication would stop".to_owned()),
-        rate => Ok(rate),
-    }
 }
 
 #[derive(Serialize)]
@@ -69,110 +56,39 @@ pub fn show(plan: &Plan, output: &Output) -> Result<(), CliError> {
     if output.is_table() { print_out(&format!("{}\n", summary(plan))) } else { Ok(()) }
 }
 
-/// Builds the table of a plan, with one row per partition.
-pub fn table(plan: &Plan, style: Style) -> Table {
-    let mut table = Table::new(&["TOPIC", ">P", "FROM", "TO", ">COPIES", ">SIZE"]);
-    for m in &plan.moves {
-        table.row([
-            m.topic.clone(),
-            m.partition.to_string(),
-            display::ids(&m.from),
-            display::ids(&m.to),
-            m.adding().count().to_string(),
-            style.size(i64::try_from(m.bytes).unwrap_or(i64::MAX)),
-        ]);
-    }
-    table
-}
-
-/// Summarizes a plan in one line.
-pub fn summary(plan: &Plan) -> String {
-    let bytes = display::size(i64::try_from(plan.bytes()).unwrap_or(i64::MAX));
-    format!("{}, {} to copy, {bytes}", plural(plan.moves.len(), "partition"), plural(plan.replicas(), "replica"))
-}
-
-/// Reads the throttles that an undo file recorded before its reassignment. Returns `None` for any other plan.
-pub fn read_prior_throttles(path: &Path) -> Result<Option<PriorThrottles>, CliError> {
-    read(path)?;
-    let text = read_text(path).map_err(|e| CliError::file("read", path, &e))?;
-    Ok(file::prior_throttles(&text))
-}
-
-/// Reads a plan from a file.
-pub fn read(path: &Path) -> Result<BTreeMap<At, Vec<i32>>, CliError> {
-    let text = read_text(path).map_err(|e| CliError::file("read", path, &e))?;
-    let entries = file::parse(&text).and_then(|entries| file::check(&entries).map(|()| entries)).map_err(|e| {
-        CliError::failed(format!("{} is not a valid reassignment plan: {e}", path.display()))
-            .with_hint("`logbus partitions reassign plan --out FILE` generates one")
-    })?;
-    if let Some(((at, id), dir)) = file::log_dirs(&entries).into_iter().next() {
-        let message = format!("{}: the plan moves {} on broker {id} to log directory {dir}", path.display(), name(&at));
-        return Err(CliError::failed(message)
-            .with_hint("use `logbus partitions move-dir` to move replicas between log directories"));
-    }
-    Ok(file::replicas(&entries))
-}
-
-/// Warns if the plan leaves a topic with fewer replicas than its `min.insync.replicas`.
-pub fn warn_min_isr(connect: &Connect, plan: &Plan) -> Result<(), CliError> {
-    let mut factors: BTreeMap<String, usize> = BTreeMap::new();
-    for shrinking in plan.moves.iter().filter(|m| m.to.len() < m.from.len()) {
-        let factor = factors.entry(shrinking.topic.clone()).or_insert(usize::MAX);
-        *factor = shrinking.to.len().min(*factor);
-    }
-    if !factors.is_empty() {
-        let excesses = connect.run(|cluster| async move { min_isr_above(&cluster, &factors).await })?;
-        crate::configs::impact::warn_min_isr(&excesses);
-    }
-    Ok(())
-}
-
 impl ExecuteArgs {
-    /// Returns whether [`ExecuteArgs::execute`] waits for the reassignment to finish.
+    /// Returns whether [`ExecuteArgs::run`] waits for the reassignment to finish.
     pub fn waits(&self) -> bool {
         !self.no_wait
     }
 
-    /// Executes a plan. The undo file is written to `undo` unless `--undo` was given.
-    pub fn execute(&self, connect: &Connect, output: &Output, plan: &Plan, undo: &Path) -> Result<Exit, CliError> {
+    /// Runs a reassignment. With `apply_hint`, which says how to run it, only shows its plan.
+    pub fn run(
+        &self,
+        connect: &Connect,
+        output: &Output,
+        goal: Goal,
+        apply_hint: Option<&str>,
+    ) -> Result<Exit, CliError> {
+        let beside_plan =
+            if let Goal::File(plan) = &goal { Some(plan.with_added_extension("undo.json")) } else { None };
+        let action = Reassign { goal, throttle: self.throttle, undo_file: self.undo.clone().or(beside_plan) };
+        let Some(apply_hint) = apply_hint else { return self.execute(connect, output, action) };
+        let (report, Reassignment { plan, .. }) = connect.act(action, true)?;
+        show(&plan, output)?;
+        if report.has_changes && output.is_table() {
+            print_out(&format!("Nothing was changed: {apply_hint} to start the reassignment.\n"))?;
+        }
+        Ok(print_notes(&report))
+    }
+
+    fn execute(&self, connect: &Connect, output: &Output, action: Reassign) -> Result<Exit, CliError> {
         let mut actions = Actions::new(output, "move", "partition", false)?;
-        if plan.moves.is_empty() {
-            actions.print("No reassignment is needed.")?;
-            return actions.finish("");
-        }
-        let undo = self.undo.as_deref().unwrap_or(undo);
-        let options = StartOptions { throttle: self.throttle, undo };
-        if self.throttle.is_none() && plan.bytes() >= UNTHROTTLED_WARNING_BYTES {
-            note!("warning: copying without a throttle can slow down clients; see --throttle");
-        }
-        let bar = Bar::new(plan.bytes());
-        let undo_hint = format!("to undo: {}", SuggestedCommand::new("partitions reassign apply").arg(undo.display()));
-        let interrupted = connect.run(|cluster| async move {
-            let throttle = apply::start(&cluster, plan, options).await?;
-            if self.no_wait {
-                return Ok::<_, CliError>(false);
-            }
-            tokio::select! {
-                done = apply::finish(&cluster, plan, throttle.as_ref(), |seen| bar.update(seen)) => {
-                    bar.finish();
-                    print_down_brokers(&done?);
-                    Ok(false)
-                }
-                _ = tokio::signal::ctrl_c() => {
-                    bar.finish();
-                    Ok(true)
-                }
-            }
-        });
-        let interrupted = match interrupted {
-            Ok(interrupted) => interrupted,
-            // The user needs the undo command most after a failure, so print it if the file was written.
-            Err(error) if undo.exists() => {
-                note!("{undo_hint}");
-                return Err(error);
-            }
-            Err(error) => return Err(error),
-        };
+        let (report, Reassignment { plan, throttle }) = &connect.act(action, false)?;
+        let Some(undo) = report.undo.as_ref().and_then(Undo::file) else { return actions.finish_with(report, "") };
+        // The user needs the undo command most after a failure, so it is printed before the wait.
+        let started = print_notes(report);
+        let interrupted = !self.no_wait && wait(connect, plan, throttle.as_ref())?;
         let in_progress = self.no_wait || interrupted;
         if in_progress {
             actions.mark_in_progress();
@@ -181,7 +97,6 @@ impl ExecuteArgs {
         actions.all_succeeded("partition", plan.moves.iter().map(|m| name(&m.at())));
         actions.print(&format!("{verb}: {}", summary(plan)))?;
         actions.finish("")?;
-        note!("{undo_hint}");
         if in_progress {
             let status = SuggestedCommand::new("partitions reassign status");
             match self.throttle {
@@ -192,44 +107,27 @@ impl ExecuteArgs {
                 None => note!("next: {status}   shows the progress"),
             }
         }
-        Ok(if interrupted { Exit::Partly } else { Exit::Done })
+        Ok(if interrupted {
+            Exit::Partly
+        } else if self.no_wait {
+            started
+        } else {
+            Exit::Done
+        })
     }
 }
 
-/// Returns an undo file name that no earlier reassignment has used.
-pub fn undo_file(operation: &str) -> PathBuf {
-    logbus_ops::undo::file(operation)
-}
-
-/// Reports the brokers that were down and still have the throttle of a finished reassignment.
-fn print_down_brokers(cleared: &Limits) {
-    down_broker_lines(cleared).iter().for_each(|line| note!("{line}"));
-}
-
-fn down_broker_lines(cleared: &Limits) -> Vec<String> {
-    let line = |id: &i32| {
-        format!(
-            "broker {id} is down and still has its throttle rate, which has no effect now. When it is back, run: \
-             logbus brokers throttle --clear --broker {id}"
-        )
-    };
-    cleared.down.iter().map(line).collect()
-}
-
-/// Prints which throttles were removed, if any.
-pub fn print_cleared(cleared: &Limits) {
-    cleared_lines(cleared).iter().for_each(|line| note!("{line}"));
-}
-
-/// Describes the removed throttles, and the brokers that still have one, one per line.
-pub fn cleared_lines(cleared: &Limits) -> Vec<String> {
-    let mut lines = down_broker_lines(cleared);
-    if !cleared.moved_topics.is_empty() {
-        let topics = cleared.moved_topics.iter().map(String::as_str).collect::<Vec<_>>().join(",");
-        let brokers: Vec<i32> = cleared.brokers.keys().copied().collect();
-        lines.push(format!("removed the throttle from topics {topics} and brokers {}", display::ids(&brokers)));
-    }
-    lines
+/// Waits for the end of a reassignment, and verifies it. Returns whether the user interrupted the wait.
+fn wait(connect: &Connect, plan: &Plan, throttle: Option<&apply::Throttle>) -> Result<bool, CliError> {
+    let bar = Bar::new(plan.bytes());
+    let cleared = connect.run(async |cluster| {
+        tokio::select! {
+            cleared = apply::finish(&cluster, plan, throttle, |seen| bar.update(seen)) => cleared.map(Some),
+            _ = tokio::signal::ctrl_c() => Ok(None),
+        }
+    });
+    bar.finish();
+    Ok(cleared?.inspect(|cleared| down_broker_lines(cleared).iter().for_each(|line| note!("{line}"))).is_none())
 }
 
 /// A progress bar that is drawn only on a terminal.
@@ -268,19 +166,5 @@ impl Bar {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_rates_and_rejects_zero() {
-        assert_eq!(
-            [parse_rate("50MB"), parse_rate("50MB/s"), parse_rate("1MiB")],
-            [Ok(50_000_000), Ok(50_000_000), Ok(1 << 20)]
-        );
-        assert!(parse_rate("0").is_err() && parse_rate("fast").is_err());
     }
 }

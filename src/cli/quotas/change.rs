@@ -1,12 +1,11 @@
 //! `logbus quotas set` and `unset`.
 
-use super::{Entity, entity_text};
+use super::Entity;
 use crate::actions::Actions;
 use crate::connect::Connect;
-use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_ops::quotas;
+use logbus_actions::quotas::{AlterQuotas, parse_value};
 
 /// Set quotas
 #[derive(Debug, clap::Args)]
@@ -58,14 +57,9 @@ impl UnsetArgs {
 }
 
 /// Parses `NAME=VALUE`. A byte rate may be written as a size, such as `1MiB`.
-pub fn parse_limit(text: &str) -> Result<(String, f64), String> {
+fn parse_limit(text: &str) -> Result<(String, f64), String> {
     let (name, value) = crate::configs::parse_pair(text)?;
-    let number = value.parse().ok().filter(|n: &f64| n.is_finite());
-    let size = || display::parse_size(&value).ok().filter(|_| name.ends_with("byte_rate")).map(|bytes| bytes as f64);
-    match number.or_else(size) {
-        Some(limit) => Ok((name, limit)),
-        None => Err(format!("{value} is not a number")),
-    }
+    parse_value(&name, &value).map(|limit| (name, limit))
 }
 
 fn apply(
@@ -75,16 +69,9 @@ fn apply(
     changes: Vec<(String, Option<f64>)>,
     dry_run: bool,
 ) -> Result<Exit, CliError> {
-    let parts = entity.parts();
-    let (entity_name, names) =
-        (entity_text(&parts), changes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", "));
-    let mut actions = Actions::new(output, "alter", "quota", dry_run)?;
-    let result = connect.run(|cluster| async move { quotas::alter(&cluster, &parts, &changes, dry_run).await });
-    let hint = "`logbus quotas set --help` lists the quota names";
-    result.map_err(|e: CliError| if e.has_hint() { e } else { e.with_hint(hint) })?;
-    let verb = if dry_run { "would change" } else { "changed" };
-    actions.succeeded(&entity_name, &format!("{verb} {names} of {entity_name}"))?;
-    actions.finish("leave out --dry-run to apply the change")
+    let actions = Actions::new(output, "alter", "quota", dry_run)?;
+    let (report, ()) = connect.act(AlterQuotas { entity: entity.parts(), changes }, dry_run)?;
+    actions.finish_with(&report, "leave out --dry-run to apply the change")
 }
 
 #[cfg(test)]

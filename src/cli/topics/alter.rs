@@ -5,16 +5,10 @@ use crate::configs::set::{self, Mode};
 use crate::configs::{self, ConfigResourceArgs};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, print_out};
-use crate::partitions::execute::{self, ExecuteArgs};
-use logbus_model::plural;
-use logbus_ops::Outcome;
-use logbus_ops::reassign::{apply, gather, plan};
-use logbus_ops::topics::{self, NewPartitions};
-
-/// The consequence of adding partitions.
-pub const KEY_MAPPING_NOTE: &str =
-    "adding partitions changes which partition a key maps to; records are ordered only within a partition";
+use crate::output::Output;
+use crate::partitions::execute::ExecuteArgs;
+use logbus_actions::partitions::Goal;
+use logbus_actions::topics::AddPartitions;
 
 /// Change a topic's partition count, replication factor or configs
 #[derive(Debug, clap::Args)]
@@ -58,47 +52,11 @@ impl Args {
             );
         }
         if let Some(factor) = self.replication_factor {
-            return self.set_replication_factor(usize::from(factor));
+            let goal = Goal::ReplicationFactor(self.topic, factor.into());
+            return self.carrying.run(&self.connect, &self.output, goal, self.dry_run.then_some("leave out --dry-run"));
         }
-        let count = self.partitions.unwrap_or_default();
-        let wanted = [NewPartitions { topic: self.topic.clone(), count, assignment: Vec::new() }];
-        let mut actions = Actions::new(&self.output, "alter", "topic", self.dry_run)?;
-        let outcomes = self
-            .connect
-            .run(|cluster| async move { topics::create_partitions(&cluster, &wanted, self.dry_run).await })?;
-        for Outcome { name, result } in &outcomes {
-            match result {
-                Ok(()) => {
-                    actions.succeeded(name, &partitions_summary(name, count, self.dry_run))?;
-                    note!("note: {KEY_MAPPING_NOTE}");
-                }
-                Err(refusal) => actions.failed(name, &super::topic_error("alter", name, refusal)),
-            }
-        }
-        actions.finish("leave out --dry-run to add the partitions")
+        let actions = Actions::new(&self.output, "alter", "topic", self.dry_run)?;
+        let action = AddPartitions { topic: self.topic, count: self.partitions.unwrap_or_default() };
+        actions.finish_with(&self.connect.act(action, self.dry_run)?.0, "leave out --dry-run to add the partitions")
     }
-
-    fn set_replication_factor(self, factor: usize) -> Result<Exit, CliError> {
-        let names = [self.topic.clone()];
-        let planned = self.connect.run(|cluster| async move {
-            apply::nothing_moves(&cluster).await?;
-            Ok::<_, CliError>(plan::replication_factor(&gather(&cluster, Some(&names)).await?, factor))
-        });
-        let plan = planned?.map_err(logbus_ops::OpsError::from)?;
-        execute::warn_min_isr(&self.connect, &plan)?;
-        if self.dry_run {
-            execute::show(&plan, &self.output)?;
-            if !plan.moves.is_empty() && self.output.is_table() {
-                print_out("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
-            }
-            return Ok(Exit::Done);
-        }
-        self.carrying.execute(&self.connect, &self.output, &plan, &execute::undo_file(&self.topic))
-    }
-}
-
-/// Describes a topic's new partition count.
-pub fn partitions_summary(name: &str, count: i32, dry_run: bool) -> String {
-    let verb = if dry_run { "would have" } else { "now has" };
-    format!("topic {name} {verb} {}", plural(count, "partition"))
 }

@@ -1,13 +1,15 @@
 //! `logbus topics create`.
 
+use crate::actions::{print_lines, print_notes};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, print_out};
+use crate::output::Output;
 use crate::table::Table;
-use logbus_model::{ErrorCode, plural};
+use logbus_actions::configs::without_unit;
+use logbus_actions::topics::CreateTopics;
+use logbus_model::ErrorCode;
 use logbus_ops::Outcome;
-use logbus_ops::configs::no_effect;
-use logbus_ops::topics::{self, CreatedTopic, NewTopic};
+use logbus_ops::topics::{CreatedTopic, NewTopic};
 
 /// Create topics
 #[derive(Debug, clap::Args)]
@@ -55,47 +57,27 @@ impl Args {
             partitions: self.partitions,
             replication_factor: self.replication_factor,
             assignment: self.assignment.clone().map_or_else(Vec::new, |a| a.0),
-            configs: self.configs.clone(),
+            configs: self
+                .configs
+                .iter()
+                .map(|(name, value)| (name.clone(), without_unit(name, value.clone())))
+                .collect(),
         };
-        let wanted: Vec<NewTopic> = self.names.iter().map(new).collect();
-        let dry_run = self.dry_run;
+        let action = CreateTopics { topics: self.names.iter().map(new).collect(), if_not_exists: self.if_not_exists };
         self.output.validate(&[(); 0], |_, _| table(&[]))?;
-        let configs = &self.configs;
-        let ((outcomes, min_isr), warnings) = self.connect.run(|cluster| async move {
-            let created = topics::create_checking_min_isr(&cluster, &wanted, dry_run).await?;
-            Ok::<_, logbus_ops::OpsError>((created, no_effect::of_new_topics(&cluster, configs).await))
-        })?;
-        crate::configs::impact::warn_no_effect(&warnings);
-        crate::configs::impact::warn_min_isr(&min_isr);
-        let (existing, outcomes): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(|outcome| {
-            let exists = outcome.result.as_ref().is_err_and(|r| r.code == ErrorCode::TopicAlreadyExists);
-            self.if_not_exists && exists
-        });
-        if !self.output.is_table() {
+        let (mut report, outcomes) = self.connect.act(action, self.dry_run)?;
+        if self.output.is_table() {
+            print_lines(&report, None)?;
+        } else {
             let names = || outcomes.iter().filter(|o| o.result.is_ok()).map(|o| o.name.clone()).collect();
             self.output.show("created-topics", &outcomes, names, |_, _| table(&outcomes))?;
-            return Ok(super::report_failures("create", &outcomes));
         }
-        for outcome in &existing {
-            note!("topic {} already exists", outcome.name);
+        let errors = report.items.iter_mut().filter_map(|item| item.error.as_mut());
+        for error in errors.filter(|error| error.code == Some(ErrorCode::TopicAlreadyExists)) {
+            error.hint.get_or_insert_default().push_str("; add --if-not-exists to ignore this error");
         }
-        for outcome in &outcomes {
-            if let Ok(topic) = &outcome.result {
-                print_out(&format!("{}\n", summary(&outcome.name, topic, dry_run)))?;
-            }
-        }
-        Ok(super::report_failures("create", &outcomes))
+        Ok(print_notes(&report))
     }
-}
-
-/// Describes a topic that was created, or that would be created in a dry run.
-pub fn summary(name: &str, topic: &CreatedTopic, dry_run: bool) -> String {
-    let verb = if dry_run { "would create" } else { "created" };
-    if topic.partitions <= 0 {
-        return format!("{verb} topic {name}");
-    }
-    let partitions = plural(topic.partitions, "partition");
-    format!("{verb} topic {name} ({partitions}, replication factor {})", topic.replication_factor)
 }
 
 fn table(outcomes: &[Outcome<CreatedTopic>]) -> Table {

@@ -1,13 +1,13 @@
 //! `logbus topics trim`.
 
+use crate::actions::print_notes;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::style::Style;
-use crate::table::Table;
-use logbus_model::{TimestampMs, plural};
-use logbus_ops::records::{self, Trim, TrimTo};
+use logbus_actions::topics::trim::{TrimTopic, table};
+use logbus_model::TimestampMs;
+use logbus_ops::records::TrimTo;
 
 /// Delete a topic's oldest records, up to an offset or a time
 #[derive(Debug, clap::Args)]
@@ -51,48 +51,13 @@ impl Args {
             _ => TrimTo::End,
         };
         self.output.validate(&[(); 0], |_, style| table(&[], style))?;
-        let (topic, execute) = (self.topic, self.yes);
         let partitions = (!self.partitions.is_empty()).then_some(self.partitions);
-        let trims = self.connect.run(|cluster| async move {
-            let plan = records::plan(&cluster, &topic, partitions.as_deref(), to).await?;
-            if execute { records::trim(&cluster, plan).await } else { Ok(plan) }
-        })?;
+        let (report, trims) = self.connect.act(TrimTopic { topic: self.topic, partitions, to }, !self.yes)?;
         let names = || trims.iter().map(|t| format!("{}-{}", t.topic, t.partition)).collect();
         self.output.show("trim", &trims, names, |_, style| table(&trims, style))?;
-        let mut refused = 0;
-        for trim in &trims {
-            if let Some(code) = trim.error {
-                refused += 1;
-                CliError::failed(format!("cannot trim {}-{}: {}", trim.topic, trim.partition, code.message())).print();
-            }
-        }
         if self.output.is_table() && !self.yes {
-            let records: i64 = trims.iter().map(Trim::records).sum();
-            print_out(&format!(
-                "would delete {} in {}. Nothing was changed: add --yes to delete.\n",
-                plural(display::grouped(records), "record"),
-                plural(trims.iter().filter(|t| t.records() > 0).count(), "partition")
-            ))?;
+            print_out(&format!("{}. Nothing was changed: add --yes to delete.\n", report.lines.concat()))?;
         }
-        Ok(match refused {
-            0 => Exit::Done,
-            n if n == trims.len() => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        Ok(print_notes(&report))
     }
-}
-
-fn table(trims: &[Trim], style: Style) -> Table {
-    let mut table = Table::new(&["TOPIC", ">P", ">START", ">END", ">NEW START", ">RECORDS"]);
-    for t in trims {
-        table.row([
-            t.topic.clone(),
-            t.partition.to_string(),
-            style.grouped(t.start),
-            style.grouped(t.end),
-            style.grouped(t.to),
-            style.grouped(t.records()),
-        ]);
-    }
-    table
 }

@@ -8,10 +8,11 @@ use crate::actions::Actions;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::credentials::AlterCredential;
 use logbus_cli_common::lines;
 use logbus_client::read_text;
 use logbus_model::{ScramMechanism, text};
-use logbus_ops::scram::{self, Change, Credential};
+use logbus_ops::scram::Change;
 
 /// Create or update a user's SCRAM credential
 #[derive(Debug, clap::Args)]
@@ -60,23 +61,11 @@ pub struct DeleteArgs {
 
 impl SetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let password = self.password()?;
-        let mechanism = ScramMechanism::from(self.mechanism);
-        let (user, name) = (&self.user, mechanism.name());
-        let mut actions = Actions::new(&self.output, "set", "credential", self.dry_run)?;
-        if self.dry_run {
-            let known = credentials(&self.connect, user)?.into_iter().find(|known| known.mechanism == name);
-            let now = known.map_or("the user does not have one yet", |_| "the current password would stop working");
-            actions.succeeded(user, &format!("would set the {name} credential of user {user}; {now}"))?;
-            return actions.finish("leave out --dry-run to set it");
-        }
-        let change = Change::Set { mechanism, iterations: self.iterations, password: password.into_bytes() };
-        let wanted = user.clone();
-        self.connect
-            .run(|cluster| async move { scram::alter(&cluster, &wanted, &[change]).await })
-            .map_err(with_default_hint)?;
-        actions.succeeded(user, &format!("set the {name} credential of user {user}"))?;
-        actions.finish("")
+        let password = self.password()?.into_bytes();
+        let actions = Actions::new(&self.output, "set", "credential", self.dry_run)?;
+        let change = Change::Set { mechanism: self.mechanism.into(), iterations: self.iterations, password };
+        let (report, ()) = self.connect.act(AlterCredential(self.user, change), self.dry_run)?;
+        actions.finish_with(&report, "leave out --dry-run to set it")
     }
 
     /// Reads the password from the first line of the file or stdin. It is never an argument, because other users can
@@ -105,39 +94,8 @@ impl SetArgs {
 
 impl DeleteArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mechanism = ScramMechanism::from(self.mechanism);
-        let (user, name) = (&self.user, mechanism.name());
-        let mut actions = Actions::new(&self.output, "delete", "credential", self.dry_run)?;
-        if self.dry_run {
-            let known = credentials(&self.connect, user)?;
-            if !known.iter().any(|credential| credential.mechanism == name) {
-                return Err(with_default_hint(CliError::failed(format!("user {user} has no {name} credential"))));
-            }
-            let left = if known.len() == 1 {
-                "the user could no longer authenticate with SCRAM"
-            } else {
-                "the user keeps the other credential"
-            };
-            actions.succeeded(user, &format!("would delete the {name} credential of user {user}; {left}"))?;
-            return actions.finish("leave out --dry-run to delete it");
-        }
-        let (wanted, change) = (user.clone(), Change::Delete(mechanism));
-        self.connect
-            .run(|cluster| async move { scram::alter(&cluster, &wanted, &[change]).await })
-            .map_err(with_default_hint)?;
-        actions.succeeded(user, &format!("deleted the {name} credential of user {user}"))?;
-        actions.finish("")
+        let actions = Actions::new(&self.output, "delete", "credential", self.dry_run)?;
+        let action = AlterCredential(self.user, Change::Delete(self.mechanism.into()));
+        actions.finish_with(&self.connect.act(action, self.dry_run)?.0, "leave out --dry-run to delete it")
     }
-}
-
-/// Returns a user's credentials, or an empty list if the user does not exist.
-fn credentials(connect: &Connect, user: &str) -> Result<Vec<Credential>, CliError> {
-    let wanted = [user.to_owned()];
-    let users = connect.run(|cluster| async move { scram::describe(&cluster, &wanted).await })?;
-    let known = users.into_iter().find(|known| known.name == user).map(|known| known.credentials);
-    known.unwrap_or(Ok(Vec::new())).map_err(|refusal| with_default_hint(refusal.about(user).into()))
-}
-
-fn with_default_hint(error: CliError) -> CliError {
-    if error.has_hint() { error } else { error.with_hint("run `logbus users list` to see users and their mechanisms") }
 }

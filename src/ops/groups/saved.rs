@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::delete_offsets;
 use super::reset::check_inactive;
 use crate::{OpsError, Result};
-use logbus_client::{At, ClientError, Cluster, CommittedOffset, Topics};
+use logbus_client::{At, ClientError, Cluster, CommittedOffset, ErrorKind, Topics};
 use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
 
@@ -202,6 +202,13 @@ pub async fn restore(cluster: &Cluster, saved: &SavedOffsets) -> Result<()> {
         .collect();
     if failures.is_empty() {
         return Ok(());
+    }
+    if let Some(&code) =
+        codes.values().next().filter(|_| codes.values().all(|c| ErrorKind::of(*c) == ErrorKind::Denied))
+    {
+        return Err(
+            ClientError::refused(format!("cannot restore the offsets of group {}", saved.group), code, None).into()
+        );
     }
     Err(OpsError::Blocked {
         message: format!(

@@ -77,3 +77,22 @@ async fn save_existing(cluster: &Cluster, group: &str, partitions: &[At]) -> Res
         other => other,
     }
 }
+
+/// Removes the undo file of a change that was not made, because it would hide the file of the last real change.
+/// Returns the file if it cannot be removed.
+#[doc(hidden)]
+pub fn discard(file: PathBuf) -> Option<PathBuf> {
+    std::fs::remove_file(&file).err().map(|_| file)
+}
+
+/// Returns the undo file of a failed change if any offset may have changed, and discards it otherwise.
+pub(crate) async fn keep_if_changed(cluster: &Cluster, file: PathBuf, error: &OpsError) -> Option<PathBuf> {
+    // A request whose response was lost may still be applied.
+    let is_unchanged = match read(&file) {
+        Ok(saved) if !error.is_retriable() => {
+            saved::diff(cluster, &saved).await.is_ok_and(|rows| rows.iter().all(|row| row.committed == row.new))
+        }
+        _ => false,
+    };
+    if is_unchanged { discard(file) } else { Some(file) }
+}

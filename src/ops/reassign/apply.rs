@@ -50,6 +50,9 @@ pub struct StartOptions<'a> {
 /// # Errors
 /// [`OpsError`] if the cluster is unreachable, or a broker or partition in the assignment does not exist.
 pub async fn plan_of(cluster: &Cluster, wanted: &BTreeMap<At, Vec<i32>>) -> Result<Plan> {
+    if wanted.is_empty() {
+        return Ok(Plan::default());
+    }
     let topics: BTreeSet<&String> = wanted.keys().map(|(topic, _)| topic).collect();
     let topics: Vec<String> = topics.into_iter().cloned().collect();
     let layout = gather(cluster, Some(&topics)).await?;
@@ -86,7 +89,7 @@ pub async fn nothing_moves(cluster: &Cluster) -> Result<()> {
 }
 
 /// Writes the undo file, sets the throttle and starts the reassignments. Rejected partitions are listed in the error.
-/// If none was started, the throttle is removed again. Returns the throttle, for [`finish`].
+/// If none was started, the throttle and the file are removed again. Returns the throttle, for [`finish`].
 ///
 /// # Errors
 /// [`OpsError`] if the file cannot be written, or the cluster is unreachable or rejects a request.
@@ -109,16 +112,23 @@ pub async fn start(cluster: &Cluster, plan: &Plan, options: StartOptions<'_>) ->
             },
         }
     })?;
-    if let Some(throttle) = &throttle {
-        throttle::limit_topics(cluster, &throttle.lists).await?;
-        throttle.set(cluster, throttle.ceiling).await?;
-    }
     let wanted = plan.target().into_iter().map(|(at, replicas)| (at, Some(replicas))).collect();
-    let refused = requests::alter(cluster, &wanted, true).await;
+    let refused = async {
+        if let Some(throttle) = &throttle {
+            throttle::limit_topics(cluster, &throttle.lists).await?;
+            throttle.set(cluster, throttle.ceiling).await?;
+        }
+        requests::alter(cluster, &wanted, true).await
+    }
+    .await;
     let none_started = refused.as_ref().map_or(true, |refused| refused.len() == plan.moves.len());
     if none_started && let Some(throttle) = &throttle {
         // Report why the reassignment did not start, not why the throttle remains. `status` removes it later.
         let _ = settle(cluster, Some(&throttle.prior)).await;
+    }
+    // A request whose response was lost may have started. Otherwise there is nothing to undo.
+    if none_started && !wanted.is_empty() && !refused.as_ref().is_err_and(OpsError::is_retriable) {
+        let _ = std::fs::remove_file(options.undo);
     }
     let refused = refused?;
     if refused.is_empty() {

@@ -35,7 +35,7 @@ pub struct OffsetsChanged {
 pub struct OffsetsError {
     /// The error of the step that failed.
     pub cause: OpsError,
-    /// The undo file, if the commit was attempted. Some partitions may then have changed.
+    /// The undo file, if some partitions may have changed.
     pub undo_file: Option<PathBuf>,
 }
 
@@ -74,7 +74,7 @@ pub async fn apply(
         ActiveMembers::Reject => reset::execute(cluster, plan).await.map(|()| Vec::new()),
         ActiveMembers::Evict => execute_evicting(cluster, plan).await,
     };
-    outcome(evicted, undo_file)
+    outcome(cluster, evicted, undo_file).await
 }
 
 /// Commits saved offsets. Like [`apply`], it writes an undo file first.
@@ -89,12 +89,18 @@ pub async fn restore(
     reset::check_inactive(cluster, &saved.group).await?;
     let partitions: Vec<At> = saved.offsets.iter().map(|offset| (offset.topic.clone(), offset.partition)).collect();
     let undo_file = undo_file::write(cluster, &saved.group, &partitions, undo_file).await?;
-    outcome(saved::restore(cluster, saved).await.map(|()| Vec::new()), undo_file)
+    outcome(cluster, saved::restore(cluster, saved).await.map(|()| Vec::new()), undo_file).await
 }
 
-fn outcome(evicted: Result<Vec<String>>, undo_file: PathBuf) -> Result<OffsetsChanged, OffsetsError> {
+async fn outcome(
+    cluster: &Cluster,
+    evicted: Result<Vec<String>>,
+    undo_file: PathBuf,
+) -> Result<OffsetsChanged, OffsetsError> {
     match evicted {
         Ok(evicted) => Ok(OffsetsChanged { undo_file, evicted }),
-        Err(cause) => Err(OffsetsError { cause, undo_file: Some(undo_file) }),
+        Err(cause) => {
+            Err(OffsetsError { undo_file: undo_file::keep_if_changed(cluster, undo_file, &cause).await, cause })
+        }
     }
 }

@@ -196,7 +196,7 @@ fn invalid_actions_are_rejected_with_the_reason() {
         (json!({"type": "create_topic", "topic": "t", "replication_factor": 3}), 400, "start more brokers"),
         (json!({"type": "add_partitions", "topic": "orders", "partitions": 1}), 400, "can only be increased"),
         (json!({"type": "elect_leaders", "partition": 0}), 400, "only with its topic"),
-        (json!({"type": "elect_leaders", "topic": "orders", "partition": 2}), 404, "has 2 partitions"),
+        (json!({"type": "elect_leaders", "topic": "orders", "partition": 2}), 404, "failed for orders:2"),
         (json!({"type": "produce", "topic": "orders"}), 400, "missing field `value`"),
         (json!({"type": "produce", "topic": "missing", "value": "v"}), 404, "does not exist"),
         (json!({"type": "alter_quota", "set": {"producer_byte_rate": 1}}), 400, "needs a user"),

@@ -307,7 +307,7 @@ fn the_audit_log_describes_changes_without_previews_or_content() {
         let response = api.post(path, &body);
         assert!(response.status < 300, "{path}: {}", response.body);
     }
-    assert!(wait_until(|| api.daemon.log().contains("alter the quotas of user ann: set producer_byte_rate to 1024")));
+    assert!(wait_until(|| api.daemon.log().contains("change the quotas of user ann: set producer_byte_rate to 1024")));
     let log = api.daemon.log();
     for change in [
         "create topic t (2 partitions, replication factor 1, configs: none)",

@@ -288,7 +288,7 @@ fn a_dry_run_describes_the_change_without_applying_it() {
         ("topics alter clicks -p 4", "topic clicks would have 4 partitions"),
         ("configs set --topic clicks retention.ms=5", "would change retention.ms of topic clicks"),
         ("brokers throttle --rate 5MB --topic clicks", "would throttle replication of 1 topic to 5000000 B/s"),
-        ("brokers throttle --clear", "would remove throttles from 0 topics"),
+        ("brokers throttle --clear", "No throttle is set."),
         (move_dir.as_str(), "TOPIC   P  BROKER  TO"),
     ] {
         let output = done(&broker, &format!("{words} --dry-run"));

@@ -116,7 +116,7 @@ fn top_shows_a_live_incident_and_runs_every_action() {
 
     // Run every action. Broker 3 lost its leaderships and has not regained them.
     select_row(&top, "2", "clicks");
-    run_action(&top, "e", "would get a new leader", &["y"], "elected a new leader");
+    run_action(&top, "e", "would get a new leader", &["y"], "got a new leader");
     select_row(&top, "4", "billing");
     run_action(&top, "f", "would replay 500 records", &["y"], "reset group billing: replay");
     assert!(undo.read_dir().unwrap().count() > 0, "an undo file is written");

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use self::tokens::{Owner, Pending, Tokens};
 use crate::access::audit::AuditNote;
 use crate::access::{ClientChange, Role};
-use crate::actions::{Action, ActionContext, Column, Outcome, Table};
+use crate::actions::{Action, ActionContext, Column, Outcome, Table, render};
 use crate::clusters::{Caller, ClusterContext};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_model::acl::Operation;
@@ -85,20 +85,26 @@ async fn preview(
     caller: &ClusterContext,
     action: &Action,
 ) -> ApiResult<PreviewResponse> {
-    let runner = daemon.config().actions.as_ref();
-    let runner = runner.ok_or_else(|| Problem::not_found("this admin daemon offers no actions"))?;
+    if !daemon.config().offers_actions {
+        return Err(Problem::not_found("this admin daemon offers no actions"));
+    }
     action.check_limits().map_err(Problem::bad_request)?;
     let changes_connect = matches!(action, Action::Connector { .. });
     authorize_connect(caller, changes_connect).await?;
-    let mut preview = runner.preview(&context(caller), action).await?;
+    let mut preview = match &daemon.config().actions {
+        Some(runner) => runner.preview(&context(caller), action).await?,
+        None => render::preview(caller, action).await?,
+    };
 
     let title = action.title();
+    // Only the console counts the records that a config change deletes, and so only it can require more for them.
     let role = if preview.deletes_records { Role::Admin } else { action.required_role() };
-    let token = match (check_role(caller.identity.role, role), preview.plan) {
+    let token = match (caller.identity.role.check(role), preview.plan) {
         (Ok(()), Some(plan)) => {
             let description = format!("{title}: {}", preview.audit_command.as_ref().unwrap_or(&preview.command));
             let pending = Pending {
-                title: title.clone(),
+                title: changed_values(action, preview.table.as_ref())
+                    .map_or(title.clone(), |values| format!("{title} ({values})")),
                 plan,
                 role,
                 changes_connect,
@@ -109,9 +115,9 @@ async fn preview(
             };
             Some(tokens.issue(owner(caller), pending, Instant::now())?)
         }
-        (Ok(()), None) => None,
-        (Err(reason), _) => {
-            preview.warnings.push(format!("You cannot run this action: {reason}."));
+        (_, None) => None,
+        (Err(denial), _) => {
+            preview.warnings.push(render::capitalize(&denial.message) + ".");
             None
         }
     };
@@ -149,8 +155,7 @@ async fn run(
     let pending = tokens.redeem(&request.token, &owner(&caller), Instant::now(), |pending| {
         description.clone_from(&pending.description);
         change.clone_from(&pending.client_change);
-        check_role(caller.identity.role, pending.role)
-            .map_err(|reason| Problem::forbidden(format!("you cannot run this action: {reason}")))?;
+        caller.identity.role.check(pending.role)?;
         match &pending.confirm_with {
             Some(name) if request.confirmation.as_ref() != Some(name) => {
                 Err(Problem::bad_request(format!("this action cannot be undone: type {name} to confirm it")))
@@ -181,6 +186,14 @@ async fn run(
     }
 }
 
+/// Returns the names and values in the preview of a config or quota change, in which secrets are masked.
+fn changed_values(action: &Action, table: Option<&Table>) -> Option<String> {
+    let rows = &table.filter(|_| matches!(action, Action::AlterConfigs { .. } | Action::AlterQuota { .. }))?.rows;
+    let values =
+        rows.iter().filter_map(|row| row.first_chunk()).map(|[name, old, new]| format!("{name}: {old} -> {new}"));
+    Some(shortened(logbus_actions::list(values)))
+}
+
 /// Returns what an action changes, if brokers do not audit it.
 fn client_change(action: &Action) -> Option<ClientChange> {
     match action {
@@ -196,18 +209,6 @@ fn client_change(action: &Action) -> Option<ClientChange> {
 /// Kafka's ACLs do not cover Connect, so a change to a connector requires Alter on the cluster.
 async fn authorize_connect(caller: &ClusterContext, changes_connect: bool) -> ApiResult<()> {
     if changes_connect { caller.authorize_cluster(Operation::Alter).await } else { Ok(()) }
-}
-
-fn check_role(actual: Role, required: Role) -> Result<(), String> {
-    let name = |role| match role {
-        Role::Viewer => "viewer",
-        Role::Operator => "operator",
-        Role::Admin => "admin",
-    };
-    if actual >= required {
-        return Ok(());
-    }
-    Err(format!("it requires the {} role, and your role is {}", name(required), name(actual)))
 }
 
 fn context(caller: &ClusterContext) -> ActionContext {

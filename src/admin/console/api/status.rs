@@ -154,7 +154,7 @@ pub(super) async fn list_clusters(
             "name": managed.config.name,
             "command_options": managed.config.command_options,
             "registry_options": managed.config.registry_options,
-            "is_read_only": daemon.config().actions.is_none() || managed.config.is_read_only(),
+            "is_read_only": !daemon.config().offers_actions || managed.config.is_read_only(),
             "has_connect": managed.own.monitor.read(|snapshot| snapshot.connectors().is_some()),
             "has_registry": managed.registry.is_some() || !matches!(managed.external_registry, Ok(None)),
             "status": (!is_brief).then(|| Status::of(&state)),

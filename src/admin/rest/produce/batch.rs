@@ -16,8 +16,8 @@ use super::{MAX_RECORDS, Receipt, audit_outcome, describe_change, send, too_many
 use crate::access::Outcome;
 use crate::clusters::Caller;
 use crate::error::{ApiResult, ErrorBody, Problem};
-use crate::rest::audit::Audit;
 use crate::rest::resource::Base;
+use crate::rest::runner::Runner;
 use crate::rest::topics::{TopicPath, fetch_topic};
 
 const MAX_ID_LEN: usize = 80;
@@ -94,7 +94,7 @@ fn entry_ids(entries: &[Box<RawValue>]) -> ApiResult<Vec<String>> {
 pub(crate) async fn produce_batch(
     Caller(state): Caller,
     base: Base,
-    audit: Audit,
+    runner: Runner,
     path: Result<Path<TopicPath>, PathRejection>,
     body: Result<Json<ProduceBatchRequest>, JsonRejection>,
 ) -> ApiResult<(StatusCode, Extension<Outcome>, Json<ProduceBatchData>)> {
@@ -103,7 +103,7 @@ pub(crate) async fn produce_batch(
     let records: Vec<_> = body.entries.iter().map(|entry| parse_record(entry.get().as_bytes())).collect();
     fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     let outcomes = send(&state, &path, records).await;
-    audit.change(describe_change(&path, &outcomes));
+    (runner.context.audit)(describe_change(&path, &outcomes));
     let audited = audit_outcome(&outcomes);
     let mut data = ProduceBatchData::default();
     for (id, outcome) in ids.into_iter().zip(outcomes) {

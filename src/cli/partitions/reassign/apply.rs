@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, print_out};
-use crate::partitions::execute::{self, ExecuteArgs};
-use logbus_ops::reassign::apply;
+use crate::output::Output;
+use crate::partitions::execute::ExecuteArgs;
+use logbus_actions::partitions::Goal;
 
 /// Execute a reassignment plan
 ///
@@ -28,18 +28,11 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let wanted = execute::read(&self.plan)?;
-        let plan = self.connect.run(|cluster| async move { apply::plan_of(&cluster, &wanted).await })?;
-        execute::warn_min_isr(&self.connect, &plan)?;
-        if self.dry_run {
-            execute::show(&plan, &self.output)?;
-            if !plan.moves.is_empty() && self.output.is_table() {
-                print_out("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
-            }
-            return Ok(Exit::Done);
-        }
-        let mut undo = self.plan.clone().into_os_string();
-        undo.push(".undo.json");
-        self.carrying.execute(&self.connect, &self.output, &plan, &PathBuf::from(undo))
+        self.carrying.run(
+            &self.connect,
+            &self.output,
+            Goal::File(self.plan),
+            self.dry_run.then_some("leave out --dry-run"),
+        )
     }
 }

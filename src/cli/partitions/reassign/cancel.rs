@@ -1,14 +1,13 @@
 //! `logbus partitions reassign cancel`.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use crate::actions::{print_lines, print_notes};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
-use crate::output::print_out;
-use crate::partitions::execute;
+use logbus_actions::partitions::{CancelReassignments, Partitions, reassign};
 use logbus_client::At;
-use logbus_ops::reassign::{apply, name, requests};
+use logbus_ops::reassign::name;
 
 /// Cancel reassignments (dry run without --yes)
 ///
@@ -37,33 +36,19 @@ fn parse_partition(text: &str) -> Result<At, String> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let plan = self.plan.as_deref().map(execute::read).transpose()?;
-        let prior_throttles = self.plan.as_deref().map(execute::read_prior_throttles).transpose()?.flatten();
-        let named = (!self.partitions.is_empty()).then(|| self.partitions.into_iter().collect());
-        let only: Option<BTreeSet<At>> = named.or(plan.map(|plan| plan.into_keys().collect()));
-        if !self.yes {
-            let moving = self.connect.run(|cluster| async move { requests::moving(&cluster, only.as_ref()).await })?;
-            for at in moving.keys() {
-                print_out(&format!("would cancel the reassignment of {}\n", name(at)))?;
-            }
-            let rest = if moving.is_empty() {
-                "No reassignment is in progress.\n"
-            } else {
-                "Nothing was changed: add --yes to cancel.\n"
-            };
-            print_out(rest)?;
-            return Ok(Exit::Done);
+        let plan = self.plan.as_deref().map(reassign::read).transpose()?;
+        let prior_throttles = self.plan.as_deref().map(reassign::read_prior_throttles).transpose()?.flatten();
+        let named = (!self.partitions.is_empty()).then(|| Partitions::of(self.partitions));
+        let partitions = named.or(plan.map(|plan| Partitions::of(plan.into_keys()))).unwrap_or_default();
+        let (mut report, cancelled) =
+            self.connect.act(CancelReassignments { partitions, prior_throttles }, !self.yes)?;
+        let throttles = report.lines.split_off(1);
+        if report.has_changes {
+            let verb = if self.yes { "cancelled" } else { "would cancel" };
+            report.lines = cancelled.iter().map(|at| format!("{verb} the reassignment of {}", name(at))).collect();
         }
-        let (cancelled, cleared) = self
-            .connect
-            .run(|cluster| async move { apply::cancel(&cluster, only.as_ref(), prior_throttles.as_ref()).await })?;
-        for at in &cancelled {
-            print_out(&format!("cancelled the reassignment of {}\n", name(at)))?;
-        }
-        if cancelled.is_empty() {
-            print_out("No reassignment is in progress.\n")?;
-        }
-        execute::print_cleared(&cleared);
-        Ok(Exit::Done)
+        print_lines(&report, (!self.yes).then_some("add --yes to cancel"))?;
+        throttles.iter().for_each(|line| note!("{line}"));
+        Ok(print_notes(&report))
     }
 }

@@ -8,6 +8,7 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::partitions::execute;
+use logbus_actions::partitions::reassign;
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 use logbus_ops::reassign::leaders::even_leaders;
@@ -63,7 +64,7 @@ fn parse_broker_pair(text: &str) -> Result<(i32, i32), String> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let from = self.from.as_deref().map(execute::read).transpose()?;
+        let from = self.from.as_deref().map(reassign::read).transpose()?;
         let this = &self;
         let plan = self.connect.run(|cluster| async move {
             match from {
@@ -71,7 +72,9 @@ impl Args {
                 None => this.generate(&cluster).await,
             }
         })?;
-        execute::warn_min_isr(&self.connect, &plan)?;
+        if let Some(warning) = self.connect.run(async |cluster| reassign::shrink_warning(&cluster, &plan).await)? {
+            note!("warning: {warning}");
+        }
         let text = format!("{}\n", file::format(&plan.target(), &LogDirs::new()));
         match self.out.as_deref() {
             Some(path) if path == Path::new("-") => print_out(&text)?,

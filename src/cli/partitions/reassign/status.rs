@@ -9,9 +9,9 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
-use crate::partitions::execute;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_actions::partitions::{reassign, throttle::cleared_lines};
 use logbus_client::Cluster;
 use logbus_ops::Result as OpsResult;
 use logbus_ops::reassign::apply;
@@ -52,7 +52,7 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let prior_throttles = self.undo.as_deref().map(execute::read_prior_throttles).transpose()?.flatten();
+        let prior_throttles = self.undo.as_deref().map(reassign::read_prior_throttles).transpose()?.flatten();
         let (sample, keep) = (self.sample, self.keep_throttle);
         let (progress, rate, cleared) = self
             .connect
@@ -65,7 +65,7 @@ impl Args {
             bytes_per_second: rate,
             seconds_left: left.map(|left| left.as_secs()),
         };
-        execute::print_cleared(&cleared);
+        cleared_lines(&cleared).iter().for_each(|line| note!("{line}"));
         if progress.partitions.is_empty() && self.output.is_table() {
             print_out("No reassignment is in progress.\n")?;
             return Ok(Exit::Done);

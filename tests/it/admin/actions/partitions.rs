@@ -46,7 +46,7 @@ fn drains_a_broker_moves_the_replicas_back_and_elects_the_preferred_leader() {
     assert!(wait_until(|| console.preview(&elect)["token"].is_string()));
     assert_says(&console.preview(&json!({"type": "elect_leaders"})), "lines", "would get a new leader");
     assert_ne!(cluster.leader("orders", 0), 3);
-    assert_says(&console.apply(&elect), "lines", "Elected a new leader for 1 of 1 partition of orders");
+    assert_says(&console.apply(&elect), "lines", "1 of 1 partition got a new leader");
     assert!(wait_until(|| cluster.leader("orders", 0) == 3 && console.preview(&elect)["token"].is_null()));
 }
 

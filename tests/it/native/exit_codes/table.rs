@@ -136,7 +136,7 @@ pub(crate) const TABLE: &[Row] = &[
         "acls add",
         "--topic clicks --allow User:a",
         true,
-        &[("--topic clicks --allow User:a", "the authorizer: No Authorizer is configured.")],
+        &[("--topic clicks --allow User:a", "cannot add ACLs: No Authorizer is configured.")],
     ),
     row(
         "acls remove",

@@ -107,17 +107,17 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 }
 
 /// Formats `min.insync.replicas`, which is 0 if the topic's configs cannot be read.
-pub(crate) fn min_isr(min_isr: usize) -> String {
+pub fn min_isr(min_isr: usize) -> String {
     if min_isr == 0 { String::new() } else { min_isr.to_string() }
 }
 
 /// Formats a broker's address. It is unknown for a broker that is down and that only the replica lists mention.
-pub(crate) fn address(host: &str, port: i32) -> String {
+pub fn address(host: &str, port: i32) -> String {
     if host.is_empty() { String::new() } else { logbus_model::address(host, port) }
 }
 
 /// Returns the state of a broker that does not serve. Only a broker that the cluster still lists is known to be fenced.
-pub(crate) const fn fenced(host: &str) -> &'static str {
+pub const fn fenced(host: &str) -> &'static str {
     if host.is_empty() { "down" } else { "fenced" }
 }
 

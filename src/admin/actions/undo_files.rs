@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use parking_lot::Mutex;
 
-use super::text::ON_DAEMON_HOST;
-use crate::error::CliError;
+use super::render::ON_DAEMON_HOST;
+use logbus_actions::ActionError;
 use logbus_model::{ErrorCode, Uuid};
 
 /// Maximum number of IDs per cluster. The files themselves are kept.
@@ -21,7 +21,7 @@ pub(super) enum Subject {
 
 /// The recent undo files of one cluster, oldest first.
 #[derive(Default)]
-pub(super) struct UndoFiles(Mutex<VecDeque<(String, Subject, PathBuf)>>);
+pub(crate) struct UndoFiles(Mutex<VecDeque<(String, Subject, PathBuf)>>);
 
 impl UndoFiles {
     /// Returns a new ID for a file.
@@ -35,11 +35,11 @@ impl UndoFiles {
     }
 
     /// Returns the file with this ID, if it restores `subject`.
-    pub(super) fn find(&self, id: &str, subject: &Subject) -> Result<PathBuf, CliError> {
+    pub(super) fn find(&self, id: &str, subject: &Subject) -> Result<PathBuf, ActionError> {
         let files = self.0.lock();
         let found = files.iter().find(|(known, of, _)| known == id && of == subject);
         found.map(|(.., file)| file.clone()).ok_or_else(|| {
-            CliError::failed("this undo is no longer available, for example because the admin daemon restarted")
+            ActionError::failed("this undo is no longer available, for example because the admin daemon restarted")
                 .with_code(ErrorCode::ResourceNotFound)
                 .with_hint(format!(
                     "{ON_DAEMON_HOST}, pass the undo file to `logbus groups undo-reset` or `logbus partitions \

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use comfy_table::{Cell, CellAlignment, Table as Grid, presets};
 
 use super::display::EMPTY;
-use logbus_cli_common::terminal;
+use super::terminal;
 use logbus_ops::csv::{self, Quotes};
 
 /// The alignment of a column.

@@ -36,7 +36,8 @@ impl Style {
     }
 
     /// Formats the size of a log in both tiers. For a person, `~` marks an estimate.
-    pub(crate) fn log_size(self, size: LogSize) -> String {
+    #[doc(hidden)]
+    pub fn log_size(self, size: LogSize) -> String {
         let mark = if size.is_estimate() && !self.is_exact() { "~" } else { "" };
         display::or_empty(size.bytes(), |bytes| format!("{mark}{}", self.size(bytes)))
     }

@@ -1,0 +1,132 @@
+//! The definition of an action, and the context in which it runs.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::partitions::ThrottleWatcher;
+use crate::{ActionError, Report, Resources, Result};
+use logbus_client::Cluster;
+use logbus_connect::ConnectClient;
+use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_registry::RegistryClient;
+
+/// A change to a cluster. The type that implements it holds the user's input. Only the runner calls the async methods.
+pub trait Action: Send + Sync + 'static {
+    /// The exact change, and the state of the cluster that it depends on.
+    type Plan: Send + Sync;
+    /// The predicted or actual result, for the frontends' JSON.
+    type Output: Send + Sync;
+
+    /// Returns a short imperative description, without secrets or the content of records.
+    fn title(&self) -> String;
+
+    /// Returns the role that the action requires.
+    fn role(&self) -> Role {
+        Role::Admin
+    }
+
+    /// Returns the equivalent commands. There is no plan if the cluster's state blocks the action.
+    fn commands(&self, plan: Option<&Self::Plan>) -> Vec<SuggestedCommand>;
+
+    /// Reads the cluster and decides what to change. Unless `for_preview` is set, it reads only what the run needs, so
+    /// that a script depends on no further broker or ACL.
+    fn plan(&self, context: &Context, for_preview: bool) -> impl Future<Output = Result<Self::Plan>> + Send;
+
+    /// Returns the resources that the plan touches.
+    fn resources(&self, _plan: &Self::Plan) -> Resources {
+        Resources::default()
+    }
+
+    /// Returns what the audit log records after the title.
+    fn audit_details(&self, _plan: &Self::Plan) -> Option<String> {
+        None
+    }
+
+    /// Describes the plan's effect, and changes nothing.
+    fn preview(
+        &self,
+        context: &Context,
+        plan: &Self::Plan,
+    ) -> impl Future<Output = Result<(Report, Self::Output)>> + Send;
+
+    /// Says how a new plan differs from the previewed one, if the user has to see the preview again. The runner
+    /// itself compares the IDs of the topics.
+    fn difference(&self, _previewed: &Self::Plan, _current: &Self::Plan) -> Option<String> {
+        None
+    }
+
+    /// Makes the change, and reports its undo.
+    fn run(&self, context: &Context, plan: &Self::Plan) -> impl Future<Output = Result<(Report, Self::Output)>> + Send;
+
+    /// Returns whether the cluster reports the parts of the change that it accepted. The runner polls this.
+    fn verify(
+        &self,
+        context: &Context,
+        plan: &Self::Plan,
+        output: &Self::Output,
+    ) -> impl Future<Output = Result<bool>> + Send;
+}
+
+/// What a caller may change. Each role includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// May change nothing.
+    Viewer,
+    /// May run the cluster from day to day.
+    Operator,
+    /// May also delete data and change security settings.
+    Admin,
+}
+
+impl Role {
+    /// Fails unless this role includes the required one.
+    #[doc(hidden)]
+    pub fn check(self, required: Role) -> Result<()> {
+        let message = format!("you cannot run this action: it requires the {required} role, and your role is {self}");
+        if self < required {
+            Err(ActionError::failed(message).with_code(ErrorCode::ClusterAuthorizationFailed))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl std::fmt::Display for Role {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Role::Viewer => "viewer",
+            Role::Operator => "operator",
+            Role::Admin => "admin",
+        })
+    }
+}
+
+/// A caller's access to a cluster.
+#[derive(Clone)]
+pub struct Context {
+    /// The caller's own client, so that their ACLs and their profile apply.
+    pub cluster: Cluster,
+    /// The caller's role.
+    pub role: Role,
+    /// Options that select the cluster in a command, such as ` -C prod`.
+    pub command_options: String,
+    /// The client for Kafka Connect.
+    pub connect: Option<ConnectClient>,
+    /// The client for the Schema Registry.
+    pub registry: Option<RegistryClient>,
+    /// Removes the throttle of a reassignment at its end, in a process that keeps running.
+    pub watcher: Option<Arc<ThrottleWatcher>>,
+    /// Receives the description of a run, whether or not it succeeds. The last one is the most detailed.
+    pub audit: Arc<dyn Fn(String) + Send + Sync>,
+}
+
+impl Context {
+    /// Creates the context of a command, which only ACLs and the profile restrict. The brokers audit its requests.
+    pub fn new(cluster: Cluster) -> Context {
+        let (command_options, audit) = (String::new(), Arc::new(drop));
+        Context { cluster, role: Role::Admin, command_options, connect: None, registry: None, watcher: None, audit }
+    }
+}

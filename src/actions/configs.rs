@@ -1,0 +1,251 @@
+//! Changes the configs of a topic, a broker, a group or another resource.
+
+pub mod impact;
+
+use std::collections::BTreeMap;
+
+use self::impact::{SECRET, min_isr_warning, old_and_new, removal_warning, value_line};
+use crate::command::set_and_unset;
+use crate::error::or_hint;
+use crate::{Action, Context, Report, Resources, Result, Risk, Role, Undo, list};
+use logbus_client::Cluster;
+use logbus_model::SuggestedCommand;
+use logbus_ops::configs::impact::{Impact, preview};
+use logbus_ops::configs::{self, Change, Resource, ResourceType, Source};
+use logbus_text::{display, table::Table};
+
+/// Changes the configs of one resource.
+pub struct AlterConfigs {
+    /// The resource.
+    pub resource: Resource,
+    /// The change to each config.
+    pub changes: Vec<(String, Change)>,
+    /// Whether to read the old values and count the records at risk, which may need every broker.
+    pub measures_impact: bool,
+}
+
+/// The configs that are set on a resource itself, without inheritance. A secret has no value.
+type Overrides = BTreeMap<String, Option<String>>;
+
+/// The configs before the change.
+#[derive(Default)]
+pub struct Plan {
+    impact: Impact,
+    /// The overrides, for a preview.
+    before: Option<Overrides>,
+}
+
+impl Action for AlterConfigs {
+    type Plan = Plan;
+    type Output = Impact;
+
+    fn title(&self) -> String {
+        format!("change the configs of {}", self.resource)
+    }
+
+    fn role(&self) -> Role {
+        if self.resource.kind == ResourceType::Topic { Role::Operator } else { Role::Admin }
+    }
+
+    fn commands(&self, plan: Option<&Plan>) -> Vec<SuggestedCommand> {
+        let is_public = |name: &str| plan.iter().flat_map(|p| &p.impact.values).any(|v| v.name == name && !v.sensitive);
+        let argument = |(name, change): &(String, Change)| {
+            let (operator, value) = match change {
+                Change::Unset => return (name.clone(), None),
+                Change::Set(value) => ("", value),
+                Change::Append(value) => ("+", value),
+                Change::Subtract(value) => ("-", value),
+            };
+            (format!("{name}{operator}"), Some(if is_public(name) { value } else { SECRET }.to_owned()))
+        };
+        // Without --yes, so that the command also asks before it deletes records.
+        let commands = ["configs set", "configs unset"].map(|subcommand| self.command(subcommand));
+        set_and_unset(commands, &self.changes.iter().map(argument).collect::<Vec<_>>())
+    }
+
+    async fn plan(&self, Context { cluster, .. }: &Context, for_preview: bool) -> Result<Plan> {
+        if !self.measures_impact {
+            return Ok(Plan::default());
+        }
+        let impact = preview(cluster, &[(self.resource.clone(), self.changes.clone())]).await?;
+        // The validation fails for the same reasons, with a better message.
+        Ok(Plan { impact, before: if for_preview { self.overrides(cluster).await.ok() } else { None } })
+    }
+
+    fn resources(&self, _: &Plan) -> Resources {
+        // Which configs put a protected topic at risk is decided when the request is sent.
+        Resources::topics((self.resource.kind == ResourceType::Topic).then_some(&self.resource.name))
+    }
+
+    fn audit_details(&self, _: &Plan) -> Option<String> {
+        // Values are left out, because they may be secrets.
+        Some(list(self.changes.iter().map(|(name, change)| match change {
+            Change::Set(_) => format!("set {name}"),
+            Change::Unset => format!("delete {name}"),
+            Change::Append(_) => format!("append to {name}"),
+            Change::Subtract(_) => format!("subtract from {name}"),
+        })))
+    }
+
+    async fn preview(&self, context: &Context, Plan { impact, before }: &Plan) -> Result<(Report, Impact)> {
+        // To validate its configs, a broker opens the files and loads the classes that they name.
+        if context.role >= self.role() {
+            self.send(&context.cluster, true).await?;
+        }
+        let is_applied = |before: &Overrides| {
+            self.changes.iter().all(|(name, change)| match before.get(name) {
+                Some(old) => old.clone().map(Change::Set).as_ref() == Some(change),
+                None => *change == Change::Unset,
+            })
+        };
+        let mut report = match before.as_ref().is_some_and(is_applied) {
+            true => Report::unchanged("the configs already have these values"),
+            false => self.report("would change", impact),
+        };
+        let table = report.table.insert(Table::new(&["CONFIG", "OLD", "NEW"]));
+        impact.values.iter().for_each(|value| table.row([value.name.clone()].into_iter().chain(old_and_new(value))));
+        if before.iter().flatten().any(|(_, value)| value.is_none()) {
+            report.warnings.push("this change cannot be undone, because brokers do not return secrets".to_owned());
+        }
+        if impact
+            .values
+            .iter()
+            .zip(&self.changes)
+            .any(|(value, (_, change))| value.sensitive && *change != Change::Unset)
+        {
+            report.lines.push(format!("to use the command, replace {SECRET} with the value"));
+        }
+        if impact.may_remove_records() {
+            (report.risk, report.confirm_with) = (Risk::DeletesRecords, Some(self.resource.name.clone()));
+        }
+        Ok((report, impact.clone()))
+    }
+
+    fn difference(&self, previewed: &Plan, current: &Plan) -> Option<String> {
+        let (shown, now) = (&previewed.impact, &current.impact);
+        if shown.values != now.values || previewed.before != current.before {
+            return Some(format!("the configs of {} changed", self.resource));
+        }
+        // The counts grow all the time. A loss that the user has not confirmed at all is what matters.
+        let is_confirmed = now.at_risk.iter().all(|risk| shown.at_risk.iter().any(|each| each.topic == risk.topic))
+            && (shown.may_remove_records() || !now.may_remove_records());
+        (!is_confirmed).then(|| "the change began to put more records at risk".to_owned())
+    }
+
+    async fn run(&self, context: &Context, Plan { impact, before }: &Plan) -> Result<(Report, Impact)> {
+        self.send(&context.cluster, false).await?;
+        let mut report = self.report("changed", impact);
+        report.lines.extend(impact.values.iter().map(value_line));
+        report.undo = before.as_ref().filter(|before| before.values().all(Option::is_some)).map(|before| {
+            Undo::Values(
+                self.changes.iter().map(|(name, _)| (name.clone(), before.get(name).cloned().flatten())).collect(),
+            )
+        });
+        Ok((report, impact.clone()))
+    }
+
+    async fn verify(&self, context: &Context, _: &Plan, _: &Impact) -> Result<bool> {
+        let now = self.overrides(&context.cluster).await?;
+        // A logger always has a level, and a broker reports a listener's config under another name or not at all.
+        let is_logger = self.resource.kind == ResourceType::BrokerLogger;
+        let mut reported = self.changes.iter().filter(|(name, _)| !is_logger && !name.starts_with("listener.name."));
+        Ok(reported.all(|(name, change)| shows(now.get(name), change)))
+    }
+}
+
+impl AlterConfigs {
+    fn command(&self, subcommand: &'static str) -> SuggestedCommand {
+        let command = SuggestedCommand::new(subcommand);
+        let option = match self.resource.kind {
+            ResourceType::Broker if self.resource.name.is_empty() => return command.flag("--all-brokers"),
+            ResourceType::Broker => "--broker",
+            ResourceType::Topic => "--topic",
+            ResourceType::Group => "--group",
+            ResourceType::BrokerLogger => "--broker-logger",
+            ResourceType::ClientMetrics => "--client-metrics",
+        };
+        command.option(option, &self.resource.name)
+    }
+
+    async fn send(&self, cluster: &Cluster, validate_only: bool) -> Result<()> {
+        let hint = format!("`{}` lists the configs and their values", self.command("configs describe").flag("--all"));
+        configs::alter(cluster, &self.resource, &self.changes, validate_only).await.map_err(or_hint(hint))
+    }
+
+    async fn overrides(&self, cluster: &Cluster) -> Result<Overrides> {
+        let source = match self.resource.kind {
+            ResourceType::Broker if self.resource.name.is_empty() => Source::DynamicBrokerDefault,
+            ResourceType::Broker => Source::DynamicBroker,
+            ResourceType::Topic => Source::Topic,
+            ResourceType::Group => Source::Group,
+            ResourceType::BrokerLogger => Source::DynamicBrokerLogger,
+            ResourceType::ClientMetrics => Source::ClientMetrics,
+        };
+        let mut found = Overrides::new();
+        for described in configs::describe(cluster, std::slice::from_ref(&self.resource), false).await? {
+            let entries =
+                described.result.map_err(|e| e.about(format!("cannot describe the configs of {}", self.resource)))?;
+            let set = entries.into_iter().filter(|e| e.source == source && self.changes.iter().any(|c| c.0 == e.name));
+            found.extend(set.map(|entry| (entry.name, entry.value.filter(|_| !entry.sensitive))));
+        }
+        Ok(found)
+    }
+
+    fn report(&self, verb: &str, impact: &Impact) -> Report {
+        let names = list(self.changes.iter().map(|(name, _)| name.clone()));
+        let warnings = [removal_warning(impact), min_isr_warning(&impact.min_isr)].into_iter().flatten();
+        let warnings = warnings.chain(impact.no_effect.iter().chain(&impact.notes).cloned()).collect();
+        Report { warnings, ..Report::new(format!("{verb} {names} of {}", self.resource)) }
+    }
+}
+
+/// Returns whether an override reflects a change. Brokers normalize numbers, booleans and lists, and resolve providers.
+fn shows(value: Option<&Option<String>>, change: &Change) -> bool {
+    let items = |list: &str| -> Vec<String> {
+        let normalize = |item: &str| item.parse::<f64>().map_or_else(|_| item.to_lowercase(), |n| n.to_string());
+        list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(normalize).collect()
+    };
+    let includes = |list: &str, part: &str| items(part).iter().all(|item| items(list).contains(item));
+    match (value, change) {
+        (value, Change::Unset) => value.is_none(),
+        (None, Change::Set(new) | Change::Append(new)) => items(new).is_empty(),
+        (None | Some(None), _) => true,
+        (Some(Some(now)), Change::Set(new)) => {
+            now == new || new.contains("${") || includes(now, new) && includes(new, now)
+        }
+        (Some(Some(now)), Change::Append(new)) => includes(now, new),
+        (Some(Some(now)), Change::Subtract(old)) => {
+            !now.split(',').any(|item| !item.is_empty() && old.split(',').any(|old| old == item))
+        }
+    }
+}
+
+/// Converts a value with a unit, such as `retention.ms=7d` or `segment.bytes=1GiB`, to the number that brokers expect.
+pub fn without_unit(name: &str, value: String) -> String {
+    let number = match name.rsplit('.').next() {
+        _ if !value.ends_with(|c: char| c.is_ascii_alphabetic()) => None,
+        Some("ms") => display::parse_duration(&value).ok().map(|time| time.as_millis()),
+        Some("bytes") => display::parse_size(&value).ok().map(u128::from),
+        _ => None,
+    };
+    number.map_or(value, |number| number.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_normalized_value_confirms_its_change_and_an_old_one_does_not() {
+        let shows = |now: &str, new: &str| shows(Some(&Some(now.into())), &Change::Set(new.into()));
+        assert!(shows("0.5", "0.50") && shows("true", "TRUE") && shows("compact,delete", "compact, delete"));
+        assert!(!shows("1000", "100") && !shows("compact,delete", "compact"));
+    }
+
+    #[test]
+    fn converts_units_and_leaves_other_values_to_the_broker() {
+        let cases =
+            [("retention.ms", "7d"), ("segment.bytes", "1MiB"), ("retention.ms", "5"), ("retention.ms", "soon")];
+        assert_eq!(cases.map(|(name, value)| without_unit(name, value.into())), ["604800000", "1048576", "5", "soon"]);
+    }
+}

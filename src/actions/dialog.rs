@@ -1,0 +1,76 @@
+//! Actions for frontends that show any of them in the same dialog: `top` and the console.
+
+use crate::{Action, ActionError, Context, Report, Result, Role, preview, with_connection_options};
+use logbus_client::BoxFuture;
+use logbus_model::SuggestedCommand;
+
+/// Runs a previewed action with the access that the caller has by then.
+pub type Confirm = Box<dyn FnOnce(Context) -> BoxFuture<'static, Result<Report>> + Send>;
+
+/// A preview that waits for the user's confirmation.
+pub struct Dialog {
+    /// The effect.
+    pub report: Report,
+    /// The equivalent command line.
+    pub command: String,
+    /// The run, unless the action is blocked, denied or has nothing to do.
+    pub confirm: Option<Confirm>,
+}
+
+/// An [`Action`] of any type.
+pub trait AnyAction: Send {
+    /// Returns [`Action::title`] and [`Action::role`].
+    fn title_and_role(&self) -> (String, Role);
+
+    /// Previews the action.
+    fn dialog(self: Box<Self>, context: &Context) -> BoxFuture<'_, Result<Dialog>>;
+}
+
+impl<A: Action> AnyAction for A {
+    fn title_and_role(&self) -> (String, Role) {
+        (self.title(), self.role())
+    }
+
+    fn dialog(self: Box<Self>, context: &Context) -> BoxFuture<'_, Result<Dialog>> {
+        Box::pin(async move {
+            let commands = self.commands(None);
+            let mut preview = match preview(context, *self).await {
+                Err(error) if error.is_conflict() => {
+                    return Dialog::new(context, Report { blocked: Some(error), ..Report::default() }, &commands, None);
+                }
+                preview => preview?,
+            };
+            let (report, commands) =
+                (std::mem::take(&mut preview.report), preview.action.commands(Some(&preview.plan)));
+            let confirm: Confirm = Box::new(|context| {
+                Box::pin(async move {
+                    let (report, _) = preview.run(&context).await?;
+                    report.failure().cloned().map_or(Ok(report), Err)
+                })
+            });
+            Dialog::new(context, report, &commands, Some(confirm))
+        })
+    }
+}
+
+impl Dialog {
+    fn new(
+        context: &Context,
+        report: Report,
+        commands: &[SuggestedCommand],
+        confirm: Option<Confirm>,
+    ) -> Result<Dialog> {
+        if let Some(error) = report.failure().filter(|error| !error.is_conflict()) {
+            return Err(error.clone());
+        }
+        let lines: Vec<_> =
+            commands.iter().map(|each| with_connection_options(each, &context.command_options)).collect();
+        let can_run = report.has_changes && report.blocked.is_none() && report.denied.is_none();
+        Ok(Dialog { report, command: lines.join(" && "), confirm: confirm.filter(|_| can_run) })
+    }
+
+    /// Returns the reasons why the action, or a part of it, cannot run. The table shows the rest of a long list.
+    pub fn obstacles(&self) -> impl Iterator<Item = &ActionError> {
+        self.report.blocked.iter().chain(&self.report.denied).chain(self.report.errors().take(3))
+    }
+}

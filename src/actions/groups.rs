@@ -1,0 +1,36 @@
+//! Actions on consumer groups and their committed offsets.
+
+mod changes;
+mod delete;
+mod delete_offsets;
+mod reset;
+mod restore;
+
+pub use changes::{OffsetChange, OffsetChanges};
+pub use delete::DeleteGroup;
+pub use delete_offsets::DeleteOffsets;
+pub use reset::{Reset, ResetOffsets};
+pub use restore::{OffsetsSource, RestoreOffsets};
+
+use logbus_model::SuggestedCommand;
+use logbus_text::display;
+
+/// A topic with some of its partitions, or with `None` for all.
+pub type Selection = (String, Option<Vec<i32>>);
+
+/// Adds a `--topic` for each selection.
+fn with_topics(command: SuggestedCommand, topics: &[Selection]) -> SuggestedCommand {
+    topics.iter().fold(command, |command, (topic, partitions)| match partitions {
+        Some(partitions) => command.option("--topic", format!("{topic}:{}", display::ids(partitions))),
+        None => command.option("--topic", topic),
+    })
+}
+
+fn offsets_hint(group: &str) -> String {
+    format!("`{}` shows the group's committed offsets", SuggestedCommand::new("groups describe").arg(group))
+}
+
+fn members_hint(group: &str) -> String {
+    let members = SuggestedCommand::new("groups describe").arg(group).flag("--members");
+    format!("stop the group's consumers first; `{members}` lists them")
+}

@@ -1,0 +1,163 @@
+//! Resets a group's offsets.
+
+use std::path::PathBuf;
+
+use super::{OffsetChanges, with_topics};
+use crate::{Action, Context, Report, Resources, Result, Role, Undo};
+use logbus_model::SuggestedCommand;
+use logbus_ops::groups::reset::{ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::{self, saved::Restored};
+use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
+use logbus_text::{display, style::Style, table::Table};
+
+/// Resets a group's offsets.
+pub struct ResetOffsets {
+    /// The group.
+    pub group: String,
+    /// The partitions.
+    pub scope: Scope,
+    /// The target.
+    pub to: ResetTo,
+    /// Whether to remove the group's members first.
+    pub evict: bool,
+    /// The undo file. The default is a new file in the undo directory.
+    pub undo_file: Option<PathBuf>,
+}
+
+impl ResetOffsets {
+    /// Creates a reset that requires the group to be empty.
+    pub const fn new(group: String, scope: Scope, to: ResetTo) -> ResetOffsets {
+        ResetOffsets { group, scope, to, evict: false, undo_file: None }
+    }
+}
+
+/// A planned or completed reset.
+#[derive(Clone)]
+pub struct Reset {
+    /// The old and new offsets.
+    pub plan: ResetPlan,
+    /// Their effect on the group.
+    pub changes: OffsetChanges,
+    /// The warning for a group that the reset creates, with the nearest existing name.
+    pub new_group: Option<String>,
+}
+
+impl Action for ResetOffsets {
+    type Plan = Reset;
+    type Output = Reset;
+
+    fn title(&self) -> String {
+        format!("reset the offsets of group {}", self.group)
+    }
+
+    fn role(&self) -> Role {
+        Role::Operator
+    }
+
+    fn commands(&self, _: Option<&Reset>) -> Vec<SuggestedCommand> {
+        let command = SuggestedCommand::new("groups reset-offsets").arg(&self.group);
+        let command = match &self.scope {
+            Scope::Committed => command.flag("--all-topics"),
+            Scope::Topics(topics) => with_topics(command, topics),
+        };
+        let command = match &self.to {
+            ResetTo::Earliest => command.flag("--to-earliest"),
+            ResetTo::Latest => command.flag("--to-latest"),
+            ResetTo::Current => command.flag("--to-current"),
+            ResetTo::Offset(offset) => command.option("--to-offset", offset),
+            ResetTo::ShiftBy(records) => command.option("--shift-by", records),
+            ResetTo::Time(time) => command.option("--to-datetime", display::rfc3339(time.0)),
+            ResetTo::Each(_) => command.flag("--from-file FILE"),
+        };
+        vec![command.flag(if self.evict { "--evict --yes" } else { "--execute" })]
+    }
+
+    async fn plan(&self, Context { cluster, .. }: &Context, _: bool) -> Result<Reset> {
+        let group = &self.group;
+        let plan = offset_reset::plan(cluster, group, &self.scope, &self.to).await?;
+        let offsets = |m: &OffsetReset| Restored {
+            topic: m.topic.clone(),
+            partition: m.partition,
+            committed: m.committed,
+            new: Some(m.new),
+        };
+        let changes = OffsetChanges::read(cluster, group, plan.moves.iter().map(offsets).collect()).await;
+        let mut new_group = None;
+        if plan.state == "Dead" {
+            // The list only serves the suggestion.
+            let (known, _) = groups::list(cluster, &[], &[]).await.unwrap_or_default();
+            let nearest = logbus_config::table::nearest_of(group, known.iter().map(|listed| listed.group.as_str()));
+            let suggestion = nearest.map_or_else(String::new, |name| format!("; did you mean {name}?"));
+            let effect = if plan.moves.is_empty() { "" } else { ", so the reset creates it" };
+            new_group = Some(format!("group {group} does not exist{effect}{suggestion}"));
+        }
+        Ok(Reset { plan, changes, new_group })
+    }
+
+    fn resources(&self, reset: &Reset) -> Resources {
+        reset.changes.resources()
+    }
+
+    fn audit_details(&self, reset: &Reset) -> Option<String> {
+        reset.changes.audit_details()
+    }
+
+    async fn preview(&self, context: &Context, reset: &Reset) -> Result<(Report, Reset)> {
+        let report = reset.changes.preview(&context.cluster, reset.report("would"), reset.table(Style::Human)).await?;
+        Ok((report, reset.clone()))
+    }
+
+    fn difference(&self, previewed: &Reset, current: &Reset) -> Option<String> {
+        previewed.changes.difference(&current.changes)
+    }
+
+    async fn run(&self, context: &Context, reset: &Reset) -> Result<(Report, Reset)> {
+        let mut report = reset.report(&format!("reset group {}:", self.group));
+        if report.has_changes {
+            let members = if self.evict { ActiveMembers::Evict } else { ActiveMembers::Reject };
+            let changed =
+                offset_reset::apply(&context.cluster, &reset.plan, members, self.undo_file.as_deref()).await?;
+            report.lines.extend(self.evict.then(|| match &changed.evicted[..] {
+                [] => "the group had no members to remove".to_owned(),
+                evicted => format!("removed members: {}", evicted.join(", ")),
+            }));
+            report.undo = Some(Undo::Offsets(changed.undo_file));
+        }
+        Ok((report, reset.clone()))
+    }
+
+    async fn verify(&self, context: &Context, reset: &Reset, _: &Reset) -> Result<bool> {
+        reset.changes.verify(&context.cluster).await
+    }
+}
+
+impl Reset {
+    fn report(&self, prefix: &str) -> Report {
+        let mut report = self.changes.report(format!("{prefix} {}", self.changes.effect()));
+        let no_offsets = || format!("group {} has no committed offsets: select a topic", self.plan.group);
+        report.warnings.extend(self.plan.moves.is_empty().then(no_offsets).into_iter().chain(self.new_group.clone()));
+        report
+    }
+
+    /// The columns of [`Reset::table`].
+    pub const COLUMNS: [&str; 6] = ["TOPIC", ">P", ">COMMITTED", ">NEW", ">CHANGE", "TIME OF NEW OFFSET"];
+
+    /// Returns a table of old and new offsets, with one row per partition.
+    pub fn table(&self, style: Style) -> Table {
+        let mut table = Table::new(&Reset::COLUMNS);
+        for (change, planned) in self.changes.partitions.iter().zip(&self.plan.moves) {
+            table.row(change.cells(style).into_iter().chain([note(planned, style)]));
+        }
+        table
+    }
+}
+
+fn note(m: &OffsetReset, style: Style) -> String {
+    match (m.note, m.time_ms) {
+        (Some(ClampReason::PastEnd), _) => "clamped to the log end offset".into(),
+        (Some(ClampReason::BeforeStart), _) => "clamped to the log start offset".into(),
+        (Some(ClampReason::NothingThatLate), _) => "log end offset (no later record)".into(),
+        (None, Some(ms)) if ms >= 0 => style.time_millis(ms),
+        _ => display::EMPTY.into(),
+    }
+}

@@ -1,0 +1,31 @@
+//! The changes that an operator makes to a cluster, each defined once.
+//!
+//! An [`Action`] states what a change touches, how it is previewed, run and verified, and which command is equivalent.
+//! The commands, `top`, the REST API, the console and the runbooks only build actions and render their [`Report`]s. They
+//! all go through [`preview`] and [`run`], which hold the rules that apply to every change.
+
+pub mod acls;
+mod action;
+mod command;
+pub mod configs;
+pub mod connectors;
+pub mod credentials;
+mod dialog;
+mod error;
+pub mod groups;
+pub mod partitions;
+pub mod produce;
+pub mod quotas;
+mod report;
+mod resources;
+mod runner;
+pub mod topics;
+pub mod transactions;
+
+pub use action::{Action, Context, Role};
+pub use command::with_connection_options;
+pub use dialog::{AnyAction, Confirm, Dialog};
+pub use error::{ActionError, Failure, Result};
+pub use report::{Item, Report, Risk, Undo, list};
+pub use resources::{Resources, authorized_operations};
+pub use runner::{Preview, preview, preview_or_run, run};

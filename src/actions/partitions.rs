@@ -1,0 +1,65 @@
+//! Actions on leaders, replicas and replication throttles.
+
+mod cancel;
+pub mod elect;
+pub mod reassign;
+pub mod throttle;
+mod watcher;
+
+pub use cancel::CancelReassignments;
+pub use elect::ElectLeaders;
+pub use reassign::{Goal, Reassign, Reassignment};
+pub use throttle::ChangeThrottles;
+pub use watcher::ThrottleWatcher;
+
+use crate::{Resources, Result, list, topics};
+use logbus_client::{At, Cluster, Partition, Topics};
+
+/// Topics, each with one partition or with `None` for all. Without a list, it selects the whole cluster.
+#[derive(Clone, Default)]
+pub struct Partitions(pub Option<Vec<(String, Option<i32>)>>);
+
+impl Partitions {
+    /// Selects exactly these partitions.
+    pub fn of(partitions: impl IntoIterator<Item = At>) -> Partitions {
+        Partitions(Some(partitions.into_iter().map(|(topic, index)| (topic, Some(index))).collect()))
+    }
+
+    async fn expand(&self, cluster: &Cluster) -> Result<Option<Vec<At>>> {
+        let Some(selected) = &self.0 else { return Ok(None) };
+        let mut all = Vec::new();
+        for (topic, index) in selected {
+            match index {
+                Some(index) => all.push((topic.clone(), *index)),
+                None => {
+                    all.extend(topics::fetch(cluster, topic).await?.partitions.iter().map(|p| (topic.clone(), p.index)))
+                }
+            }
+        }
+        Ok(Some(all))
+    }
+
+    fn text(&self) -> String {
+        let text = |(topic, index): &(String, Option<i32>)| {
+            index.map_or_else(|| format!("topic {topic}"), |index| format!("{topic}-{index}"))
+        };
+        self.0.as_ref().map_or_else(|| "all topics".to_owned(), |selected| list(selected.iter().map(text)))
+    }
+
+    fn arguments(&self) -> impl Iterator<Item = String> {
+        self.0
+            .iter()
+            .flatten()
+            .map(|(topic, index)| index.map_or_else(|| topic.clone(), |index| format!("{topic}:{index}")))
+    }
+}
+
+/// Returns the current metadata of each partition.
+async fn describe(cluster: &Cluster, partitions: Vec<At>) -> Result<Vec<Option<Partition>>> {
+    let metadata =
+        cluster.metadata(Topics::Named(&Resources::topics(partitions.iter().map(|at| &at.0)).topics)).await?;
+    let find = |(topic, index): &At| {
+        Ok(topics::find(&metadata, topic)?.partitions.iter().find(|p| p.index == *index).cloned())
+    };
+    partitions.iter().map(find).collect()
+}

@@ -1,0 +1,128 @@
+//! The description of a change, before or after it is made.
+
+use std::path::PathBuf;
+
+use crate::{ActionError, Result};
+use logbus_connect::Transition;
+use logbus_model::SuggestedCommand;
+use logbus_text::table::Table;
+
+/// Maximum number of items in a [`list`].
+const MAX_LISTED: usize = 20;
+
+/// The description of a change, before or after it is made.
+#[derive(Default)]
+pub struct Report {
+    /// Whether there is, or was, anything to change.
+    pub has_changes: bool,
+    /// The effect, the summary first.
+    pub lines: Vec<String>,
+    /// Risks and side effects.
+    pub warnings: Vec<String>,
+    /// The result for each resource, if they can fail separately.
+    pub items: Vec<Item>,
+    /// The affected resources.
+    pub table: Option<Table>,
+    /// In a preview, the harm that the change can do.
+    pub risk: Risk,
+    /// In a preview, the name that a user must type, because the change cannot be undone.
+    pub confirm_with: Option<String>,
+    /// In a preview, the reason why the cluster's state does not allow the change now.
+    pub blocked: Option<ActionError>,
+    /// In a preview, the reason why the role, the profile or ACLs do not allow the change.
+    pub denied: Option<ActionError>,
+    /// After a run, evidence that the result is not the intended one.
+    pub problems: Vec<ActionError>,
+    /// After a run, how to revert it.
+    pub undo: Option<Undo>,
+}
+
+/// The result for one resource.
+pub struct Item {
+    /// The resource's name.
+    pub name: String,
+    /// Its error.
+    pub error: Option<ActionError>,
+}
+
+/// The harm that a change can do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Risk {
+    /// It removes nothing.
+    #[default]
+    None,
+    /// It deletes, skips or denies something.
+    Destructive,
+    /// It deletes records.
+    DeletesRecords,
+}
+
+/// What reverts a change.
+pub enum Undo {
+    /// The file with a group's previous offsets.
+    Offsets(PathBuf),
+    /// The file with the previous replica assignment.
+    Replicas(PathBuf),
+    /// The previous configs or quotas. `None` means that one was not set.
+    Values(Vec<(String, Option<String>)>),
+    /// Removing the ACLs that were added, or adding those that were removed.
+    Acls,
+    /// The transition to a connector's previous state.
+    Connector(Transition),
+}
+
+impl Undo {
+    /// Returns the undo file, if there is one.
+    pub const fn file(&self) -> Option<&PathBuf> {
+        if let Undo::Offsets(file) | Undo::Replicas(file) = self { Some(file) } else { None }
+    }
+
+    /// Returns the line that shows how to apply the undo file.
+    pub fn hint(&self) -> Option<String> {
+        let command = match self {
+            Undo::Offsets(file) => SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--execute"),
+            other => SuggestedCommand::new("partitions reassign apply").arg(other.file()?.display()),
+        };
+        Some(format!("to undo: {command}"))
+    }
+}
+
+impl Report {
+    /// Creates the report of a change.
+    pub fn new(summary: impl Into<String>) -> Report {
+        Report { has_changes: true, ..Report::unchanged(summary) }
+    }
+
+    /// Creates the report of an action that has nothing to do.
+    pub fn unchanged(summary: impl Into<String>) -> Report {
+        Report { lines: vec![summary.into()], ..Report::default() }
+    }
+
+    /// Adds the sentence or the error for one resource.
+    pub fn add(&mut self, name: &str, result: Result<String>) {
+        self.has_changes |= result.is_ok();
+        let error = result.map(|line| self.lines.push(line)).err();
+        self.items.push(Item { name: name.to_owned(), error });
+    }
+
+    /// Returns the errors of the resources, and then the problems.
+    pub fn errors(&self) -> impl Iterator<Item = &ActionError> {
+        self.items.iter().filter_map(|item| item.error.as_ref()).chain(&self.problems)
+    }
+
+    /// Returns the first error if every resource has one.
+    pub fn failure(&self) -> Option<&ActionError> {
+        self.items.first()?.error.as_ref().filter(|_| self.items.iter().all(|item| item.error.is_some()))
+    }
+}
+
+/// Joins the first items of a list, and counts the others.
+pub fn list(items: impl IntoIterator<Item = String>) -> String {
+    let mut items = items.into_iter();
+    let listed = items.by_ref().take(MAX_LISTED).collect::<Vec<_>>().join(", ");
+    match items.count() {
+        0 if listed.is_empty() => "none".to_owned(),
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
+}

@@ -1,0 +1,135 @@
+//! The steps that every action goes through: authorize, confirm that the preview still holds, run, verify and audit.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::resources::TopicIds;
+use crate::{Action, ActionError, Context, Report, Result, Role};
+use logbus_client::{BoxFuture, ErrorKind};
+
+/// Time that a broker may take to report a change that the cluster has accepted.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum interval between two checks of a result.
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// An action whose effect can be shown before it runs.
+pub struct Preview<A: Action> {
+    /// The effect in words.
+    pub report: Report,
+    /// The predicted result.
+    pub output: A::Output,
+    pub(crate) action: A,
+    pub(crate) plan: A::Plan,
+    topic_ids: TopicIds,
+}
+
+/// Previews an action without changing anything. A caller who may not run it still gets the preview, with the reason.
+pub async fn preview<A: Action>(context: &Context, action: A) -> Result<Preview<A>> {
+    let plan = action.plan(context, true).await?;
+    let resources = action.resources(&plan);
+    let topic_ids = TopicIds::read(&context.cluster, &resources.topics).await?;
+    let (mut report, output) = action.preview(context, &plan).await?;
+    report.denied = match authorize(context, action.role()) {
+        Ok(()) => resources.authorize(&context.cluster).await.err(),
+        denied => denied.err(),
+    };
+    Ok(Preview { report, output, action, plan, topic_ids })
+}
+
+impl<A: Action> Preview<A> {
+    /// Makes exactly the change that was previewed. Fails without a change if the preview no longer holds.
+    pub async fn run(self, context: &Context) -> Result<(Report, A::Output)> {
+        (context.audit)(self.action.title());
+        authorize(context, self.action.role())?;
+        let difference = match self.topic_ids.difference(&context.cluster).await? {
+            None => self.action.difference(&self.plan, &self.action.plan(context, true).await?),
+            recreated => recreated,
+        };
+        if let Some(change) = difference {
+            let message = format!("{change} after the preview, so the action was not run");
+            return Err(ActionError::blocked(message, "preview it again"));
+        }
+        execute(context, &self.action, &self.plan).await
+    }
+}
+
+/// Runs an action that needs no confirmation.
+pub async fn run<A: Action>(context: &Context, action: A) -> Result<(Report, A::Output)> {
+    (context.audit)(action.title());
+    authorize(context, action.role())?;
+    execute(context, &action, &action.plan(context, false).await?).await
+}
+
+/// Calls [`preview`] in a dry run, and [`run`] otherwise.
+pub fn preview_or_run<A: Action>(
+    context: &Context,
+    action: A,
+    dry_run: bool,
+) -> BoxFuture<'_, Result<(Report, A::Output)>> {
+    match dry_run {
+        true => Box::pin(async { preview(context, action).await.map(|preview| (preview.report, preview.output)) }),
+        false => Box::pin(run(context, action)),
+    }
+}
+
+fn authorize(context: &Context, required: Role) -> Result<()> {
+    context.role.check(required)?;
+    Ok(context.cluster.config().guard.check_change("this action")?)
+}
+
+async fn execute<A: Action>(context: &Context, action: &A, plan: &A::Plan) -> Result<(Report, A::Output)> {
+    if let Some(details) = action.audit_details(plan) {
+        (context.audit)(format!("{}: {details}", action.title()));
+    }
+    action.resources(plan).authorize(&context.cluster).await?;
+    let (mut report, output) = Box::pin(action.run(context, plan)).await?;
+    if report.has_changes && report.failure().is_none() {
+        report.problems.extend(verify(VERIFY_TIMEOUT, &|| Box::pin(action.verify(context, plan, &output))).await.err());
+    }
+    Ok((report, output))
+}
+
+/// Polls until the cluster reports the change, so that the caller's next request sees it too.
+async fn verify<'a>(timeout: Duration, is_applied: &(dyn Fn() -> BoxFuture<'a, Result<bool>> + Sync)) -> Result<()> {
+    let (deadline, mut pause) = (Instant::now() + timeout, Duration::from_millis(2));
+    let mut reason = "no broker responded".to_owned();
+    while Instant::now() < deadline {
+        match timeout_at(deadline, is_applied()).await {
+            Ok(Ok(true)) => return Ok(()),
+            // A principal may change what it may not describe. The cluster's response is then the only evidence.
+            Ok(Err(error)) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => return Ok(()),
+            Ok(Err(error)) => reason = error.message,
+            Ok(Ok(false)) => reason = "it reports another state".to_owned(),
+            Err(_) => break,
+        }
+        sleep(pause).await;
+        pause = MAX_POLL_INTERVAL.min(pause * 2);
+    }
+    let seconds = timeout.as_secs();
+    let message = format!("the cluster accepted the change, but has not confirmed it after {seconds}s: {reason}");
+    Err(ActionError::failed(message).with_hint(
+        "a broker may be behind, or another client changed it too; check the result before you repeat the change",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_change_that_the_cluster_never_reports_is_a_problem() {
+        let polls = AtomicUsize::new(0);
+        assert!(
+            verify(VERIFY_TIMEOUT, &|| Box::pin(async { Ok(polls.fetch_add(1, Ordering::Relaxed) == 3) }))
+                .await
+                .is_ok()
+        );
+        let unchanged = verify(MAX_POLL_INTERVAL, &|| Box::pin(async { Ok(false) })).await.unwrap_err();
+        assert!(unchanged.message.ends_with("it reports another state"));
+        let hung = verify(MAX_POLL_INTERVAL, &|| Box::pin(std::future::pending())).await.unwrap_err();
+        assert!(hung.message.ends_with("no broker responded"));
+    }
+}

@@ -1,0 +1,56 @@
+//! Actions on topics.
+
+mod add_partitions;
+mod create;
+mod delete;
+pub mod trim;
+
+pub use add_partitions::AddPartitions;
+pub use create::CreateTopics;
+pub use delete::DeleteTopics;
+pub use trim::TrimTopic;
+
+use crate::{ActionError, Result};
+use logbus_client::{ClientError, Cluster, Metadata, Topic, Topics};
+use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_ops::Refusal;
+
+const LIST_HINT: &str = "`logbus topics list` shows the existing topics";
+
+/// Returns the current metadata of a topic, and never creates it.
+pub(crate) async fn fetch(cluster: &Cluster, name: &str) -> Result<Topic> {
+    find(&cluster.metadata(Topics::Named(&[name.to_owned()])).await?, name).cloned()
+}
+
+pub(crate) fn find<'a>(metadata: &'a Metadata, name: &str) -> Result<&'a Topic> {
+    let unknown = ErrorCode::UnknownTopicOrPartition;
+    match metadata.topics.get(name).filter(|topic| topic.error != unknown) {
+        Some(topic) if topic.error.is_ok() => Ok(topic),
+        Some(topic) => Err(ClientError::refused(format!("cannot describe topic {name}"), topic.error, None).into()),
+        None => {
+            Err(ActionError::failed(format!("topic {name} does not exist")).with_code(unknown).with_hint(LIST_HINT))
+        }
+    }
+}
+
+/// Converts a broker's error, and adds a hint.
+fn refused(verb: &str, name: &str, refusal: &Refusal) -> ActionError {
+    let reason = refusal.text().lines().next().unwrap_or_default();
+    let error = ActionError::failed(format!("cannot {verb} topic {name}: {reason}")).with_code(refusal.code);
+    let hint = match refusal.code {
+        ErrorCode::TopicAlreadyExists => {
+            &format!("`{}` shows the topic", SuggestedCommand::new("topics describe").arg(name))
+        }
+        ErrorCode::UnknownTopicOrPartition => LIST_HINT,
+        ErrorCode::InvalidReplicationFactor => {
+            "use at most as many replicas as `logbus brokers list` shows brokers, or start more brokers"
+        }
+        ErrorCode::InvalidPartitions => "the partition count must be at least 1, and can only be increased",
+        ErrorCode::InvalidConfig => {
+            "`logbus configs describe --all --topic TOPIC` shows the configs of any existing topic"
+        }
+        ErrorCode::TopicDeletionDisabled => "delete.topic.enable is false on the brokers",
+        _ => return error,
+    };
+    error.with_hint(hint)
+}

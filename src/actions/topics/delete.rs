@@ -1,0 +1,197 @@
+//! Deletes topics.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::{find, refused};
+use crate::command::Optional as _;
+use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, list};
+use logbus_client::{At, Cluster, Metadata, Topic, Topics};
+use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
+use logbus_ops::topics::log_size::{self, Logs};
+use logbus_ops::workflows::topic_deletion::TopicDeletion;
+use logbus_ops::{Outcome, groups, topics};
+use logbus_text::display;
+
+/// Time to look for a topic's producers, and for its groups. A slow broker must not prevent the deletion.
+const CLIENTS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Deletes topics and their records.
+pub struct DeleteTopics {
+    /// The topics.
+    pub names: Vec<String>,
+    /// Whether a topic that does not exist is left out instead of failing.
+    pub if_exists: bool,
+}
+
+/// The topics before their deletion.
+pub struct Plan {
+    metadata: Metadata,
+    /// The topics that are being written to, if the leaders responded in time.
+    active: Option<Vec<BusyTopic>>,
+    /// The offsets and sizes, for a preview.
+    logs: Logs,
+}
+
+impl Action for DeleteTopics {
+    type Plan = Plan;
+    /// The topics that were deleted and not recreated.
+    type Output = Vec<String>;
+
+    fn title(&self) -> String {
+        format!("delete topic {}", list(self.names.clone()))
+    }
+
+    fn commands(&self, _: Option<&Plan>) -> Vec<SuggestedCommand> {
+        let command = self.names.iter().fold(SuggestedCommand::new("topics delete"), SuggestedCommand::arg);
+        vec![command.flag_if(self.if_exists, "--if-exists").flag("--yes")]
+    }
+
+    async fn plan(&self, Context { cluster, .. }: &Context, for_preview: bool) -> Result<Plan> {
+        let metadata = cluster.metadata(Topics::Named(&self.names)).await?;
+        let topics = metadata.topics.values().filter(|_| for_preview);
+        let all: Vec<At> = topics.flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index))).collect();
+        let brokers: Vec<i32> = metadata.brokers.keys().copied().filter(|_| for_preview).collect();
+        let logs = log_size::measure(cluster, &all, &brokers).await?;
+        let active = timeout(CLIENTS_TIMEOUT, busy(cluster, &self.names)).await.ok().transpose()?;
+        Ok(Plan { metadata, active, logs })
+    }
+
+    fn resources(&self, _: &Plan) -> Resources {
+        Resources::topics(&self.names).at_risk()
+    }
+
+    async fn preview(&self, context: &Context, plan: &Plan) -> Result<(Report, Vec<String>)> {
+        let mut report =
+            Report { risk: Risk::DeletesRecords, confirm_with: Some(self.names.join(" ")), ..plan.report() };
+        for name in &self.names {
+            self.add(&mut report, name, find(&plan.metadata, name).map(|topic| would_delete(topic, &plan.logs)));
+        }
+        if report.has_changes {
+            report.warnings.insert(0, "the records are deleted permanently".to_owned());
+            report.warnings.extend(match timeout(CLIENTS_TIMEOUT, self.readers(&context.cluster)).await {
+                Ok(Ok(groups)) if groups.is_empty() => None,
+                Ok(Ok(groups)) => {
+                    Some(format!("these groups read the records, and lose their offsets: {}", list(groups)))
+                }
+                _ => Some("the groups that read the records are unknown, because not all could be checked".to_owned()),
+            });
+        }
+        Ok((report, Vec::new()))
+    }
+
+    fn difference(&self, previewed: &Plan, current: &Plan) -> Option<String> {
+        // The user has accepted that a topic grows only if the preview warned of its producers.
+        let was_idle = |name: &&String| previewed.active.iter().any(|all| all.iter().all(|t| t.topic != **name));
+        let has_grown = |name: &&String| {
+            let end_before = |at| previewed.logs.partitions.get(at).map_or(Some(0), |log| log.end);
+            current.logs.of_topic(name).any(|(at, log)| end_before(at).is_some_and(|end| log.end > Some(end)))
+        };
+        self.names.iter().filter(was_idle).find(has_grown).map(|name| format!("topic {name} received records"))
+    }
+
+    async fn run(&self, Context { cluster, .. }: &Context, plan: &Plan) -> Result<(Report, Vec<String>)> {
+        let active = plan.active.clone().unwrap_or_default();
+        let deletion = TopicDeletion { outcomes: topics::delete(cluster, &self.names).await?, active };
+        let recreated = deletion.recreated(cluster).await;
+        let mut report = Report { problems: recreated.iter().map(recreated_error).collect(), ..plan.report() };
+        let mut deleted = Vec::new();
+        for Outcome { name, result } in deletion.outcomes {
+            deleted.extend((result.is_ok() && recreated.iter().all(|t| t.before.topic != name)).then(|| name.clone()));
+            let line = result.map(|()| format!("deleted topic {name}"));
+            self.add(&mut report, &name, line.map_err(|refusal| refused("delete", &name, &refusal)));
+        }
+        Ok((report, deleted))
+    }
+
+    async fn verify(&self, context: &Context, plan: &Plan, deleted: &Vec<String>) -> Result<bool> {
+        let now = context.cluster.metadata(Topics::Named(&self.names)).await?;
+        let id = |metadata, name| find(metadata, name).ok().map(|topic| topic.id);
+        Ok(deleted.iter().all(|name| id(&now, name).is_none() || id(&now, name) != id(&plan.metadata, name)))
+    }
+}
+
+impl DeleteTopics {
+    fn add(&self, report: &mut Report, name: &str, result: Result<String>) {
+        if !self.if_exists || !result.as_ref().is_err_and(|e| e.code == Some(ErrorCode::UnknownTopicOrPartition)) {
+            report.add(name, result);
+        }
+    }
+
+    /// Returns the groups that have committed offsets for the topics.
+    async fn readers(&self, cluster: &Cluster) -> Result<Vec<String>> {
+        let mut readers = Vec::new();
+        let (all, mut failed) = groups::list(cluster, &[], &[]).await?;
+        failed.pop().map_or(Ok(()), |(_, refusal)| Err(refusal.about("cannot list the groups")))?;
+        for listed in all {
+            let offsets = groups::saved::save(cluster, &listed.group, None).await?.offsets;
+            readers.extend(offsets.iter().any(|offset| self.names.contains(&offset.topic)).then_some(listed.group));
+        }
+        Ok(readers)
+    }
+}
+
+impl Plan {
+    fn report(&self) -> Report {
+        let unknown = || vec!["the producers are unknown, because a leader did not respond".to_owned()];
+        let warnings = self.active.as_ref().map_or_else(unknown, |all| all.iter().map(warning).collect());
+        Report { warnings, ..Report::default() }
+    }
+}
+
+/// Describes what deleting a topic would remove.
+fn would_delete(topic: &Topic, logs: &Logs) -> String {
+    let (name, partitions, size) = (&topic.name, topic.partitions.len(), logs.topic_size(&topic.name));
+    let records: Option<i64> = logs.of_topic(name).map(|(_, log)| log.records()).sum();
+    let records = records.map(|records| plural(display::count(records), "record"));
+    let records = records.unwrap_or_else(|| "an unknown number of records".to_owned());
+    let size = match (size.bytes().map(display::size), size.remote) {
+        (Some(size), None) => size,
+        (Some(size), Some(_)) => format!("about {size} including remote storage"),
+        (None, None) => "size unknown".to_owned(),
+        (None, Some(_)) => "size unknown, including remote storage".to_owned(),
+    };
+    let consequence = match name.as_str() {
+        "_schemas" => {
+            ", which erases the Schema Registry, so that records become unreadable; `logbus schemas export` saves it"
+        }
+        _ if topic.internal => ", an internal topic in which the cluster keeps its own state",
+        _ => "",
+    };
+    format!("would delete topic {name} ({}, {records}, {size}){consequence}", plural(partitions, "partition"))
+}
+
+/// Returns the warning for a topic that is still being written to. Its producers may auto-create it again with the
+/// cluster's defaults.
+fn warning(topic: &BusyTopic) -> String {
+    let activity = match topic.producers {
+        0 => "records arrived in the last few seconds".to_owned(),
+        1 => "1 producer is active".to_owned(),
+        n => format!("{n} producers are active"),
+    };
+    let consequence = match topic.is_made_anew {
+        Some(false) => "writes will fail once it is deleted",
+        _ => "further writes will recreate it with the cluster's defaults (auto.create.topics.enable)",
+    };
+    format!("topic {} is still being written to: {activity}; {consequence}", topic.topic)
+}
+
+/// Returns the error for a deleted topic that a client has auto-created again.
+fn recreated_error(recreated: &RecreatedTopic) -> ActionError {
+    let RecreatedTopic { before, partitions, replication_factor } = recreated;
+    let name = &before.topic;
+    let text = format!(
+        "topic {name} was recreated by a client that still uses it, with {} and replication factor \
+         {replication_factor}; it had {} and replication factor {}",
+        plural(partitions, "partition"),
+        plural(before.partitions, "partition"),
+        before.replication_factor
+    );
+    ActionError::failed(text).with_hint(format!(
+        "stop its producers (`{}`) and delete it again; or, to keep it, run `{}`",
+        SuggestedCommand::new("producers list").arg(name),
+        SuggestedCommand::new("topics alter").arg(name).option("-p", before.partitions)
+    ))
+}

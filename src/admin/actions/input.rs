@@ -1,0 +1,272 @@
+//! Converts the console's requests to actions, and their undos back to requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::undo_files::{Subject, UndoFiles};
+use super::{AclBinding, Action, ConfigResource, ConnectorOperation, NewRecord, ResetTarget, Scalar};
+use logbus_actions::acls::{AclChange, ChangeAcls, parse_principal};
+use logbus_actions::configs::{AlterConfigs, without_unit};
+use logbus_actions::connectors::{ChangeConnector, ConnectorChange};
+use logbus_actions::groups::{DeleteGroup, OffsetsSource, ResetOffsets, RestoreOffsets};
+use logbus_actions::partitions::{
+    CancelReassignments, ChangeThrottles, ElectLeaders, Goal, Partitions, Reassign, throttle,
+};
+use logbus_actions::produce::ProduceRecord;
+use logbus_actions::quotas::{self, AlterQuotas};
+use logbus_actions::topics::{AddPartitions, CreateTopics, DeleteTopics};
+use logbus_actions::{ActionError, AnyAction, Result, Undo};
+use logbus_connect::{Restart, Transition};
+use logbus_model::TimestampMs;
+use logbus_ops::acls::{Acl, CLUSTER_NAME, Entry, Filter, Operation, Pattern, PatternType, Permission, ResourceType};
+use logbus_ops::cluster::Side;
+use logbus_ops::configs::{Change, Resource};
+use logbus_ops::elections::ElectionType;
+use logbus_ops::groups::reset::{ResetTo, Scope};
+use logbus_ops::quotas::{EntityType, Part};
+use logbus_ops::times::parse_time;
+use logbus_ops::topics::NewTopic;
+
+/// Timeout of each request to Connect, and of the wait for the workers to apply a change.
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The default replication throttle of a drain, as in `top`.
+const DEFAULT_THROTTLE: &str = "50MB";
+
+/// Returns the action for a request. `undo_file` resolves the ID of an undo file.
+pub(super) fn parse(
+    request: Action,
+    undo_file: &dyn Fn(&str, &Subject) -> Result<PathBuf>,
+) -> Result<Box<dyn AnyAction>> {
+    Ok(match request {
+        Action::ElectLeaders { topic, partition } => {
+            Box::new(ElectLeaders(ElectionType::Preferred, select(topic, partition)?))
+        }
+        Action::CreateTopic { topic: name, partitions, replication_factor, configs } => {
+            // The protocol reads -1 as the cluster's default.
+            if partitions.is_some_and(|n| n < 1) || replication_factor.is_some_and(|n| n < 1) {
+                return Err(ActionError::usage(
+                    "the number of partitions and the replication factor must be at least 1",
+                ));
+            }
+            configs.keys().try_for_each(|key| check_key(key))?;
+            let configs = configs.into_iter().map(|(key, value)| (key.clone(), without_unit(&key, value.0))).collect();
+            let topic = NewTopic { name, partitions, replication_factor, configs, ..NewTopic::default() };
+            Box::new(CreateTopics { topics: vec![topic], if_not_exists: false })
+        }
+        Action::AddPartitions { topic, partitions } => Box::new(AddPartitions { topic, count: partitions }),
+        Action::DeleteTopic { topic } => Box::new(DeleteTopics { names: vec![topic], if_exists: false }),
+        Action::AlterConfigs { resource_type, name, set, delete } => {
+            let changes = merge_changes(set, delete)?.into_iter().map(|(name, value)| {
+                (name.clone(), value.map_or(Change::Unset, |value| Change::Set(without_unit(&name, value))))
+            });
+            Box::new(AlterConfigs {
+                resource: resource(resource_type, name)?,
+                changes: changes.collect(),
+                measures_impact: true,
+            })
+        }
+        Action::ResetOffsets { group, topic, partitions, to, value } => {
+            Box::new(ResetOffsets::new(group, scope(topic, partitions)?, target(to, value)?))
+        }
+        Action::DeleteGroup { group } => Box::new(DeleteGroup(group)),
+        Action::RestoreOffsets { group, undo_id } => {
+            let source = OffsetsSource::File(undo_file(&undo_id, &Subject::Group(group))?);
+            Box::new(RestoreOffsets { source, undo_file: None })
+        }
+        Action::DrainBroker { broker, throttle } => reassign(Goal::Drain(broker), throttle)?,
+        Action::RestoreReplicas { broker, undo_id, throttle } => {
+            reassign(Goal::File(undo_file(&undo_id, &Subject::Broker(broker))?), throttle)?
+        }
+        Action::CancelReassignments { topic, partition } => {
+            Box::new(CancelReassignments { partitions: select(topic, partition)?, prior_throttles: None })
+        }
+        Action::ClearThrottles {} => Box::new(ChangeThrottles::default()),
+        Action::CreateAcl(binding) => Box::new(ChangeAcls(AclChange::Create(vec![new_acl(&binding)?]), Side::Brokers)),
+        Action::DeleteAcl(binding) => {
+            let Acl { pattern, entry } = parse_acl(&binding)?;
+            Box::new(ChangeAcls(AclChange::Delete(vec![Filter::exactly(&pattern, &entry)]), Side::Brokers))
+        }
+        Action::AlterQuota { user, client_id, set, delete } => {
+            Box::new(quotas(user, client_id, merge_changes(set, delete)?)?)
+        }
+        Action::Produce(NewRecord { topic, partition, key, value, headers, .. }) => {
+            let headers = headers.into_iter().map(|header| (header.name, header.value)).collect();
+            Box::new(ProduceRecord { topic, partition, key, value, headers })
+        }
+        Action::Connector { name, operation } => {
+            let change = match operation {
+                ConnectorOperation::Pause => ConnectorChange::Transition(Transition::Pause),
+                ConnectorOperation::Resume => ConnectorChange::Transition(Transition::Resume),
+                ConnectorOperation::Stop => ConnectorChange::Transition(Transition::Stop),
+                ConnectorOperation::Restart => ConnectorChange::Restart(Restart::All),
+                ConnectorOperation::RestartFailed => ConnectorChange::Restart(Restart::Failed),
+                ConnectorOperation::Delete => ConnectorChange::Delete,
+            };
+            Box::new(ChangeConnector { name, change, timeout: CONNECT_TIMEOUT })
+        }
+    })
+}
+
+/// Returns the request that reverts one that has run.
+pub(super) fn undo(mut request: Action, undo: Undo, files: &UndoFiles) -> Option<Action> {
+    match (&mut request, undo) {
+        (
+            Action::ResetOffsets { group, .. } | Action::DeleteGroup { group } | Action::RestoreOffsets { group, .. },
+            Undo::Offsets(file),
+        ) => {
+            let undo_id = files.register(Subject::Group(group.clone()), file);
+            request = Action::RestoreOffsets { group: group.clone(), undo_id };
+        }
+        (Action::DrainBroker { broker, throttle }, Undo::Replicas(file)) => {
+            let undo_id = files.register(Subject::Broker(*broker), file);
+            request = Action::RestoreReplicas { broker: *broker, undo_id, throttle: throttle.take() };
+        }
+        (Action::AlterConfigs { set, delete, .. } | Action::AlterQuota { set, delete, .. }, Undo::Values(old)) => {
+            *delete = old.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name.clone()).collect();
+            *set = old.into_iter().filter_map(|(name, value)| Some((name, Scalar(value?)))).collect();
+        }
+        (Action::CreateAcl(binding), Undo::Acls) => request = Action::DeleteAcl(binding.clone()),
+        (Action::DeleteAcl(binding), Undo::Acls) => request = Action::CreateAcl(binding.clone()),
+        (Action::Connector { operation, .. }, Undo::Connector(transition)) => {
+            *operation = match transition {
+                Transition::Pause => ConnectorOperation::Pause,
+                Transition::Resume => ConnectorOperation::Resume,
+                Transition::Stop => ConnectorOperation::Stop,
+            };
+        }
+        _ => return None,
+    }
+    Some(request)
+}
+
+fn select(topic: Option<String>, partition: Option<i32>) -> Result<Partitions> {
+    if topic.is_none() && partition.is_some() {
+        return Err(ActionError::usage("a partition can be selected only with its topic"));
+    }
+    Ok(Partitions(topic.map(|topic| vec![(topic, partition)])))
+}
+
+fn reassign(goal: Goal, rate: Option<Scalar>) -> Result<Box<dyn AnyAction>> {
+    let rate = throttle::parse_rate(rate.as_ref().map_or(DEFAULT_THROTTLE, |rate| &rate.0));
+    let rate = rate.map_err(|reason| ActionError::usage(format!("invalid throttle: {reason}")))?;
+    Ok(Box::new(Reassign { goal, throttle: Some(rate), undo_file: None }))
+}
+
+fn scope(topic: Option<String>, partitions: Option<Vec<i32>>) -> Result<Scope> {
+    match (topic, partitions.as_deref()) {
+        (None, None) => Ok(Scope::Committed),
+        (None, Some(_)) => Err(ActionError::usage("partitions can be selected only together with a topic")),
+        (_, Some([])) => Err(ActionError::usage("the list of partitions is empty: omit it to reset all partitions")),
+        (Some(topic), _) => Ok(Scope::Topics(vec![(topic, partitions)])),
+    }
+}
+
+fn target(to: ResetTarget, value: Option<Scalar>) -> Result<ResetTo> {
+    let number = |text: &str| text.parse::<i64>().map_err(|_| format!("`{text}` is not a whole number"));
+    let target = match (to, value.as_ref().map(|value| value.0.trim()).filter(|text| !text.is_empty())) {
+        (ResetTarget::Earliest, None) => Ok(ResetTo::Earliest),
+        (ResetTarget::Latest, None) => Ok(ResetTo::Latest),
+        (ResetTarget::Time, Some(text)) => parse_time(text, TimestampMs::now().0).map(TimestampMs).map(ResetTo::Time),
+        (ResetTarget::Offset, Some(text)) => number(text).map(ResetTo::Offset),
+        (ResetTarget::Shift, Some(text)) => number(text).map(ResetTo::ShiftBy),
+        (_, Some(_)) => Err("a reset to the earliest or latest offset takes no value".to_owned()),
+        (_, None) => Err("the reset needs a value: a time, an offset or a number of records".to_owned()),
+    };
+    target.map_err(ActionError::usage)
+}
+
+fn quotas(
+    user: Option<String>,
+    client: Option<String>,
+    changes: BTreeMap<String, Option<String>>,
+) -> Result<AlterQuotas> {
+    let part =
+        |(kind, name): (_, Option<String>)| Some(Part { kind, name: Some(name?).filter(|name| name != "<default>") });
+    let entity: Vec<Part> =
+        [(EntityType::User, user), (EntityType::ClientId, client)].into_iter().filter_map(part).collect();
+    if entity.is_empty() {
+        return Err(ActionError::usage("a quota needs a user, a client ID or both"));
+    }
+    let changes = changes.into_iter().map(|(name, value)| {
+        let value = value.map(|value| quotas::parse_value(&name, &value)).transpose();
+        Ok((name.clone(), value.map_err(|reason| ActionError::usage(format!("invalid {name}: {reason}")))?))
+    });
+    Ok(AlterQuotas { entity, changes: changes.collect::<Result<_>>()? })
+}
+
+fn resource(kind: ConfigResource, name: Option<Scalar>) -> Result<Resource> {
+    match (kind, name) {
+        (ConfigResource::Topic, Some(name)) => Ok(Resource::topic(&name.0)),
+        (ConfigResource::Broker, Some(name)) => match name.0.parse() {
+            Ok(id @ 0..) => Ok(Resource::broker(Some(id))),
+            _ => Err(ActionError::usage(format!("`{}` is not a broker ID", name.0))),
+        },
+        (ConfigResource::Cluster, None) => Ok(Resource::broker(None)),
+        (ConfigResource::Cluster, Some(_)) => {
+            Err(ActionError::usage("the cluster-wide defaults have no name: omit it"))
+        }
+        (_, None) => Err(ActionError::usage("the name of the topic or the ID of the broker is missing")),
+    }
+}
+
+/// Merges the configs or quotas to set and to delete. `None` deletes.
+fn merge_changes(set: BTreeMap<String, Scalar>, delete: Vec<String>) -> Result<BTreeMap<String, Option<String>>> {
+    let mut changes: BTreeMap<_, _> = set.into_iter().map(|(name, value)| (name, Some(value.0))).collect();
+    for name in BTreeSet::from_iter(delete) {
+        if changes.insert(name.clone(), None).is_some() {
+            return Err(ActionError::usage(format!("cannot both set and delete {name}")));
+        }
+    }
+    if changes.is_empty() {
+        return Err(ActionError::usage("the action has nothing to set or delete"));
+    }
+    changes.keys().try_for_each(|name| check_key(name))?;
+    Ok(changes)
+}
+
+/// Rejects a config or quota name that the equivalent command would parse differently in `NAME=VALUE`.
+fn check_key(name: &str) -> Result<()> {
+    if name.contains(|c: char| c == '=' || c.is_whitespace()) || name.ends_with(['+', '-']) {
+        return Err(ActionError::usage(format!(
+            "invalid name `{name}`: it has a space or `=`, or ends with `+` or `-`"
+        )));
+    }
+    Ok(())
+}
+
+fn new_acl(binding: &AclBinding) -> Result<Acl> {
+    let Acl { pattern, entry } = parse_acl(binding)?;
+    parse_principal(&entry.principal).and(pattern.kind.check(entry.operation)).map_err(ActionError::usage)?;
+    if pattern.kind == ResourceType::Cluster
+        && (pattern.name != CLUSTER_NAME || pattern.pattern != PatternType::Literal)
+    {
+        return Err(ActionError::usage(format!("an ACL on the cluster must have the literal name {CLUSTER_NAME}")));
+    }
+    Ok(Acl { pattern, entry })
+}
+
+/// Parses an ACL. It rejects the wildcards of filters, with which a deletion could match several ACLs.
+fn parse_acl(binding: &AclBinding) -> Result<Acl> {
+    Ok(Acl {
+        pattern: Pattern {
+            kind: parse_word("resource_type", &binding.resource_type, ResourceType::ALL)?,
+            name: binding.resource_name.clone(),
+            pattern: parse_word("pattern_type", &binding.pattern_type, PatternType::ALL)?,
+        },
+        entry: Entry {
+            principal: binding.principal.clone(),
+            host: binding.host.clone(),
+            operation: parse_word("operation", &binding.operation, Operation::ALL)?,
+            permission: parse_word("permission", &binding.permission, Permission::ALL)?,
+        },
+    })
+}
+
+fn parse_word<T: Copy + ToString>(field: &str, text: &str, all: &[T]) -> Result<T> {
+    let valid = || all.iter().filter(|word| !["UNKNOWN", "ANY", "MATCH"].contains(&word.to_string().as_str()));
+    valid().find(|word| word.to_string() == text).copied().ok_or_else(|| {
+        let names: Vec<String> = valid().map(T::to_string).collect();
+        ActionError::usage(format!("invalid {field} `{text}`: expected one of {}", names.join(", ")))
+    })
+}

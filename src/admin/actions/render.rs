@@ -1,0 +1,147 @@
+//! Previews an action for the console, and turns its reports into sentences for a browser.
+
+use std::sync::Arc;
+
+use super::{Action, ActionContext, Column, NewRecord, Outcome, Plan, Preview, Table, input};
+use crate::ApiResult;
+use crate::clusters::ClusterContext;
+use crate::error::one_line;
+use logbus_actions::{ActionError, Confirm, Context, Risk, Undo};
+use logbus_model::{SuggestedCommand, shell_word};
+use logbus_text::table::{self, Side};
+
+/// The place of the files that a message names. The reader would otherwise look for them on their own machine.
+pub(super) const ON_DAEMON_HOST: &str = "on the admin daemon's host";
+
+/// Previews the action of a request.
+pub(crate) async fn preview(caller: &ClusterContext, request: &Action) -> ApiResult<Preview> {
+    let action = input::parse(request.clone(), &|id, subject| caller.managed.undo_files.find(id, subject))?;
+    let context = context(caller, request)?;
+    // The command for the audit log lacks the record. The one in the dialog has its key and headers among the options.
+    let content = if let Action::Produce(record) = request { Some(record_arguments(record)) } else { None };
+    let dialog = action.dialog(&context).await?;
+    // An active group's details are its members, which the group's page already shows.
+    let brief = |error: &ActionError| one_line(&ActionError { details: Vec::new(), ..error.clone() });
+    let warnings = sentences(dialog.report.warnings.iter().cloned().chain(dialog.obstacles().map(brief)));
+    let (mut report, mut command, mut audit_command) = (dialog.report, dialog.command, None);
+    match content {
+        Some(Some((options, input))) => {
+            let complete = format!("{} <<< {input}", command.replacen("logbus produce", &options, 1));
+            audit_command = Some(std::mem::replace(&mut command, complete));
+        }
+        Some(None) => report.lines.push(
+            "the command omits the record, because `logbus produce` cannot send line breaks or these headers".into(),
+        ),
+        None if matches!(request, Action::RestoreOffsets { .. } | Action::RestoreReplicas { .. }) => {
+            report.lines.push(format!("the command's undo file is {ON_DAEMON_HOST}"));
+        }
+        None => {}
+    }
+    Ok(Preview {
+        lines: sentences(report.lines),
+        warnings,
+        table: report.table.filter(|table| !table.is_empty()).map(table),
+        command,
+        audit_command,
+        // The cluster-wide defaults have no name of their own.
+        confirm_with: report
+            .confirm_with
+            .map(|name| if name.is_empty() { caller.managed.config.name.clone() } else { name }),
+        is_destructive: report.risk != Risk::None,
+        deletes_records: report.risk == Risk::DeletesRecords,
+        plan: dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm)),
+    })
+}
+
+/// Adds the services that a request needs. An invalid config of another service does not matter to it.
+fn context(caller: &ClusterContext, request: &Action) -> ApiResult<Context> {
+    let (mut context, config) = (caller.action_context(), &caller.managed.config);
+    match request {
+        Action::Produce(record) if !record.raw => {
+            context.registry = caller.registry()?;
+            context.command_options += &config.registry_options;
+        }
+        Action::Connector { .. } => {
+            let client = config.connect_client().map_err(ActionError::from)?;
+            // The `connect` commands do not talk to brokers, so they have no `-b`.
+            let options = &config.command_options;
+            let start =
+                [" -C ", " --command-config "].iter().find_map(|name| options.find(name)).unwrap_or(options.len());
+            let url = client.iter().map(|client| format!(" --connect-url {}", shell_word(&client.url())));
+            context.command_options = url.collect::<String>() + &options[start..];
+            context.connect = client.map(|client| client.with_timeout(input::CONNECT_TIMEOUT));
+        }
+        _ => {}
+    }
+    Ok(context)
+}
+
+fn plan(caller: &ClusterContext, context: Context, request: Action, confirm: Confirm) -> Plan {
+    let managed = Arc::clone(&caller.managed);
+    Box::new(move |ActionContext { cluster, role, .. }| {
+        Box::pin(async move {
+            let mut report = confirm(Context { cluster, role, ..context }).await?;
+            if let Some(Undo::Offsets(file)) = &report.undo {
+                report.lines.push(format!("the previous offsets are saved in {} {ON_DAEMON_HOST}", file.display()));
+            }
+            let lines = sentences(report.lines.iter().cloned().chain(report.errors().take(10).map(one_line)));
+            Ok(Outcome { lines, undo: report.undo.and_then(|undo| input::undo(request, undo, &managed.undo_files)) })
+        })
+    })
+}
+
+/// Returns the start of the command and the input that send exactly this record, if a command can.
+fn record_arguments(record: &NewRecord) -> Option<(String, String)> {
+    let mut command =
+        record.key.iter().fold(SuggestedCommand::new("produce"), |command, key| command.option("--key", key));
+    for header in &record.headers {
+        let is_plain = !header.name.contains('=') && header.name.trim() == header.name;
+        command =
+            command.option("--header", format!("{}={}", header.name, header.value.as_ref().filter(|_| is_plain)?));
+    }
+    match &record.value {
+        Some(value) if value.contains(['\n', '\r', '\0']) => None,
+        Some(value) => Some((command.to_string(), shell_word(value).into_owned())),
+        None => Some((command.flag("--null NULL").to_string(), "NULL".to_owned())),
+    }
+}
+
+fn table(table: table::Table) -> Table {
+    let (columns, rows) = table.into_parts();
+    let column = |(name, side): (String, Side)| {
+        // A browser has the space for the whole word.
+        let name = if name == "P" { "PARTITION".to_owned() } else { name };
+        Column { name, is_numeric: side == Side::Right }
+    };
+    Table { columns: columns.into_iter().map(column).collect(), rows }
+}
+
+fn sentences(lines: impl IntoIterator<Item = String>) -> Vec<String> {
+    let sentence = |line: String| {
+        let text = capitalize(&line);
+        // A full stop after a command would be copied with it.
+        if text.ends_with('.') || text.contains(": logbus ") { text } else { text + "." }
+    };
+    lines.into_iter().map(|line| sentence(join_list(&line))).collect()
+}
+
+/// Capitalizes a line, unless it starts with a name such as `min.insync.replicas`.
+pub(crate) fn capitalize(line: &str) -> String {
+    let is_word = |word: &str| !word.is_empty() && word != "logbus" && word.bytes().all(|c| c.is_ascii_lowercase());
+    if line.split(' ').next().is_some_and(is_word) { line[..1].to_uppercase() + &line[1..] } else { line.to_owned() }
+}
+
+/// Joins a warning that has one item per indented line.
+fn join_list(warning: &str) -> String {
+    let mut text = String::new();
+    for line in warning.split("\n  ") {
+        text.push_str(match text.chars().last() {
+            None => "",
+            Some(':' | '.') => " ",
+            Some(_) if line.ends_with('.') => ". ",
+            Some(_) => "; ",
+        });
+        text.push_str(line);
+    }
+    text
+}

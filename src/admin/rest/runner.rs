@@ -1,0 +1,81 @@
+//! Runs the actions of REST requests, and passes their descriptions to the audit log and their warnings to the client.
+
+use std::sync::Arc;
+
+use axum::extract::{FromRequestParts, Request};
+use axum::http::request::Parts;
+use axum::middleware::Next;
+use axum::response::Response;
+use parking_lot::Mutex;
+
+use super::evidence;
+use crate::access::audit::AuditNote;
+use crate::clusters::Caller;
+use crate::error::{ApiResult, Problem, one_line};
+use logbus_actions::{Action, Context, Report, preview_or_run};
+
+/// Maximum number and length of `Warning` headers. Proxies reject responses with large headers.
+const MAX_WARNINGS: usize = 4;
+const MAX_WARNING_CHARS: usize = 400;
+
+/// What a handler adds to its response, whether it succeeds or fails.
+#[derive(Default)]
+struct Notes {
+    audit: Option<AuditNote>,
+    warnings: Vec<String>,
+}
+
+/// An extractor that runs actions as the caller.
+pub(crate) struct Runner {
+    pub(super) context: Context,
+    notes: Arc<Mutex<Notes>>,
+}
+
+impl Runner {
+    /// Runs or previews an action on one resource, whose error becomes the response.
+    pub(super) async fn run<A: Action>(&self, action: A, validate_only: bool) -> ApiResult<(Report, A::Output)> {
+        let (mut report, output) = self.run_each(action, validate_only).await?;
+        let error = report.items.iter_mut().find_map(|item| item.error.take());
+        error.map_or(Ok((report, output)), |error| Err(error.into()))
+    }
+
+    /// Runs or previews an action whose response has a result for each resource.
+    pub(super) async fn run_each<A: Action>(
+        &self,
+        action: A,
+        validate_only: bool,
+    ) -> logbus_actions::Result<(Report, A::Output)> {
+        self.notes.lock().audit = validate_only.then_some(AuditNote::Preview);
+        let (report, output) = preview_or_run(&self.context, action, validate_only).await?;
+        let warnings =
+            report.problems.iter().chain(&report.denied).map(one_line).chain(report.warnings.iter().cloned());
+        let shorten = |text: String| text.replace("\n ", "").chars().take(MAX_WARNING_CHARS).collect();
+        self.notes.lock().warnings = warnings.take(MAX_WARNINGS).map(shorten).collect();
+        Ok((report, output))
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Runner {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> ApiResult<Runner> {
+        let Caller(caller) = Caller::from_request_parts(parts, state).await?;
+        let notes: Arc<Mutex<Notes>> = parts.extensions.get().cloned().unwrap_or_default();
+        let shared = Arc::clone(&notes);
+        let audit = Arc::new(move |text| shared.lock().audit = Some(AuditNote::Change(text)));
+        Ok(Runner { context: Context { audit, ..caller.action_context() }, notes })
+    }
+}
+
+/// Attaches the handler's notes to its response.
+pub(super) async fn attach_notes(mut request: Request, next: Next) -> Response {
+    let notes = Arc::<Mutex<Notes>>::default();
+    request.extensions_mut().insert(Arc::clone(&notes));
+    let mut response = next.run(request).await;
+    let Notes { audit, warnings } = std::mem::take(&mut *notes.lock());
+    response.headers_mut().extend(evidence::warnings(warnings));
+    if let Some(note) = audit {
+        response.extensions_mut().insert(note);
+    }
+    response
+}
