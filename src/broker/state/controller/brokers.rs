@@ -205,7 +205,9 @@ fn next_state(
     let want_fence = request.want_fence || has_no_directory_left(broker, &request.offline_log_dirs);
     match (broker.fenced, want_fence, request.want_shut_down) {
         (true, _, true) => response.should_shut_down = true,
-        (true, false, false) if caught_up => {
+        // Only a new registration ends a controlled shutdown. A late heartbeat from before it must not make a stopped
+        // broker the leader.
+        (true, false, false) if caught_up && !in_shutdown => {
             records.push(registration_change(broker, Some(false), false));
             records.extend(elect_leaderless(ctx, id));
             response.fenced = false;
@@ -454,6 +456,17 @@ mod tests {
             assert!(heartbeat(&mut cluster, 1, true, 1).unwrap().should_shut_down);
             assert!(register(&mut cluster, &registration(1, incarnation), 2).is_ok());
         }
+    }
+
+    #[test]
+    fn late_heartbeat_does_not_unfence_a_broker_after_its_controlled_shutdown() {
+        let mut cluster = Cluster::with_brokers(1);
+        cluster.create("orders", 1, 1);
+        heartbeat(&mut cluster, 1, true, 1).unwrap();
+        assert!(heartbeat(&mut cluster, 1, true, 2).unwrap().should_shut_down);
+        assert!(heartbeat(&mut cluster, 1, false, 3).unwrap().fenced);
+        assert_eq!(cluster.image.partition("orders", 0).unwrap().leader, BrokerId::NONE);
+        assert!(register(&mut cluster, &registration(1, 555), 4).is_ok());
     }
 
     #[test]

@@ -217,9 +217,11 @@ impl PartitionEdit<'_> {
         }
         let before = self.partition;
         let becomes_empty = record.isr.as_ref().is_some_and(Vec::is_empty);
+        // A leader can lose its role before it leaves the ISR, and by then the partition no longer names it.
+        let loses_leader = record.leader == BrokerId::NONE.get();
         let keeps_leader =
             record.leader >= 0 || (before.leader != BrokerId::NONE && record.leader != BrokerId::NONE.get());
-        if becomes_empty && *before.last_known_elr() != [before.leader] {
+        if (loses_leader || becomes_empty) && *before.last_known_elr() != [before.leader] {
             if before.leader != BrokerId::NONE {
                 record.last_known_elr = Some(vec![before.leader.get()]);
             }
@@ -320,6 +322,13 @@ mod tests {
         let waiting = PartitionImage { exceptions, ..partition(&[1], &[], -1) };
         let up = edit(&waiting, &|_, _| true).record(ids(&[])).unwrap();
         assert_eq!((up.leader, up.isr, up.leader_recovery_state), (1, Some(vec![1]), 1));
+    }
+
+    #[test]
+    fn last_known_leader_is_recorded_even_if_it_stays_in_the_isr() {
+        let before = partition(&[1, 2], &[1], 1);
+        let record = edit(&before, &|_, _| false).record(ids(&[1])).unwrap();
+        assert_eq!((record.leader, record.isr, record.last_known_elr), (-1, None, Some(vec![1])));
     }
 
     #[test]
