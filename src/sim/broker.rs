@@ -18,7 +18,7 @@ use super::log::SimLog;
 use super::message::{Addr, FetchPartition, Message, PartIndex, Topology, broker_id};
 use super::rng::Rng;
 use super::time::{LAG_MAX_MS, Micros};
-use logbus_model::{BrokerId, Offset};
+use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataLoader};
 use logbus_state::partition::{IsrRules, ReplicaEligibility};
 use logbus_state::replication::AlterQueue;
@@ -273,6 +273,9 @@ impl Broker {
             Message::Produce { id, part, batch } => self.produce(from, id, part, batch, ctx),
             Message::Fetch { id, part, offset, epoch, max } => {
                 let result = self.consumer_fetch(part, offset, epoch, max);
+                if result == Err(ErrorCode::OffsetOutOfRange) {
+                    ctx.oracle.check_out_of_range(part, offset, self.replicas[part].log.start());
+                }
                 ctx.send(self.me, from, Message::Fetched { id, part, result });
             }
             // The leaders are unknown until the logs are open.

@@ -87,6 +87,16 @@ impl Oracle {
         self.order.consumed(part, offset, value, &self.ledger);
     }
 
+    /// Checks that retention explains an OFFSET_OUT_OF_RANGE error. `start` is the log start offset of the leader that
+    /// returned it. Only an unclean election can leave a consumer beyond the log end offset.
+    pub fn check_out_of_range(&mut self, part: PartIndex, offset: Offset, start: Offset) {
+        if offset >= start && self.elections.unclean == 0 {
+            let what =
+                format!("consumer position {offset} is out of range in partition {part}, which starts at {start}");
+            self.report_violation("what consumers read stays there", what);
+        }
+    }
+
     /// Checks a replica that is in sync according to the metadata and could become leader.
     pub fn check_electable(&mut self, part: PartIndex, index: usize, end: Offset) {
         self.electable.check(part, index, end, &self.ledger);

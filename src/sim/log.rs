@@ -41,6 +41,8 @@ pub struct SimLog {
     /// The log start offset, which is also the end offset of an empty log. A real log keeps it in the first segment's
     /// name.
     start: Offset,
+    /// The offset at which this replica began to copy the partition. It has no producer state from earlier records.
+    copied_from: Offset,
     batches: Vec<Batch>,
     /// The start offset of each leader epoch, in ascending order (`LeaderEpochFileCache`).
     epochs: Vec<(LeaderEpoch, Offset)>,
@@ -62,6 +64,11 @@ impl SimLog {
         self.start
     }
 
+    /// Returns the offset at which this replica began to copy the partition.
+    pub const fn copied_from(&self) -> Offset {
+        self.copied_from
+    }
+
     /// Deletes whole batches below `offset`, as retention does.
     pub fn delete_below(&mut self, offset: Offset) {
         let gone = self.batches.partition_point(|batch| batch.header.next_offset() <= offset);
@@ -81,7 +88,7 @@ impl SimLog {
 
     /// Deletes all records and restarts the log at an offset.
     pub fn start_over(&mut self, at: Offset) {
-        *self = SimLog { start: at, ..SimLog::default() };
+        *self = SimLog { start: at, copied_from: at, ..SimLog::default() };
     }
 
     /// Resets an empty log to offset 0, like a broker that derives the end offset only from records.

@@ -7,8 +7,10 @@
 //! down or stopped cleanly.
 
 mod disks;
+mod late_requests;
 
 pub(super) use self::disks::{DiskFault, DiskFaults};
+pub(super) use self::late_requests::outlived_producer_state;
 use super::message::{Addr, broker_id, broker_index};
 use super::network::Machine;
 use super::operator::Operator;

@@ -1,5 +1,7 @@
 //! Tests that seeds replay exactly, pass without bugs, and detect injected bugs.
 
+mod scenarios;
+
 use super::bug::Bug;
 use super::controller::TOPIC;
 use super::invariants::converges;

@@ -9,6 +9,7 @@ use super::history::{History, Part, Setup};
 use super::invariants::Oracle;
 use super::machine::MachineState;
 use super::message::{Addr, Message, Topology};
+use super::nemesis::outlived_producer_state;
 use super::network::{Machine, Network};
 use super::queue::Queue;
 use super::raft::Raft;
@@ -308,7 +309,14 @@ impl World {
         self.fingerprint = (self.fingerprint ^ word).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(23);
     }
 
-    fn deliver(&mut self, from: Addr, to: Addr, mut message: Message) {
+    /// Passes a message to its receiver.
+    pub(super) fn deliver(&mut self, from: Addr, to: Addr, mut message: Message) {
+        if let (Addr::Broker(broker), Message::Produce { part, batch, .. }) = (to, &message)
+            && outlived_producer_state(self, broker, *part, batch)
+        {
+            self.network.counts.lost += 1;
+            return;
+        }
         if let (Addr::Broker(leader), Message::ReplicaFetched { got, .. }) = (from, &mut message)
             && let Some(leader) = self.brokers[leader].broker()
         {

@@ -20,6 +20,10 @@ pub struct Consumer {
     leaders: LeaderCache,
     positions: Vec<Offset>,
     in_flight: Vec<Option<(u64, Micros)>>,
+    /// The offset and leader epoch of the latest fetch.
+    last_fetches: Vec<(Offset, LeaderEpoch)>,
+    /// The offset and leader epoch of the latest fetch that was out of range.
+    rejected_fetches: Vec<(Offset, LeaderEpoch)>,
     /// In-flight requests for start offsets, sent when retention has deleted the next record to read.
     start_requests: Vec<Option<(u64, Micros)>>,
     /// In-flight requests for end offsets. There is at most one per partition, so that responses are in time order.
@@ -36,6 +40,8 @@ impl Consumer {
             leaders: LeaderCache::new(Addr::Client(n), brokers),
             positions: vec![Offset::ZERO; parts.len()],
             in_flight: vec![None; parts.len()],
+            last_fetches: vec![(Offset::NONE, LeaderEpoch::NONE); parts.len()],
+            rejected_fetches: vec![(Offset::NONE, LeaderEpoch::NONE); parts.len()],
             start_requests: vec![None; parts.len()],
             end_requests: vec![None; parts.len()],
             parts,
@@ -78,6 +84,7 @@ impl Consumer {
                 let id = self.leaders.next_request_id();
                 self.in_flight[part] = Some((id, ctx.now + REQUEST_TIMEOUT));
                 let offset = self.positions[part];
+                self.last_fetches[part] = (offset, epoch);
                 ctx.send(self.me, Addr::Broker(leader), Message::Fetch { id, part, offset, epoch, max: POLL });
             }
         }
@@ -98,27 +105,32 @@ impl Consumer {
         match message {
             Message::MetadataResponse { id, leaders } => self.leaders.update(id, &leaders, ctx.now),
             Message::Fetched { id, part, result } => self.fetched(id, part, result, ctx),
-            Message::ListOffsetsResponse { id, part, result, .. } => {
+            Message::ListOffsetsResponse { id, part, epoch, result } => {
                 let is_awaited = self.end_requests[part].take_if(|(request_id, _)| *request_id == id).is_some();
                 if let (true, Ok(end)) = (is_awaited, &result) {
                     ctx.oracle.watermarks.check_end_offset(part, self.client, *end);
                 }
                 if self.start_requests[part].take_if(|(request_id, _)| *request_id == id).is_some() {
-                    self.reset_to_start(part, result, ctx);
+                    self.reset_to_start(part, epoch, result, ctx);
                 }
             }
             _ => {}
         }
     }
 
-    fn reset_to_start(&mut self, part: PartIndex, start: Result<Offset, ErrorCode>, ctx: &mut Ctx<'_>) {
+    fn reset_to_start(
+        &mut self,
+        part: PartIndex,
+        epoch: LeaderEpoch,
+        start: Result<Offset, ErrorCode>,
+        ctx: &mut Ctx<'_>,
+    ) {
         self.in_flight[part] = None;
-        let (at, Ok(start)) = (self.positions[part], start) else { return self.leaders.refresh(ctx.now) };
-        // After an unclean election, the consumer resets its position as `auto.offset.reset=earliest` does.
-        if at > start && ctx.oracle.elections.unclean == 0 {
-            // Retention only deletes from the start, so an out-of-range offset after the start must be beyond the end.
-            let what = format!("consumer position {at} is out of range in partition {part}, which starts at {start}");
-            return ctx.oracle.report_violation("what consumers read stays there", what);
+        let Ok(start) = start else { return self.leaders.refresh(ctx.now) };
+        let (offset, rejected_in) = self.rejected_fetches[part];
+        // Each replica applies retention on its own, so the next leader may have records that the last one deleted.
+        if epoch == rejected_in {
+            ctx.oracle.check_out_of_range(part, offset, start);
         }
         self.positions[part] = start;
         ctx.history.push(ctx.now, Event::Assigned { consumer: self.client, part: self.parts[part] });
@@ -151,6 +163,7 @@ impl Consumer {
                 // The position is out of range. The next fetch waits until the start offset is known.
                 let Some((leader, epoch)) = self.leaders.get(part) else { return };
                 let id = self.leaders.next_request_id();
+                self.rejected_fetches[part] = self.last_fetches[part];
                 let until = ctx.now + REQUEST_TIMEOUT;
                 (self.in_flight[part], self.start_requests[part]) = (Some((id, until)), Some((id, until)));
                 ctx.send(self.me, Addr::Broker(leader), Message::ListOffsets { id, part, epoch, end: false });

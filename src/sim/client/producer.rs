@@ -20,6 +20,8 @@ const IN_FLIGHT: usize = 5;
 const QUEUE: usize = 12;
 /// `retry.backoff.ms`.
 const BACKOFF: Micros = 100 * MS;
+/// The low bits of a record's value count up, and the others identify its producer.
+const COUNTER_BITS: u32 = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BatchState {
@@ -89,10 +91,15 @@ impl Producer {
             leaders: LeaderCache::new(Addr::Client(n), brokers),
             quiet: None,
             next_seq: 0,
-            next_value: (n as u64 + 1) << 32,
+            next_value: (n as u64 + 1) << COUNTER_BITS,
             busy,
             producing: true,
         }
+    }
+
+    /// Returns whether two record values come from the same producer.
+    pub const fn is_same(value: u64, other: u64) -> bool {
+        value >> COUNTER_BITS == other >> COUNTER_BITS
     }
 
     /// Stops creating batches for a partition until the given time.

@@ -1,0 +1,146 @@
+//! Rare sequences of faults. They are scripted, because any change to the simulator gives a seed another run.
+
+use super::super::bug::Bug;
+use super::super::client::{Consumer, Producer};
+use super::super::context::Ctx;
+use super::super::controller::{Controller, TOPIC};
+use super::super::invariants::converges;
+use super::super::log::{Batch, SimLog};
+use super::super::message::{Addr, Message, broker_id, broker_index};
+use super::super::nemesis::outlived_producer_state;
+use super::super::rng::Rng;
+use super::super::time::{Micros, SECOND};
+use super::super::world::{Plan, StopKind, World};
+use logbus_log::producers::AppendDecision;
+use logbus_model::{ErrorCode, LeaderEpoch, Offset};
+use logbus_state::metadata::PartitionImage;
+
+/// Returns a cluster with dedicated controllers and one partition, and its brokers with the leader first.
+fn cluster() -> (World, [usize; 3]) {
+    let mut rng = Rng::new(1);
+    let mut plan = Plan::draw(&mut rng, Bug::None, false);
+    (plan.topology.brokers, plan.topology.combined, plan.topic.partitions) = (3, false, 1);
+    let mut world = World::new(plan, rng);
+    pass(&mut world, 5);
+    let leader = broker_index(partition(&world).leader).unwrap();
+    (world, [0, 1, 2].map(|n| (leader + n) % 3))
+}
+
+#[track_caller]
+fn pass(world: &mut World, seconds: u64) {
+    assert!(world.run(world.now + seconds * SECOND), "{:?}", world.oracle.take());
+}
+
+fn partition(world: &World) -> &PartitionImage {
+    world.newest_image().partition(TOPIC, 0).unwrap()
+}
+
+fn log(world: &World, broker: usize) -> &SimLog {
+    world.brokers[broker].broker().unwrap().replicas()[0].log()
+}
+
+fn violated_rules(world: &mut World) -> Vec<&'static str> {
+    world.oracle.take().into_iter().map(|violation| violation.rule).collect()
+}
+
+#[test]
+fn partition_recovers_from_a_late_heartbeat_after_a_controlled_shutdown() {
+    let (mut world, [leader, eligible, other]) = cluster();
+    for broker in [other, eligible] {
+        world.stop_machine(broker, StopKind::Killed, Micros::MAX);
+        pass(&mut world, 5);
+    }
+    assert_eq!(partition(&world).elr(), [broker_id(eligible)]);
+    let (broker, epoch) = (broker_id(leader), world.brokers[leader].broker().unwrap().epoch());
+    let controller = Addr::Controller(world.controllers.iter().position(Controller::is_active).unwrap());
+    world.stop_machine(leader, StopKind::Killed, Micros::MAX);
+    for want_shut_down in [true, true, false] {
+        let offset = Offset(epoch);
+        let heartbeat = Message::Heartbeat { id: 0, broker, epoch, offset, want_shut_down, offline_dir: None };
+        world.deliver(Addr::Broker(leader), controller, heartbeat);
+    }
+    for broker in [eligible, leader, other] {
+        world.start(broker);
+        pass(&mut world, 1);
+    }
+    assert!(converges(&mut world), "{:?}", world.oracle.take());
+}
+
+#[test]
+fn consumer_position_beyond_the_leaders_log_is_a_violation() {
+    let (mut world, [leader, ..]) = cluster();
+    let (offset, epoch) = (log(&world, leader).end().next(), partition(&world).leader_epoch);
+    world.deliver(Addr::Client(0), Addr::Broker(leader), Message::Fetch { id: 0, part: 0, offset, epoch, max: 1 });
+    assert_eq!(violated_rules(&mut world), ["what consumers read stays there"]);
+}
+
+/// Runs a consumer whose fetch in leader epoch 0 is out of range, although the leader of `next_epoch` has the offset.
+fn reset_consumer(next_epoch: LeaderEpoch, ctx: &mut Ctx<'_>) {
+    let mut consumer = Consumer::new(0, ctx.history.client("reader"), vec![ctx.history.part(TOPIC, 0)], 3);
+    for _ in 0..100 {
+        // Every tick refreshes the metadata. The leader changes in the first tick that also sends a fetch.
+        ctx.now += 5 * SECOND;
+        let mut rejected = None;
+        consumer.tick(ctx);
+        while let Some((_, _, request)) = ctx.sent.pop() {
+            match request {
+                Message::Fetch { id, .. } => rejected = Some(id),
+                Message::Metadata { id } => {
+                    let epoch = if rejected.is_some() { next_epoch } else { LeaderEpoch(0) };
+                    consumer.receive(Message::MetadataResponse { id, leaders: vec![(Some(0), epoch)] }, ctx);
+                    if let Some(id) = rejected {
+                        let result = Err(ErrorCode::OffsetOutOfRange);
+                        consumer.receive(Message::Fetched { id, part: 0, result }, ctx);
+                    }
+                }
+                Message::ListOffsets { id, part, epoch, end: false } => {
+                    let result = Ok(Offset::ZERO);
+                    return consumer.receive(Message::ListOffsetsResponse { id, part, epoch, result }, ctx);
+                }
+                _ => {}
+            }
+        }
+    }
+    panic!("the consumer did not request the log start offset");
+}
+
+#[test]
+fn only_a_new_leader_may_have_an_offset_that_was_out_of_range() {
+    for (epoch, expected) in [(0, &["what consumers read stays there"][..]), (1, &[])] {
+        let (mut world, _) = cluster();
+        assert!(world.admin(|_, ctx| {
+            reset_consumer(LeaderEpoch(epoch), ctx);
+            true
+        }));
+        assert_eq!(violated_rules(&mut world), expected);
+    }
+}
+
+#[test]
+fn late_produce_request_is_dropped_only_if_the_leader_never_had_records_of_its_producer() {
+    let (mut world, [leader, wiped, other]) = cluster();
+    world.producers.iter_mut().for_each(Producer::stop);
+    pass(&mut world, 2);
+    let (late, end) = (*log(&world, leader).batches().last().unwrap(), log(&world, leader).end());
+    let produce = |world: &mut World, broker, batch| {
+        world.deliver(Addr::Client(0), Addr::Broker(broker), Message::Produce { id: 0, part: 0, batch });
+        log(world, broker).end()
+    };
+    world.brokers[leader].broker_mut().unwrap().expire(0);
+    assert!(!outlived_producer_state(&world, leader, 0, &late), "producer state survives retention");
+    assert_eq!(produce(&mut world, leader, late), end);
+
+    world.stop_machine(wiped, StopKind::Wiped, world.now + SECOND);
+    pass(&mut world, 8);
+    assert!(world.admin(|controller, ctx| controller.move_replicas(0, &[wiped, other].map(broker_id), ctx)));
+    pass(&mut world, 2);
+    assert_eq!(partition(&world).leader, broker_id(wiped));
+    assert_eq!(log(&world, wiped).validate(&late.header), Ok(AppendDecision::Append));
+    assert_eq!(produce(&mut world, wiped, late), end);
+
+    let mut next = Batch { value: late.value + late.count() as u64, ..late };
+    next.header.base_sequence = late.header.last_sequence().advance(1);
+    assert_eq!(produce(&mut world, wiped, next), end + next.count());
+    assert!(!outlived_producer_state(&world, wiped, 0, &late), "the leader knows the producer again");
+    assert_eq!(produce(&mut world, wiped, late), end + next.count());
+}
