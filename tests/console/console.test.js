@@ -175,6 +175,15 @@ describe("views", () => {
     await page.getByRole("heading", { name: "fraud-detection" }).waitFor();
   });
 
+  test("the search finds subjects", async () => {
+    await go("/topics");
+    await page.keyboard.press("Control+k");
+    await page.keyboard.type("orders-val");
+    await see("orders-value", dialog());
+    await page.keyboard.press("Enter");
+    await page.getByRole("heading", { name: "orders-value" }).waitFor();
+  });
+
   test("links of the earlier web page still lead to their views", async () => {
     await open(page, `${daemon.url}/#/topics/hostile/0?from=earliest`);
     await see("=1+1");

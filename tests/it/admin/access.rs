@@ -7,6 +7,7 @@ mod oidc;
 mod passwords;
 mod proxy;
 mod query;
+mod registry;
 mod roles;
 
 use std::fs;

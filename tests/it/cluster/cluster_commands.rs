@@ -85,7 +85,7 @@ fn a_static_quorum_upgrades_to_a_dynamic_one_and_no_longer_needs_the_voters_conf
     assert_eq!(quorum(&cluster), (1, directories.clone()));
     assert_eq!(
         cluster.tool(&format!("{upgrade} --execute")).out,
-        "set kraft.version to 1\n",
+        "kraft.version is already 1\n",
         "the upgrade is idempotent"
     );
     let downgrade = cluster.try_tool("features downgrade kraft.version=0 --execute");
@@ -111,4 +111,48 @@ fn a_static_quorum_upgrades_to_a_dynamic_one_and_no_longer_needs_the_voters_conf
     let dumped = String::from_utf8(dumped.unwrap().stdout).unwrap();
     let at = |text: &str| dumped.find(text).unwrap_or_else(|| panic!("no {text} in\n{dumped}"));
     assert!(at("KRaftVersion") < at("KRaftVoters"), "{dumped}");
+}
+
+#[test]
+fn start_prints_the_url_of_the_registry_if_there_is_one() {
+    let cluster = LocalCluster::start(1, &[]);
+    let printed = cluster.run_ok("start").err;
+    let url = printed.lines().find_map(|line| line.strip_prefix("export LOGBUS_SCHEMA_REGISTRY=")).unwrap();
+    assert_eq!(url, format!("http://{}", cluster.status()[0]["admin"].as_str().unwrap()));
+    let without = LocalCluster::start(1, &["logbus.schema.registry.enable=false"]);
+    assert!(!without.run_ok("start").err.contains("REGISTRY"));
+}
+
+#[test]
+fn the_preview_of_an_upgrade_shows_old_levels_and_warns_of_irreversible_steps() {
+    let (cluster, upgrade) = (LocalCluster::start(1, &[]), "features upgrade --release 4.4");
+    assert!(wait_until(|| cluster.try_tool(upgrade).code == 0));
+    let preview = cluster.tool(upgrade);
+    let changes: Vec<&str> = preview.out.lines().filter(|line| line.starts_with("would")).collect();
+    assert_eq!(changes, ["would set kraft.version: 0 -> 1"]);
+    assert!(preview.out.contains("group.version is already 1\n"), "{}", preview.out);
+    assert!(preview.err.starts_with("warning: the upgrade of kraft.version to 1 cannot be undone"), "{}", preview.err);
+    assert_eq!(preview.err.matches("warning").count(), 1);
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_voter_that_was_removed_while_it_was_down_follows_the_quorum_and_can_be_added_again() {
+    let cluster = LocalCluster::start(3, &[]);
+    let eventually = |command: &str| assert!(wait_until(|| cluster.try_tool(command).code == 0), "{command}");
+    eventually("features upgrade kraft.version=1 --execute");
+    for loses_its_disk in [true, false] {
+        cluster.run_ok("stop 3");
+        eventually("quorum remove 3 --execute");
+        if loses_its_disk {
+            fs::remove_dir_all(cluster.node(3).join("data")).unwrap();
+        }
+        // Its config still lists it in controller.quorum.voters. A node is ready only after it has found the leader.
+        cluster.run_ok("start 3");
+        assert_eq!(quorum(&cluster).1.len(), 2);
+        eventually(&format!("quorum add -c {}/server.properties --execute", cluster.node(3).display()));
+        assert_eq!(quorum(&cluster).1.len(), 3);
+    }
+    cluster.run_ok("stop 1");
+    eventually("topics create needs-the-vote-of-3 -r 1 --if-not-exists");
 }

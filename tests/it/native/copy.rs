@@ -192,3 +192,14 @@ fn dead_letters_skipped_by_a_filter_remain_for_a_later_run() {
         assert_eq!(content(&broker, to).len(), expected, "{to}: each record exactly once");
     }
 }
+
+#[test]
+fn saving_the_state_leaves_files_with_similar_names_alone() {
+    let (broker, dir) = (Broker::start(), tempfile::tempdir().unwrap());
+    done(&broker, "topics create from");
+    fill(&broker, "from", 3, &[]);
+    std::fs::write(dir.path().join("job.tmp"), "unrelated").unwrap();
+    done(&broker, &format!("copy from to --create-topics --state {}/job.a", dir.path().display()));
+    assert_eq!(std::fs::read_to_string(dir.path().join("job.tmp")).unwrap(), "unrelated");
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2);
+}

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::net::TcpListener;
 
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus};
+use crate::support::local_cluster::LocalCluster;
 use crate::support::tls_proxy::{TlsProxy, fixture};
 
 fn doctor(address: &str, properties: &str, more: &[&str]) -> CommandResult {
@@ -177,4 +178,13 @@ fn an_unreachable_advertised_listener() {
         "advertised",
         &[&format!("broker 1 at 127.0.0.1:{closed_port} is unreachable"), "advertised.listeners"],
     );
+}
+
+#[test]
+fn a_healthy_controller_listener_passes_unless_a_topic_is_checked() {
+    let cluster = LocalCluster::start(1, &[]);
+    let address = logbus::machine::local_cluster::Node::read(&cluster.node(1)).unwrap().controller.unwrap();
+    let ran = doctor(&address, "", &[]);
+    assert!(ran.code == 0 && ran.out.contains("controller listener") && ran.out.contains("1 is active"), "{ran:?}");
+    assert_diagnosis(&doctor(&address, "", &["--topic", "orders"]), 5, "listener", &["address of a broker"]);
 }

@@ -241,3 +241,13 @@ fn a_tool_that_needs_a_jvm_fails_with_one_line() {
         assert!(output.err.starts_with(name.trim_end_matches(".sh")), "{}", output.err);
     }
 }
+
+#[test]
+fn installing_links_creates_their_directory() {
+    let home = tempfile::tempdir().unwrap();
+    let bin = home.path().join("local/bin");
+    done(home.path(), &format!("links install {} --dry-run", bin.display()));
+    assert!(!bin.exists());
+    done(home.path(), &format!("links install {}", bin.display()));
+    assert!(bin.join("kafka-topics.sh").is_symlink());
+}

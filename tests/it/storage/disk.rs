@@ -9,7 +9,7 @@ use logbus::model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, S
 use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
 use logbus::wire::messages::produce::PartitionProduceResponse;
 
-use crate::support::harness::{Broker, TinyDisk, command_result, logbus, wait_until};
+use crate::support::harness::{Broker, TinyDisk, command_result, logbus, wait_for_exit, wait_until};
 use crate::support::test_client::{TestClient, batch_of, code};
 
 /// Produces 500 kB records until one is rejected. Returns the number accepted and the error response.
@@ -241,4 +241,24 @@ fn disk_usage_limit_deletes_the_oldest_closed_segments_across_partitions() {
         let last = client.fetch(topic, 0, turns as i64 - 1);
         assert_eq!((last.error_code, last.high_watermark), (0, turns as i64), "the newest records stay");
     }
+}
+
+#[test]
+fn produce_reports_a_full_disk_when_its_timeout_expires() {
+    let Some(disk) = TinyDisk::mount("produce to a full disk", 4) else { return };
+    let (metadata, log_dirs) = (tempfile::tempdir().unwrap(), format!("log.dirs={}", disk.path().display()));
+    let broker = Broker::with(&[&log_dirs, &format!("metadata.log.dir={}", metadata.path().display())]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    fill(&client, "t", 0);
+    // Unless --timeout overrides this, the command outlasts the test's own timeout.
+    let config = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(config.path(), "delivery.timeout.ms=86400000").unwrap();
+    let mut produce = logbus(["produce", "t", "--timeout", "4s", "-b", &broker.bootstrap(), "--command-config"]);
+    let mut child =
+        produce.arg(config.path()).arg("-f").arg(config.path()).stderr(std::process::Stdio::piped()).spawn().unwrap();
+    wait_for_exit(&mut child);
+    child.kill().unwrap();
+    let ran = command_result(child.wait_with_output().unwrap());
+    assert!(ran.code != 0 && ran.err.contains("is full"), "{}", ran.err);
 }

@@ -5,8 +5,10 @@ use std::net::TcpStream;
 
 use serde_json::json;
 
-use super::{HungBroker, ROLES, Setup, basic};
+use super::{CONSOLE, Client, HungBroker, ROLES, Setup, basic};
+use crate::security::secured_node::SecuredNode;
 use crate::support::harness::{Broker, wait_until};
+use crate::support::mock_connect::MockConnect;
 
 #[test]
 fn every_change_is_audited_without_secrets_or_records() {
@@ -69,4 +71,50 @@ fn a_change_that_a_shutdown_interrupts_is_audited() {
     setup.daemon.terminate();
     let event = setup.audited(&json!({"request": "POST /v3/clusters/id/topics", "cluster": "prod"}));
     assert_ne!(event["outcome"], "done");
+}
+
+#[test]
+fn two_entries_for_one_cluster_keep_their_own_links_retries_and_audit_lines() {
+    let broker = Broker::start();
+    let servers = format!("bootstrap_servers: '{}'", broker.bootstrap());
+    let read_only = "properties: {logbus.read.only: 'true'}";
+    let setup =
+        Setup::with(&format!("clusters: [{{name: prod, {servers}}}, {{name: prodro, {servers}, {read_only}}}]"));
+    let client = setup.client("");
+    client.wait_for_cluster();
+    assert!(wait_until(|| client.get("/v3/clusters/prodro/topics").status == 200));
+    let once = client.with("Idempotency-Key: k\r\n");
+    let create = |name| once.post(&format!("/v3/clusters/{name}/topics"), &json!({"topic_name": "orders"})).status;
+    assert_eq!(["prodro", "prod"].map(create), [403, 201]);
+
+    for (name, status) in [("prodro", 403), ("prod", 204)] {
+        let topic = client.get(&format!("/v3/clusters/{name}/topics/orders")).json();
+        let link = topic["metadata"]["self"].as_str().unwrap().strip_prefix(setup.daemon.url()).unwrap();
+        assert_eq!(link.contains(topic["cluster_id"].as_str().unwrap()), name == "prod", "{link}");
+        let deleted = client.send("DELETE", link, "");
+        assert_eq!(deleted.status, status, "{link}");
+        assert_eq!(setup.audited(&json!({"request_id": deleted.header("x-request-id")}))["cluster"], name);
+    }
+}
+
+#[test]
+fn a_brokers_audit_file_has_the_changes_to_subjects_and_connectors() {
+    let connect = MockConnect::start();
+    connect.add_sink("sink", &[]);
+    let node = SecuredNode::start(&[&format!("logbus.admin.connect.url={}", connect.url())], &[]);
+    let client = Client { authority: format!("127.0.0.1:{}", node.admin), headers: CONSOLE.to_owned() };
+    assert!(wait_until(|| TcpStream::connect(&client.authority).is_ok()));
+    assert_eq!(client.post("/subjects/a%2Fb/versions", &json!({"schema": "\"int\""})).status, 200);
+    assert_eq!(client.send("DELETE", "/subjects/a%2Fb", "").status, 200);
+    let action = json!({"type": "connector", "name": "sink", "operation": "delete"});
+    let token = client.post("/api/clusters/local/actions/preview", &action).json()["token"].clone();
+    assert_eq!(
+        client.post("/api/clusters/local/actions/run", &json!({"token": token, "confirmation": "sink"})).status,
+        200
+    );
+
+    let done =
+        |kind, name| node.wait_for_events(&[("resource_type", kind), ("resource_name", name), ("outcome", "done")]);
+    assert_eq!(done("CONNECTOR", "sink")[0]["api"], json!(null));
+    assert_eq!(done("SUBJECT", "a/b")[1]["changes"]["change"], "DELETE /subjects/a%2Fb");
 }

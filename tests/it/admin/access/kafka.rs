@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{CONSOLE, HungBroker, Setup, basic, basic_with};
+use super::{CONSOLE, Client, HungBroker, Reply, Setup, basic, basic_with};
 use crate::security::secured_node::{ADMIN, ALICE, SecuredNode};
 use crate::support::harness::wait_until;
 use crate::support::mock_connect::MockConnect;
@@ -116,4 +116,58 @@ fn a_scram_password_is_verified_whatever_characters_it_has() {
     assert_eq!(node.run_as(ADMIN, "acls add --allow User:bob --operation describe --cluster", "").code, 0);
     assert!(wait_until(|| bob.get("/metrics").status == 200));
     assert_eq!(setup.client(&basic_with("bob", "wrong")).get("/v3/clusters").status, 401);
+}
+
+/// Starts a node on which alice may read `mine`, write to `out` and describe `pay`, and a daemon with Kafka sign-in.
+pub(super) fn limited_alice(cluster_yaml: &str) -> (SecuredNode, Setup, Client) {
+    let node = SecuredNode::start(&[], &[]);
+    for (topic, operation) in [("mine", "read"), ("out", "write"), ("pay", "describe")] {
+        for command in [
+            format!("topics create {topic} -p 1"),
+            format!("produce {topic}"),
+            format!("acls add --allow User:alice --operation {operation} --topic {topic}"),
+        ] {
+            let done = node.run_as(ADMIN, &command, "one\n");
+            assert_eq!(done.code, 0, "{}", done.err);
+        }
+    }
+    let setup = Setup::with(&format!(
+        "clusters:\n{}    {cluster_yaml}\naccess: {{kafka: {{}}, default: {{role: admin, read_records: true}}}}",
+        cluster("prod", &format!("127.0.0.1:{}", node.sasl)),
+    ));
+    let alice = setup.client(&basic("alice"));
+    assert!(wait_until(|| alice.get("/v3/clusters/prod/topics/pay").status == 200));
+    (node, setup, alice)
+}
+
+#[test]
+fn reads_and_batches_are_audited_with_the_outcome_that_the_acls_gave_them() {
+    let (_node, setup, alice) = limited_alice("");
+    let outcome = |reply: Reply| {
+        let event =
+            setup.audited(&json!({"request_id": reply.header("x-request-id"), "user": "alice", "cluster": "prod"}));
+        (event["outcome"].as_str().unwrap().to_owned(), reply.body.clone())
+    };
+    let browse = |topic: &str| alice.get(&format!("/api/clusters/prod/topics/{topic}/records?search=confidential"));
+    for (topic, expected) in [("mine", "done"), ("pay", "denied"), ("pay", "denied"), ("hidden", "denied")] {
+        let query = alice.post("/v3/clusters/prod/query", &json!({"statement": format!("SELECT * FROM {topic}")}));
+        let rest = alice.get(&format!("/v3/clusters/prod/topics/{topic}/partitions/0/records"));
+        for (found, body) in [query, rest, browse(topic)].map(outcome) {
+            assert_eq!(found, expected, "{topic}: {body}");
+        }
+    }
+    let repeated = browse("mine");
+
+    let record = |id: &str, partition: i32| json!({"id": id, "partition_id": partition, "value": {"type": "STRING", "data": "x"}});
+    for (topic, partitions, expected) in
+        [("mine", [0, 0], "denied"), ("out", [7, 8], "failed"), ("out", [7, 0], "done")]
+    {
+        let body = json!({"entries": [record("a", partitions[0]), record("b", partitions[1])]});
+        let (found, body) = outcome(alice.post(&format!("/v3/clusters/prod/topics/{topic}/records:batch"), &body));
+        assert_eq!(found, expected, "{body}");
+    }
+    let two = json!({"value": {"type": "STRING", "data": "x"}}).to_string().repeat(2);
+    assert_eq!(outcome(alice.send("POST", "/v3/clusters/prod/topics/mine/records", &two)).0, "denied");
+    assert!(setup.audit_events().iter().all(|event| event["request_id"] != repeated.header("x-request-id")));
+    assert!(!setup.audit_text().contains("confidential"));
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{HungBroker, Setup};
 use crate::support::admin_daemon::AdminDaemon;
-use crate::support::harness::{Broker, command_result, skip};
+use crate::support::harness::{Broker, command_result, logbus, skip};
 use crate::support::http::send_to;
 use crate::support::tls_proxy::fixture;
 
@@ -76,4 +76,15 @@ fn the_certificate_is_reloaded_and_cookies_are_secure() {
     let body = json!({"username": "admin", "password": "admin-secret"}).to_string();
     let signed_in = curl(&setup.daemon, &["-H", "Content-Type: application/json", "-d", &body]);
     assert!(signed_in.out.contains("SameSite=Strict; Secure"), "{}", signed_in.out);
+}
+
+#[test]
+fn the_metrics_command_accepts_the_url_of_a_daemon_with_a_path_prefix() {
+    let broker = HungBroker::start();
+    let setup = Setup::start(&broker.bootstrap(), "path_prefix: /kafka");
+    let list = |url: &str| command_result(logbus(["metrics", "list", "--timeout", "5m", "-a", url]).output().unwrap());
+    let listed = list(setup.daemon.url());
+    assert!(setup.daemon.url().ends_with("/kafka") && listed.out.contains("logbus_"), "{}", listed.err);
+    let wrong = list(&format!("{}/other", setup.daemon.url()));
+    assert!(wrong.code == 1 && wrong.err.contains("404 Not Found"), "{}", wrong.err);
 }

@@ -79,7 +79,8 @@ fn a_query_sees_only_masked_records_and_changes_nothing() {
 
     assert_eq!(["viewer", "admin"].map(|user| run(&setup.client(&basic(user)), "SHOW TOPICS").status), [403; 2]);
     setup.audited(&json!({"event": "read", "user": "admin", "outcome": "denied"}));
-    assert!(!setup.audit_text().contains("reader"), "a query is not a change");
+    setup.audited(&json!({"event": "read", "user": "reader", "outcome": "done"}));
+    assert!(!setup.audit_text().contains("SELECT"), "a statement can quote records");
 }
 
 #[test]
