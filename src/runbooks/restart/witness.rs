@@ -13,6 +13,7 @@ use super::proof::{Baseline, Probe, Signs, Status};
 use super::survey::Survey;
 use logbus_client::{ClientConfig, Cluster, Connection, Metadata, Topics};
 use logbus_model::{ErrorCode, Uuid};
+use logbus_wire::api::ApiKey;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 /// The limit for each request of a poll.
@@ -199,11 +200,12 @@ pub(super) async fn open_port(address: &str) -> Result<TcpStream, Probe> {
 async fn open_session(connection: &Connection) -> logbus_client::Result<Baseline> {
     let mut request = FetchRequest { session_epoch: 0, ..Default::default() };
     let mut id = connection.send(&request).await?.session_id;
+    let versions = connection.versions().ranges.get(&ApiKey::Fetch.code());
     // logbus opens no session without a partition, but accepts one of an unknown topic.
-    if id == 0 && connection.version_of::<FetchRequest>()? >= FETCH_BY_TOPIC_ID {
+    if id == 0 && versions.is_some_and(|versions| versions.contains(&FETCH_BY_TOPIC_ID)) {
         let partitions = vec![FetchPartition::default()];
         request.topics = vec![FetchTopic { topic_id: Uuid::random(), partitions, ..Default::default() }];
-        id = connection.send(&request).await?.session_id;
+        id = connection.send_in(&request, FETCH_BY_TOPIC_ID, PROBE_TIMEOUT).await?.session_id;
     }
     Ok(if id == 0 { Baseline::NoSession } else { Baseline::Session(id) })
 }
