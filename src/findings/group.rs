@@ -181,7 +181,7 @@ impl GroupVerdict {
                 Some((known, _)) if *known > condition => continue,
                 Some((known, at)) if *known == condition => {
                     partitions += 1;
-                    if at.lag > state.lag {
+                    if at.lag >= state.lag {
                         continue;
                     }
                 }

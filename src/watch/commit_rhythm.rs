@@ -141,7 +141,7 @@ impl CommitRhythm {
 mod tests {
     use super::super::history::History;
     use super::super::samples::{GroupOffset, Waiting};
-    use super::super::verdict::Verdict;
+    use super::super::verdict::evaluate;
     use super::*;
 
     /// Returns a group at second `t`, whose topic gets one record a second.
@@ -164,7 +164,7 @@ mod tests {
     fn poll(history: &mut History, seconds: std::ops::RangeInclusive<i64>, committed: fn(i64) -> i64) -> String {
         let end = *seconds.end();
         seconds.step_by(5).for_each(|t| history.push_groups(&[group(t, committed(t))], t * 1000));
-        Verdict::evaluate(&group(end, committed(end)), history, end * 1000, true).text
+        evaluate(&group(end, committed(end)), history, end * 1000, true).text
     }
 
     const EVERY_TEN_MINUTES: fn(i64) -> i64 = |t| t / 600 * 600;

@@ -89,7 +89,7 @@ impl ClusterSnapshot {
 }
 
 /// Evaluates a group from its history up to `now`. `is_trusted` is whether the cluster's metadata is fresh.
-fn evaluate(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> GroupVerdict {
+pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> GroupVerdict {
     if let Some(since) = &group.untold {
         return GroupVerdict::unknown(&group.id, format!("unknown {}: {}", format::since(since), since.why));
     }

@@ -20,7 +20,8 @@ fn rest_the_console_and_top_describe_an_incident_in_the_same_words() {
     cluster.tool("topics create clicks -p 3 --rf 3");
     let id = cluster.metadata().and_then(|metadata| metadata.cluster_id).expect("a cluster has an id");
     let admin = cluster.status()[0]["admin"].as_str().unwrap().to_owned();
-    assert!(wait_until(|| snapshot(&admin, &id)["level"] == "ok"), "{}", snapshot(&admin, &id));
+    // The cluster's level also depends on how full this machine's disk is.
+    assert!(wait_until(|| snapshot(&admin, &id)["topics"][0]["level"] == "ok"), "{}", snapshot(&admin, &id));
 
     cluster.run_ok("kill 3");
     let cause = || snapshot(&admin, &id)["findings"][0]["cause"].as_str().unwrap_or_default().to_owned();

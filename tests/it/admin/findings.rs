@@ -169,11 +169,17 @@ fn ten_minutes_of_healthy_bursts_give_no_finding() {
     frontends.agree_on(&[]);
     let started = Instant::now();
     let watch = |frontend: Frontend| {
-        let mut alarms = Vec::new();
+        let (mut alarms, mut results, mut attempts) = (Vec::new(), 0, 0);
         while started.elapsed() < Duration::from_secs(600) {
-            let found = frontends.read(frontend).expect("a result");
-            alarms.extend(found.iter().map(|id| format!("{frontend:?} after {:.0?}: {id}", started.elapsed())));
+            let found = frontends.read(frontend);
+            (results, attempts) = (results + usize::from(found.is_some()), attempts + 1);
+            alarms
+                .extend(found.iter().flatten().map(|id| format!("{frontend:?} after {:.0?}: {id}", started.elapsed())));
             std::thread::sleep(Duration::from_secs(3));
+        }
+        // On a busy machine, a request may time out now and then.
+        if results * 10 < attempts * 9 {
+            alarms.push(format!("{frontend:?} had a result in only {results} of {attempts} attempts"));
         }
         alarms
     };

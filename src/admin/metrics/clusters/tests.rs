@@ -75,8 +75,12 @@ fn a_cluster_that_fails_or_hangs_has_no_values_from_before() {
     let (mut failed, mut hung) = (healthy(), healthy());
     apply(&mut failed, Part::Brokers, Err("connection refused".into()));
     hung.now += 60_000;
+    let unreachable = r#"{id="cluster-unreachable",kind="cluster-unreachable",subject="",level="fail"} 1"#;
+    assert_eq!(samples(&failed, "logbus_finding"), [unreachable]);
+    assert_eq!(samples(&hung, "logbus_finding"), [""; 0]);
     for cluster in [failed, hung] {
-        let is_present = |family: &&Family| !chunk(&cluster, family, None).0.is_empty();
+        let is_present =
+            |family: &&Family| family.metric.name != "logbus_finding" && !chunk(&cluster, family, None).0.is_empty();
         let present: Vec<&str> = all_families().into_iter().filter(is_present).map(|f| f.metric.name).collect();
         let expected = [
             "logbus_cluster_up",
