@@ -13,6 +13,7 @@ use super::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, ErrorKind, Visibility};
+use logbus_findings::forecasts::ExpiringBacklog;
 use logbus_findings::{Finding, GROUP_SAMPLE, GroupVerdict};
 use logbus_model::{SortRows as _, SuggestedCommand, plural};
 use logbus_ops::OpsError;
@@ -58,13 +59,24 @@ struct LagRow<'a> {
     deliveries: Option<Deliveries>,
     /// The group's problem on this topic.
     finding: Option<Finding>,
+    /// The forecast that retention deletes the unread records.
+    forecast: Option<Finding>,
 }
 
 impl<'a> LagRow<'a> {
-    fn new(row: &'a TopicLag, deliveries: &TopicDeliveries) -> LagRow<'a> {
+    fn new(row: &'a TopicLag, deliveries: &TopicDeliveries, expiring: &[ExpiringBacklog]) -> LagRow<'a> {
         let deliveries = deliveries.get(&(row.group.clone(), row.topic.clone())).copied().flatten();
         let finding = GroupVerdict::of_rows(&row.group, std::slice::from_ref(row)).finding();
-        LagRow { row, min_unread: row.min_unread(), unknown_partitions: row.unknown_partitions(), deliveries, finding }
+        let forecast =
+            expiring.iter().find(|b| b.group == row.group && b.topic == row.topic).map(ExpiringBacklog::finding);
+        LagRow {
+            row,
+            min_unread: row.min_unread(),
+            unknown_partitions: row.unknown_partitions(),
+            deliveries,
+            finding,
+            forecast,
+        }
     }
 }
 
@@ -94,9 +106,10 @@ impl Args {
             if has_limit && gap.is_none() && !visibility.cluster {
                 note!("note: without Describe on the cluster, a group that a deny rule hides would go unnoticed");
             }
-            Ok::<_, OpsError>((lags, deliveries, gap))
+            let expiring = logbus_findings::expiring_backlogs(&cluster, &lags).await;
+            Ok::<_, OpsError>((lags, deliveries, expiring, gap))
         };
-        let ((Lags { mut rows, untold: mut silent }, deliveries, gap), evidence) =
+        let ((Lags { mut rows, untold: mut silent }, deliveries, expiring, gap), evidence) =
             self.connect.run_with_evidence(&activity, operation)?;
         let mut missing = PartialResult::from_evidence(&evidence);
         if gap.is_some() {
@@ -115,8 +128,11 @@ impl Args {
         });
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
-            let shown: Vec<LagRow<'_>> = rows.iter().map(|row| LagRow::new(row, &deliveries)).collect();
+            let shown: Vec<LagRow<'_>> = rows.iter().map(|row| LagRow::new(row, &deliveries, &expiring)).collect();
             self.output.show("lag", &shown, names, |_, style| table(&shown, style))?;
+        }
+        if self.output.is_table() {
+            print_forecasts(&expiring);
         }
         if missing.is_empty() && self.output.is_table() {
             self.print_hints(&rows, gap.is_some());
@@ -178,6 +194,16 @@ impl Args {
     fn is_indeterminate(&self, row: &TopicLag) -> bool {
         let has_no_time = |p: &lag::PartitionVerdict| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
         row.is_past_end() || self.max_time.is_some() && row.partitions.iter().any(has_no_time)
+    }
+}
+
+fn print_forecasts(expiring: &[ExpiringBacklog]) {
+    const MAX_SHOWN: usize = 5;
+    for Finding { cause, effects, .. } in expiring.iter().take(MAX_SHOWN).map(ExpiringBacklog::finding) {
+        note!("warning: {}:\n  {}", cell(&cause), effects.join(", "));
+    }
+    if expiring.len() > MAX_SHOWN {
+        note!("warning: -o json lists {}", plural(expiring.len() - MAX_SHOWN, "more forecast"));
     }
 }
 

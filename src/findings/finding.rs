@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::forecasts::{ExpiringBacklog, FillingDisk};
 use crate::{FindingId, Kind, Subject};
 use logbus_ops::health::{Level, Unit};
 
@@ -130,6 +131,10 @@ pub enum Evidence {
         /// The effects.
         impact: Impact,
     },
+    /// The forecast of a full disk.
+    FillingDisk(FillingDisk),
+    /// The forecast that retention deletes unread records.
+    ExpiringBacklog(ExpiringBacklog),
     /// Unhealthy partitions.
     Partitions {
         /// The effects.

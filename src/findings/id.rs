@@ -37,6 +37,8 @@ kinds! {
     LogDirOffline = "log-dir-offline",
     /// A broker's disk usage is above the limit.
     DiskFull = "disk-full",
+    /// A broker's disk is forecast to be full.
+    DiskFilling = "disk-filling",
     /// A running broker has out-of-sync replicas.
     ReplicasLagging = "replicas-lagging",
     /// Partitions have no leader although their brokers are running.
@@ -57,6 +59,8 @@ kinds! {
     GroupRewound = "group-rewound",
     /// A group's committed offset is past the log end offset.
     GroupPastEnd = "group-past-end",
+    /// Retention is forecast to delete records that a group has not read.
+    UnreadExpiring = "unread-expiring",
     /// A connector or one of its tasks has failed.
     ConnectorFailed = "connector-failed",
     /// A connector has no worker, no status or no tasks.

@@ -1,7 +1,11 @@
 //! Samples a cluster once and applies the rules. This is the only module that sends requests.
 
+mod retention;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+pub use self::retention::expiring_backlogs;
 
 use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
 use crate::{Condition, Finding, GroupVerdict, Outage, Report, Unknown, connectors, group, sampled};
@@ -44,8 +48,9 @@ impl Default for Options {
 pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClient>, options: &Options) -> Result<Report> {
     let inspection = Box::pin(health::inspect(cluster, options.sampling, &options.limits)).await?;
     let mut findings = of_cluster(&inspection, &options.limits);
+    let mut forecasts = Vec::new();
     let (groups, groups_check) = if options.groups && !options.sampling.sample.is_zero() {
-        Box::pin(evaluate_groups(cluster, &inspection, options.sampling.sample)).await
+        Box::pin(evaluate_groups(cluster, &inspection, options.sampling.sample, &mut forecasts)).await
     } else {
         (Vec::new(), Check::unknown(CheckId::Groups, "requires --sample"))
     };
@@ -62,7 +67,7 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClient>, options
         connect_error = result.err();
     }
     checks.sort_rows_by_key(|check| check.level);
-    findings.extend(groups.iter().filter_map(GroupVerdict::finding));
+    findings.extend(groups.iter().filter_map(GroupVerdict::finding).chain(forecasts));
     let findings = sampled::merge(findings, &sampled::evaluate(&facts, &checks, &options.limits));
     let unknown = checks.iter().filter(|check| check.level == Level::Unknown);
     let unknown = unknown.filter_map(|c| Some(Unknown { check: c.id()?, reason: c.detail.clone() })).collect();
@@ -114,7 +119,12 @@ async fn measure(cluster: &Cluster, groups: &BTreeSet<String>, sample: Duration)
     Ok(lags)
 }
 
-async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, sample: Duration) -> (Vec<GroupVerdict>, Check) {
+async fn evaluate_groups(
+    cluster: &Cluster,
+    inspection: &Inspection,
+    sample: Duration,
+    forecasts: &mut Vec<Finding>,
+) -> (Vec<GroupVerdict>, Check) {
     let Inspection { facts, uncommitted_groups, covers_all_groups, .. } = inspection;
     // The requests would wait for the nodes that do not respond.
     if !facts.evidence.is_complete() {
@@ -130,6 +140,8 @@ async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, sample: Dur
         Ok(lags) => lags,
         Err(error) => return (Vec::new(), Check::unknown(CheckId::Groups, &error.to_string())),
     };
+    let (backlogs, mut seen) = (expiring_backlogs(cluster, &lags).await, BTreeSet::new());
+    forecasts.extend(backlogs.iter().filter(|backlog| seen.insert(&backlog.group)).map(|backlog| backlog.finding()));
     let by_group = lags.rows.chunk_by(|a, b| a.group == b.group);
     let groups: Vec<GroupVerdict> = by_group.map(|rows| GroupVerdict::of_rows(&rows[0].group, rows)).collect();
     let check = group::check(&groups, *covers_all_groups && lags.untold.is_empty());

@@ -8,11 +8,13 @@
 //! | [`cluster`] | The controller, brokers, disks and partitions |
 //! | [`group`] | Groups, from the verdicts of `ops::lag` on their partitions |
 //! | [`connectors`] | Kafka Connect |
+//! | [`forecasts`] | Disks that will be full, and unread records that retention will delete |
 //! | [`sampled`] | What only the health checks measure, such as latency and transactions |
 
 pub mod cluster;
 pub mod connectors;
 mod finding;
+pub mod forecasts;
 pub mod group;
 mod id;
 mod inspect;
@@ -22,6 +24,6 @@ pub mod sampled;
 pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
-pub use inspect::{GROUP_SAMPLE, Options, confirm_lags, inspect, inspect_group};
+pub use inspect::{GROUP_SAMPLE, Options, confirm_lags, expiring_backlogs, inspect, inspect_group};
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};

@@ -99,8 +99,18 @@ impl Evidence {
     /// Contacts every live broker and looks for the active controller. If the bootstrap broker has lost the controller
     /// and another broker has not, the client uses that broker from then on.
     pub async fn gather(cluster: &Cluster) -> Result<Evidence> {
+        Ok(Evidence::gather_with_responders(cluster).await?.0)
+    }
+
+    /// Like [`Evidence::gather`], and also returns the brokers that responded. A broker that is not missing may still be
+    /// down, because the cluster has fenced it.
+    #[doc(hidden)]
+    pub async fn gather_with_responders(cluster: &Cluster) -> Result<(Evidence, Vec<i32>)> {
         let metadata = cluster.metadata(Topics::None).await?;
         let (silent, controller) = tokio::join!(silent(cluster, &metadata), controller(cluster, &metadata));
+        let is_silent =
+            |broker: &i32| silent.iter().any(|node| matches!(node, Missing::Broker { id, .. } if id == broker));
+        let responders = metadata.brokers.keys().copied().filter(|id| !is_silent(id)).collect();
         let silent = if silent.is_empty() || controller.is_err() { silent } else { still_live(cluster, silent).await };
         let (controller, why) = match controller {
             Ok(id) => (id, None),
@@ -109,7 +119,7 @@ impl Evidence {
                 (None, Some(Missing::Controller { why }))
             }
         };
-        Ok(Evidence { controller, missing: why.into_iter().chain(silent).collect() })
+        Ok((Evidence { controller, missing: why.into_iter().chain(silent).collect() }, responders))
     }
 
     /// Adds the evidence that ZooKeeper is available, if the cluster uses it. This can occupy a broker's request handler,

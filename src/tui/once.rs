@@ -43,6 +43,8 @@ pub(super) async fn poll_twice(
     let again: Vec<Part> = all.iter().copied().filter(is_polled_again).collect();
     let second_poll = Instant::now() + options.interval;
     let connectors = source.connect_client().map(|client| tokio::spawn(async move { connect::poll(&client).await }));
+    let inventory_source = Arc::clone(source);
+    let inventory = tokio::spawn(async move { inventory_source.inventory().await });
     for parts in [all, again] {
         let polled = poll_all(source, parts).await;
         model = polled.into_iter().fold(model, |model, polled| update(model, Event::Looked(Box::new(polled))));
@@ -54,6 +56,11 @@ pub(super) async fn poll_twice(
         tokio::time::sleep_until(second_poll).await;
     }
     model = update(model, Event::Tick(now_ms()));
+    // Only forecasts need the configs, so the frame does not wait for them.
+    inventory.abort();
+    if let Ok(Some(inventory)) = inventory.await {
+        model.picture.take_inventory(inventory, model.picture.now);
+    }
     if let Some(connectors) = connectors {
         let result = connectors.await.unwrap_or_else(|error| Err(error.to_string()));
         // The frame keeps its time, so that a slow Connect does not make the brokers' data look stale.

@@ -12,12 +12,13 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
 use super::dialog::outcome_event;
-use super::run::{TopError, spawn_connect_poller, spawn_pollers};
+use super::run::{TopError, spawn_connect_poller, spawn_inventory_poller, spawn_pollers};
 use super::terminal::stop_signal;
 use super::update::Event;
 use logbus_watch::connect::ConnectorsResult;
 use logbus_watch::events::Incident;
 use logbus_watch::format;
+use logbus_watch::inventory::Inventory;
 use logbus_watch::parts::PollResult;
 use logbus_watch::poller::Source;
 use logbus_watch::recording::Recorder;
@@ -28,6 +29,7 @@ const QUEUE_CAPACITY: usize = 64;
 enum Entry {
     Polled(Box<PollResult>),
     Connectors(ConnectorsResult, i64),
+    Inventory(Inventory, i64),
     Done(Incident),
     Interval(Duration),
 }
@@ -66,6 +68,11 @@ impl RecordingWriter {
         let _ = self.entries.try_send(Entry::Connectors(result, at));
     }
 
+    /// Records the result of a poll of configs and ACLs.
+    pub(super) fn record_inventory(&self, inventory: Inventory, at: i64) {
+        let _ = self.entries.try_send(Entry::Inventory(inventory, at));
+    }
+
     /// Records a change of the poll interval.
     pub(super) fn set_interval(&self, interval: Duration) {
         let _ = self.entries.try_send(Entry::Interval(interval));
@@ -99,6 +106,7 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
         append(match entry {
             Entry::Polled(polled) => recorder.take(*polled)?,
             Entry::Connectors(result, at) => recorder.take_connectors(result, at)?,
+            Entry::Inventory(inventory, at) => recorder.take_inventory(inventory, at)?,
             Entry::Done(incident) => recorder.note(incident)?,
             Entry::Interval(interval) => {
                 recorder.pace(interval)?;
@@ -124,11 +132,13 @@ pub(super) async fn run_headless(
     let on_result = move |polled| events.send(Event::Looked(Box::new(polled))).is_ok();
     let mut pollers = spawn_pollers(source, &paced, None, on_result);
     let mut connectors = spawn_connect_poller(&**source, interval, &mut pollers);
+    let mut inventories = spawn_inventory_poller(source, &paced, &mut pollers);
     let mut stop = std::pin::pin!(stop_signal());
     while !writer.has_failed() {
         tokio::select! {
             () = &mut stop => break,
             Some((result, at)) = connectors.recv() => writer.record_connectors(result, at),
+            Some((inventory, at)) = inventories.recv() => writer.record_inventory(inventory, at),
             event = inbox.recv() => match event {
                 Some(event) => writer.record(&event),
                 None => break,

@@ -23,6 +23,7 @@ use super::view::{Theme, draw};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::connect::{self, ConnectorsResult};
 use logbus_watch::findings::MissingData;
+use logbus_watch::inventory::{self, Inventory};
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source, now_ms, poll_forever, poll_while_wanted};
 
@@ -170,6 +171,18 @@ pub(super) fn spawn_connect_poller(
     inbox
 }
 
+/// Polls configs and ACLs until `pollers` is dropped. Returns the results with their times.
+pub(super) fn spawn_inventory_poller(
+    source: &Arc<impl Source>,
+    interval_rx: &watch::Receiver<Duration>,
+    pollers: &mut JoinSet<()>,
+) -> mpsc::UnboundedReceiver<(Inventory, i64)> {
+    let (results, inbox) = mpsc::unbounded_channel();
+    let on_result = move |inventory, at| results.send((inventory, at)).is_ok();
+    pollers.spawn(inventory::poll_forever(Arc::clone(source), interval_rx.clone(), on_result));
+    inbox
+}
+
 async fn run_live(
     source: &Arc<impl Source>,
     mut model: Model,
@@ -187,6 +200,7 @@ async fn run_live(
     // A recording covers every tab. Dropping the set stops the pollers on every exit path.
     let mut pollers = spawn_pollers(source, &interval_rx, Some(active_part).filter(|_| tape.is_none()), on_result);
     let mut connectors = spawn_connect_poller(&**source, options.interval, &mut pollers);
+    let mut inventories = spawn_inventory_poller(source, &interval_rx, &mut pollers);
     if source.connect_client().is_some() {
         model.picture.expect_connectors();
     }
@@ -225,6 +239,13 @@ async fn run_live(
                 tape.iter().for_each(|tape| tape.record_connectors(result.clone(), at));
                 model.picture.take_connectors(result, at);
                 is_stale = true;
+            }
+            Some((inventory, at)) = inventories.recv() => {
+                tape.iter().for_each(|tape| tape.record_inventory(inventory.clone(), at));
+                if !model.ui.frozen {
+                    model.picture.take_inventory(inventory, at);
+                    is_stale = true;
+                }
             }
             () = searcher.progressed() => is_stale = true,
             _ = clock.tick() => {

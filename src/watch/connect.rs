@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::events::Incident;
 use super::findings::MissingData;
 use super::format;
 use super::poller::now_ms;
@@ -67,9 +66,8 @@ impl ClusterSnapshot {
     /// Applies the result of a Connect poll that completed at `at`.
     pub fn take_connectors(&mut self, result: ConnectorsResult, at: i64) {
         self.now = self.now.max(at);
-        for (bad, text) in self.history.connect.get_or_insert_default().take(result, at) {
-            self.note(Incident { at, text, bad });
-        }
+        let changes = self.history.connect.get_or_insert_default().take(result, at);
+        self.report_connect(changes, at);
     }
 
     /// Replaces the state of Connect with one that was polled for another snapshot.
@@ -115,14 +113,11 @@ impl ConnectState {
                 return events;
             }
             (Err(why), None) => {
-                events.extend(self.polled_at.map(|_| (true, why.clone())));
                 self.failing = Some(Since { at, or_before: self.polled_at.is_none(), why });
                 return events;
             }
         };
-        if self.failing.take().is_some() {
-            events.push((false, "Kafka Connect is reachable again".to_owned()));
-        }
+        self.failing = None;
         let changes = self.changes(&connectors);
         // The first response is not a change.
         if self.polled_at.replace(at).is_some() {

@@ -141,6 +141,7 @@ pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
     });
     found.extend(rules::cluster::evaluate(&down, &storage, unhealthy, Limits::default().disk_percent));
     found.extend(connect::findings(cluster));
+    found.extend(cluster.forecasts());
     found.sort_rows_by_key(|finding| finding.severity);
     found
 }

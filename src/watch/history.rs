@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use super::commit_rhythm::CommitRhythms;
 use super::connect::ConnectState;
+use super::events::EventTracker;
+use super::forecasts::{BacklogHistory, Forecasts};
+use super::inventory::Inventory;
 use super::samples::{GroupSample, PartitionSample, TopicSample};
 use logbus_model::Uuid;
 use logbus_ops::reassign::progress::Progress;
@@ -35,8 +38,12 @@ pub struct History {
     groups: HashMap<String, GroupSeries>,
     commit_rhythms: CommitRhythms,
     moves: VecDeque<Point<Progress>>,
-    /// Kept here because a new field in `ClusterSnapshot` would break code that constructs one.
+    /// This and the following are here because a new field in `ClusterSnapshot` would break code that constructs one.
     pub(super) connect: Option<ConnectState>,
+    pub(super) events: EventTracker,
+    pub(super) inventory: Option<Inventory>,
+    pub(super) backlogs: BacklogHistory,
+    pub(super) forecasts: Forecasts,
 }
 
 /// The growth of a topic since polling started.

@@ -13,9 +13,12 @@ pub mod details;
 pub mod document;
 pub mod events;
 pub mod findings;
+mod forecasts;
 pub mod format;
 mod group_listing;
 pub mod history;
+#[doc(hidden)]
+pub mod inventory;
 mod merge;
 pub mod on_demand;
 mod open_transactions;

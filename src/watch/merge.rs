@@ -10,22 +10,13 @@ use logbus_ops::cluster::unlisted_brokers;
 /// The reason for a broker that only the replica lists mention.
 pub(super) const NOT_LISTED: &str = "not listed";
 
-/// The data that a response replaced, used to derive events.
-#[derive(Debug)]
-pub(super) enum Replaced {
-    Brokers { brokers: Vec<BrokerSample>, controller: Option<i32>, was_led: bool },
-    Topics(Vec<TopicSample>),
-    Groups(Vec<GroupSample>),
-    Nothing,
-}
-
 impl Snapshot {
-    /// Merges the response to a request that was sent at `begun`.
-    pub(super) fn merge(&mut self, look: PartData, started: i64) -> Replaced {
+    /// Merges the response to a request that was sent at `started`. Returns the topics that it replaced, if any.
+    pub(super) fn merge(&mut self, look: PartData, started: i64) -> Option<Vec<TopicSample>> {
         match look {
-            PartData::Brokers(brokers) => return self.merge_brokers(brokers, started),
-            PartData::Partitions(topics) => return self.merge_partitions(topics, started),
-            PartData::Groups(groups) => return self.merge_groups(groups, started),
+            PartData::Brokers(brokers) => self.merge_brokers(brokers, started),
+            PartData::Partitions(topics) => return Some(self.merge_partitions(topics, started)),
+            PartData::Groups(groups) => self.merge_groups(groups, started),
             PartData::Ends(ends) => {
                 for topic in &mut self.topics {
                     let ends = ends.get(&topic.name);
@@ -45,21 +36,20 @@ impl Snapshot {
             PartData::Quorum(quorum) => self.quorum = Some(quorum),
             PartData::Transactions(transactions) => self.transactions = Some(transactions.open),
         }
-        Replaced::Nothing
+        None
     }
 
-    fn merge_brokers(&mut self, response: Brokers, started: i64) -> Replaced {
+    fn merge_brokers(&mut self, response: Brokers, started: i64) {
         if !response.cluster_id.is_empty() {
             self.cluster_id = response.cluster_id;
         }
-        let was_led = self.leaderless.is_none();
         let is_first = self.brokers.is_empty();
         let since = |before: &Option<Since>, why| match before {
             Some(since) => Since { why, ..since.clone() },
             None => Since { at: started, or_before: is_first, why },
         };
         self.leaderless = response.leaderless.map(|why| since(&self.leaderless, why));
-        let controller = std::mem::replace(&mut self.controller, response.controller);
+        self.controller = response.controller;
         let brokers = std::mem::take(&mut self.brokers);
         let sample = |node: Node| {
             let old = brokers.iter().find(|b| b.id == node.id).cloned().unwrap_or_default();
@@ -74,7 +64,6 @@ impl Snapshot {
         };
         self.brokers = response.nodes.into_iter().map(sample).collect();
         self.add_unlisted(&brokers, started);
-        Replaced::Brokers { brokers, controller, was_led }
     }
 
     /// Adds brokers that appear only in replica lists. Brokers older than KIP-1073 do not list fenced brokers.
@@ -92,7 +81,7 @@ impl Snapshot {
         self.brokers.sort_rows_by_key(|b| b.id);
     }
 
-    fn merge_partitions(&mut self, mut topics: Vec<TopicSample>, started: i64) -> Replaced {
+    fn merge_partitions(&mut self, mut topics: Vec<TopicSample>, started: i64) -> Vec<TopicSample> {
         for topic in &mut topics {
             let Some(old) = find_topic(&self.topics, &topic.name).filter(|old| old.id == topic.id) else { continue };
             topic.min_isr = old.min_isr;
@@ -107,10 +96,10 @@ impl Snapshot {
             let brokers = self.brokers.clone();
             self.add_unlisted(&brokers, started);
         }
-        Replaced::Topics(before)
+        before
     }
 
-    fn merge_groups(&mut self, response: Groups, started: i64) -> Replaced {
+    fn merge_groups(&mut self, response: Groups, started: i64) {
         let before = std::mem::take(&mut self.groups);
         let unavailable_since = |old: Option<&GroupSample>, why: String| {
             let known = old.and_then(|old| old.untold.as_ref());
@@ -150,7 +139,6 @@ impl Snapshot {
             }
         }
         self.groups = groups;
-        Replaced::Groups(before)
     }
 
     fn merge_waiting(&mut self, response: &HashMap<String, ByPartition<Waiting>>) {

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::details::{DetailsRequest, DetailsResponse};
+use super::inventory::Inventory;
 use super::parts::{Part, PartData, PollResult};
 use super::search::{Progress, SearchRequest};
 use logbus_connect::ConnectClient;
@@ -42,6 +43,12 @@ pub trait Source: Send + Sync + 'static {
         updates: tokio::sync::mpsc::Sender<Progress>,
     ) -> impl Future<Output = ()> + Send {
         async move { drop(updates.send(Progress::failed("this source cannot search records".to_owned())).await) }
+    }
+
+    /// Polls configs and ACLs. Returns `None` if the source never has them.
+    #[doc(hidden)]
+    fn inventory(&self) -> impl Future<Output = Option<Inventory>> + Send {
+        async { None }
     }
 
     /// Returns the client for the cluster's Kafka Connect workers, if it has any.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::events::{self, Incident};
 use super::history::History;
+use super::inventory::Inventory;
 use super::parts::{Part, PollResult, PollStatus};
 use super::samples::Snapshot;
 
@@ -44,20 +45,26 @@ impl Default for ClusterSnapshot {
 impl ClusterSnapshot {
     /// Applies the result of a poll.
     pub fn take(&mut self, polled: PollResult) {
-        let (part, at, succeeded) = (polled.part, polled.at, polled.answer.is_ok());
-        self.update_snapshot(polled);
-        if succeeded { self.update_history(part, at) } else { self.mark_gap(part) }
-    }
-
-    /// Applies the result of a poll without updating the history.
-    pub(super) fn update_snapshot(&mut self, polled: PollResult) {
         self.now = self.now.max(polled.at);
         self.seen.note(&polled);
-        let PollResult { begun: started, at, answer: response, .. } = polled;
-        if let Ok(look) = response {
-            let before = self.snapshot.merge(look, started);
-            events::record(&mut self.incidents, &before, &self.snapshot, at);
+        let PollResult { part, begun: started, at, answer: response } = polled;
+        let succeeded = response.is_ok();
+        let old_topics = response.ok().and_then(|data| self.snapshot.merge(data, started));
+        if succeeded {
+            self.update_history(part, at)
+        } else {
+            self.mark_gap(part)
         }
+        self.report_poll(part, old_topics.as_deref(), at);
+    }
+
+    /// Applies an inventory that was polled at `at`, and updates the forecasts.
+    #[doc(hidden)]
+    pub fn take_inventory(&mut self, inventory: Inventory, at: i64) {
+        self.now = self.now.max(at);
+        self.update_forecasts(&inventory);
+        self.report_inventory(&inventory, at);
+        self.history.inventory = Some(inventory);
     }
 
     /// Adds the current data of a part to the history, at time `at`.

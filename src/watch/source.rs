@@ -12,15 +12,16 @@ use tokio::task::JoinSet;
 use super::caveat::Caveat;
 use super::details::{self, DetailsRequest, DetailsResponse};
 use super::group_listing::GroupListing;
+use super::inventory::{DiskTrends, Inventory, InventoryPoller};
 use super::open_transactions;
 use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData, Sizes};
-use super::poller::Source;
+use super::poller::{Source, now_ms};
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
 use super::search::{self, Progress, SearchRequest};
 use super::waiting::WaitingPoller;
 use logbus_client::{ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
-use logbus_model::SortRows as _;
+use logbus_model::{SortRows as _, Uuid};
 use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
 use logbus_ops::cluster::{self, Side};
 use logbus_ops::evidence::{Evidence, Missing};
@@ -63,6 +64,10 @@ impl<T> Shared<T> {
         self.0.send_modify(|finding| finding.failed = true);
     }
 
+    fn last(&self) -> Option<Arc<T>> {
+        self.0.borrow().known.clone()
+    }
+
     /// Waits for the first poll. Returns the last value, or `None` if no poll has succeeded.
     async fn get(&self) -> Option<Arc<T>> {
         let mut receiver = self.0.subscribe();
@@ -77,6 +82,8 @@ struct Leaders {
     brokers: Vec<i32>,
     /// Each topic's name, and the index and leader of its partitions.
     topics: Vec<(String, Vec<(i32, i32)>)>,
+    /// The IDs of the same topics.
+    ids: Vec<Uuid>,
 }
 
 impl Leaders {
@@ -86,6 +93,7 @@ impl Leaders {
         Leaders {
             brokers: metadata.brokers.keys().copied().collect(),
             topics: metadata.topics.values().map(topic).collect(),
+            ids: metadata.topics.values().map(|topic| topic.id).collect(),
         }
     }
 }
@@ -100,6 +108,10 @@ pub struct ClusterSource {
     adding_replicas: Mutex<AddingReplicas>,
     min_isr: Mutex<MinIsrCache>,
     group_listing: GroupListing,
+    inventory: tokio::sync::Mutex<InventoryPoller>,
+    /// The topics that left the metadata since the last inventory.
+    vanished_topics: Mutex<BTreeSet<String>>,
+    disk_trends: Mutex<DiskTrends>,
     connect: Option<ConnectClient>,
     decoder: Arc<Decoder>,
 }
@@ -132,6 +144,9 @@ impl ClusterSource {
             adding_replicas: Mutex::default(),
             min_isr: Mutex::default(),
             group_listing: GroupListing::default(),
+            inventory: tokio::sync::Mutex::default(),
+            vanished_topics: Mutex::default(),
+            disk_trends: Mutex::default(),
             connect: None,
             decoder: Arc::default(),
         }
@@ -150,13 +165,16 @@ impl ClusterSource {
     }
 
     async fn brokers(&self) -> Result<Brokers> {
-        let (evidence, listed) = tokio::join!(Evidence::gather(&self.cluster), cluster::listed_brokers(&self.cluster));
-        let (mut evidence, listed) = (evidence?, listed?);
+        let (evidence, listed) =
+            tokio::join!(Evidence::gather_with_responders(&self.cluster), cluster::listed_brokers(&self.cluster));
+        let ((mut evidence, responders), listed) = (evidence?, listed?);
         evidence.check_zookeeper(&self.cluster).await;
+        // The list may be older than the evidence, which leaves out a broker that was fenced meanwhile.
+        let is_live = |id| responders.contains(&id) || evidence.silent().any(|silent| silent == id);
         let node = |n: cluster::Node| Node {
             id: n.id,
             endpoint: n.address(),
-            standing: if n.fenced { BrokerStatus::Fenced } else { BrokerStatus::Serves },
+            standing: if n.fenced || !is_live(n.id) { BrokerStatus::Fenced } else { BrokerStatus::Serves },
             rack: n.rack,
             why: String::new(),
         };
@@ -209,8 +227,12 @@ impl ClusterSource {
             name: t.name,
         };
         let leaders = Leaders::of(&metadata);
+        let before = self.metadata.last().unwrap_or_default();
+        let names = before.topics.iter().map(|(name, _)| name);
+        let vanished: Vec<String> = names.filter(|name| !metadata.topics.contains_key(*name)).cloned().collect();
         let topics = metadata.topics.into_values().map(topic).collect();
         self.metadata.set(Arc::new(leaders));
+        self.vanished_topics.lock().extend(vanished);
         Ok(topics)
     }
 
@@ -305,7 +327,10 @@ impl ClusterSource {
         let mut gaps = BTreeMap::new();
         for (id, reply) in directories.into_iter().flatten() {
             match reply {
-                Ok(dirs) => add_log_dirs(&mut response, id, dirs),
+                Ok(dirs) => {
+                    self.disk_trends.lock().push(id, &dirs, now_ms());
+                    add_log_dirs(&mut response, id, dirs);
+                }
                 // No retry will bring the sizes, and the view is marked as partial.
                 Err(why) if why.kind() == ErrorKind::Denied => {}
                 Err(why) => drop(gaps.insert(id, why.to_string())),
@@ -385,6 +410,23 @@ impl Source for ClusterSource {
         self.connect.clone()
     }
 
+    async fn inventory(&self) -> Option<Inventory> {
+        let mut poller = self.inventory.lock().await;
+        poller.vanished.append(&mut self.vanished_topics.lock());
+        let poll = async {
+            let Some(metadata) = self.metadata.get().await else { return };
+            let silent = self.unreachable_nodes.lock().silent.clone();
+            let brokers: Vec<i32> = metadata.brokers.iter().copied().filter(|id| !silent.contains(id)).collect();
+            let topics: Vec<_> =
+                metadata.topics.iter().zip(&metadata.ids).map(|((name, _), id)| (&**name, *id)).collect();
+            Box::pin(poller.poll(&self.cluster, &brokers, &topics)).await;
+        };
+        // The responses that arrived in time are kept.
+        let _ = tokio::time::timeout(Part::Settings.limit(), poll).await;
+        let filling_disks = self.disk_trends.lock().forecasts(&poller.known, now_ms());
+        Some(Inventory { filling_disks, ..poller.known.clone() })
+    }
+
     async fn look(&self, part: Part) -> Result<PartData, String> {
         let result = match part {
             // These parts depend on another part's data.
@@ -419,5 +461,27 @@ impl Source for ClusterSource {
 
     async fn search(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
         search::run(&self.cluster, Arc::clone(&self.decoder), request, updates).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_client::scripted;
+    use logbus_wire::api::ApiKey;
+    use logbus_wire::messages::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
+
+    #[tokio::test]
+    async fn a_broker_that_is_fenced_during_a_poll_is_not_reachable() {
+        // The list still has broker 2 as live, and the metadata no longer has it.
+        let cluster = scripted::cluster(|request| match request.key {
+            ApiKey::DescribeCluster => {
+                let brokers = vec![DescribeClusterBroker { broker_id: 2, ..Default::default() }];
+                request.answer(&DescribeClusterResponse { brokers, ..Default::default() })
+            }
+            _ => request.versions_of_kafka_2_8(),
+        });
+        let nodes = ClusterSource::new(&cluster.await).brokers().await.unwrap().nodes;
+        assert_eq!((nodes[0].id, nodes[0].standing), (2, BrokerStatus::Fenced));
     }
 }

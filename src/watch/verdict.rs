@@ -93,17 +93,26 @@ pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trus
     if let Some(since) = &group.untold {
         return GroupVerdict::unknown(&group.id, format!("unknown {}: {}", format::since(since), since.why));
     }
-    let (watched, rhythm) = (history.group(&group.id), history.commit_rhythms().get(&group.id));
-    let activity = |o| rhythm.map_or_else(|| logged_activity(o), |rhythm| rhythm.complete(logged_activity(o), now));
-    let known: Vec<(&GroupOffset, Facts)> = group.offsets.iter().map(|o| (o, facts(group, o, watched, now))).collect();
-    let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
-    known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add_with(facts, &activity(o)));
-    let states = known.iter().map(|(o, facts)| partition_state(o, facts, &readers[&o.member], &activity(o)));
-    let verdict = GroupVerdict::of(&group.id, states);
+    let verdict = GroupVerdict::of(&group.id, partition_states(group, history, now));
     if verdict.condition.level() == Level::Ok && !is_trusted {
         return GroupVerdict::unknown(&group.id, "unknown".to_owned());
     }
     verdict
+}
+
+/// Evaluates a group in each of its partitions.
+pub(super) fn partition_states<'a>(
+    group: &'a GroupSample,
+    history: &'a History,
+    now: i64,
+) -> impl Iterator<Item = PartitionState<'a>> {
+    let (watched, rhythm) = (history.group(&group.id), history.commit_rhythms().get(&group.id));
+    let activity =
+        move |o| rhythm.map_or_else(|| logged_activity(o), |rhythm| rhythm.complete(logged_activity(o), now));
+    let known: Vec<(&GroupOffset, Facts)> = group.offsets.iter().map(|o| (o, facts(group, o, watched, now))).collect();
+    let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
+    known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add_with(facts, &activity(o)));
+    known.into_iter().map(move |(o, facts)| partition_state(o, &facts, &readers[&o.member], &activity(o)))
 }
 
 fn partition_state<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader, activity: &Activity) -> PartitionState<'a> {

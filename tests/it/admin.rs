@@ -6,6 +6,7 @@ mod clusters;
 mod connect;
 mod console;
 mod findings;
+mod forecasts;
 mod metrics;
 mod records;
 mod rest;

@@ -17,7 +17,7 @@ use super::health::{HealthChecks, LARGE_CLUSTER};
 use logbus_client::Cluster;
 use logbus_connect::ConnectClient;
 use logbus_watch::parts::{Part, PollResult};
-use logbus_watch::poller::{now_ms, poll};
+use logbus_watch::poller::{Source as _, now_ms, poll};
 use logbus_watch::samples::BrokerStatus;
 use logbus_watch::{ClusterSnapshot, ClusterSource, connect};
 
@@ -147,6 +147,11 @@ impl Monitor {
         self.snapshot.send_modify(|snapshot| snapshot.set_connectors(state));
     }
 
+    /// Adds an event that polls cannot observe.
+    pub(crate) fn note(&self, text: String) {
+        self.snapshot.send_modify(|snapshot| snapshot.report_note(text, now_ms()));
+    }
+
     /// Returns a receiver of snapshots, without making polls more frequent.
     pub(crate) fn subscribe(&self) -> watch::Receiver<ClusterSnapshot> {
         self.snapshot.subscribe()
@@ -215,6 +220,7 @@ impl Monitor {
         for part in Part::ALL {
             state.tasks.spawn(poll_part(Schedule::new(self, part), Arc::clone(&source)));
         }
+        state.tasks.spawn(poll_inventory(Schedule::new(self, Part::Settings), Arc::clone(&source)));
         if let Some(connect) = self.connect.clone() {
             state.tasks.spawn(poll_connect(Schedule::new(self, Part::Groups), connect));
         }
@@ -291,6 +297,13 @@ async fn poll_part(mut schedule: Schedule, source: Arc<ClusterSource>) {
         let polled = poll(&*source, schedule.part).await;
         let Some(monitor) = schedule.monitor.upgrade() else { return };
         monitor.update(Some(polled));
+    }
+}
+
+async fn poll_inventory(mut schedule: Schedule, source: Arc<ClusterSource>) {
+    while schedule.next().await.is_some() {
+        let Some((inventory, monitor)) = source.inventory().await.zip(schedule.monitor.upgrade()) else { return };
+        monitor.snapshot.send_modify(|snapshot| snapshot.take_inventory(inventory, now_ms()));
     }
 }
 

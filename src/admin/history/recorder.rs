@@ -9,11 +9,9 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
-use super::sample::{self, Conditions};
 use super::series::FINE_STEP_MS;
-use super::{History, Sample, file};
+use super::{History, Sample, file, sample};
 use crate::clusters::monitor::Monitor;
-use logbus_watch::events::Incident;
 use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
 use logbus_watch::{ClusterSnapshot, rows};
@@ -64,7 +62,7 @@ impl Recorder {
 
     /// Adds an event that polls cannot observe.
     pub(crate) fn note(&self, text: String) {
-        self.history.lock().add_event(&Incident { at: now_ms(), text, bad: false });
+        self.monitor.note(text);
     }
 
     /// Returns the reason why a restart would lose the history, if there is one.
@@ -75,7 +73,7 @@ impl Recorder {
     async fn run(self: Arc<Self>) {
         self.blocking(Recorder::load).await;
         let mut snapshots = self.monitor.subscribe();
-        let (mut conditions, mut values, mut saved_at) = (Conditions::default(), Sample::new(), Instant::now());
+        let (mut values, mut saved_at) = (Sample::new(), Instant::now());
         loop {
             // Sample in the middle of each step, so that timer jitter cannot skip one.
             let until_next = FINE_STEP_MS - (now_ms() + FINE_STEP_MS / 2).rem_euclid(FINE_STEP_MS);
@@ -84,20 +82,16 @@ impl Recorder {
                 () = self.monitor.stopped() => break,
             }
             let has_changed = snapshots.borrow_and_update().has_changed();
-            let events = self.monitor.read(|snapshot| {
+            self.monitor.read(|snapshot| {
                 // A cluster that is polled rarely keeps its values between polls, for as long as they are fresh.
-                if !has_changed && Part::ALL.into_iter().all(|part| snapshot.is_fresh(part)) {
-                    return Vec::new();
+                if has_changed || !Part::ALL.into_iter().all(|part| snapshot.is_fresh(part)) {
+                    values = sample::values(snapshot, &rows::groups(snapshot));
                 }
-                let groups = rows::groups(snapshot);
-                values = sample::values(snapshot, &groups);
-                conditions.update(snapshot, &groups)
             });
             self.forget_other_cluster();
             let series = {
                 let mut history = self.history();
                 history.record(&values, now_ms());
-                events.iter().for_each(|event| history.add_event(event));
                 history.series.len()
             };
             if saved_at.elapsed() >= SAVE_INTERVAL * (series / SERIES_PER_SAVE_INTERVAL).clamp(1, 5) as u32 {

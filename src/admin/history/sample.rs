@@ -1,18 +1,10 @@
-//! Derives the values and events of the history from a snapshot. Stale and partial values are left out, so that a chart
+//! Derives the values of the history from a snapshot. Stale and partial values are left out, so that a chart
 //! shows a gap instead of a wrong line.
 
-use std::collections::BTreeSet;
-
 use super::{Measure, Sample, Subject};
-use logbus_model::plural;
 use logbus_watch::ClusterSnapshot;
-use logbus_watch::events::Incident;
 use logbus_watch::parts::Part;
 use logbus_watch::rows::{self, GroupRow, Sum};
-use logbus_watch::verdict::GroupStatus;
-
-/// Above this number, groups that change at the same time share one event.
-const MAX_GROUP_EVENTS: usize = 10;
 
 /// Returns the current values, the most important first.
 pub(super) fn values(snapshot: &ClusterSnapshot, groups: &[GroupRow]) -> Sample {
@@ -58,49 +50,4 @@ pub(super) fn values(snapshot: &ClusterSnapshot, groups: &[GroupRow]) -> Sample 
 fn is_unavailable(snapshot: &ClusterSnapshot, row: &GroupRow) -> bool {
     let groups = &snapshot.snapshot.groups;
     groups.binary_search_by(|group| group.id.cmp(&row.id)).is_ok_and(|at| groups[at].untold.is_some())
-}
-
-/// The conditions whose start and end become events. Single polls cannot show these changes.
-#[derive(Default)]
-pub(super) struct Conditions {
-    is_unreachable: bool,
-    groups_with_problems: BTreeSet<String>,
-}
-
-impl Conditions {
-    /// Updates the conditions, and returns an event for each change.
-    pub(super) fn update(&mut self, snapshot: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<Incident> {
-        let event = |bad, text| Incident { at: snapshot.now, text, bad };
-        let mut events = Vec::new();
-        let unreachable = snapshot.seen.unreachable_since();
-        match (std::mem::replace(&mut self.is_unreachable, unreachable.is_some()), unreachable) {
-            (false, Some(since)) => {
-                events.push(Incident { at: since.at, ..event(true, format!("cluster unreachable: {}", since.why)) });
-            }
-            (true, None) => events.push(event(false, "cluster is reachable again".to_owned())),
-            _ => {}
-        }
-        let before = std::mem::take(&mut self.groups_with_problems);
-        let (mut started, mut ended) = (Vec::new(), Vec::new());
-        for group in groups {
-            let had_problem = before.contains(&group.id);
-            // An unknown status is no evidence of recovery.
-            let has_problem = group.verdict.is_problem() || had_problem && group.verdict.doing == GroupStatus::NotKnown;
-            match (had_problem, has_problem) {
-                (false, true) => started.push(group.verdict.sentence(&group.id)),
-                (true, false) => ended.push(format!("group {} is consuming again", group.id)),
-                _ => {}
-            }
-            self.groups_with_problems.extend(has_problem.then(|| group.id.clone()));
-        }
-        for (bad, texts, summary) in [(true, started, "need attention"), (false, ended, "are consuming again")] {
-            match texts.len() {
-                count if count > MAX_GROUP_EVENTS => {
-                    events.push(event(bad, format!("{} {summary}", plural(count, "group"))))
-                }
-                _ => events.extend(texts.into_iter().map(|text| event(bad, text))),
-            }
-        }
-        events
-    }
 }

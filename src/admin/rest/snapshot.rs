@@ -62,6 +62,7 @@ pub(crate) async fn follow_events(
         monitor: Arc::clone(&state.data.monitor),
         snapshots: state.data.monitor.subscribe(),
         last,
+        sent_at_last: usize::MAX,
         deadline: until,
         pending: Vec::new(),
     };
@@ -82,6 +83,8 @@ struct EventStream {
     snapshots: watch::Receiver<ClusterSnapshot>,
     /// Timestamp of the last event sent. Events from the same poll are sent together.
     last: i64,
+    /// Number of events sent with that timestamp. Another poll may end in the same millisecond.
+    sent_at_last: usize,
     /// The deadline of the stream.
     deadline: Option<tokio::time::Instant>,
     /// Events not yet sent, newest first.
@@ -108,11 +111,14 @@ impl EventStream {
 
     fn collect(&mut self) {
         let snapshot = self.snapshots.borrow_and_update();
-        let new_incidents = snapshot.incidents.iter().rev().take_while(|incident| incident.at > self.last);
+        let since = |time: i64| snapshot.incidents.iter().rev().take_while(move |incident| incident.at >= time);
+        let sent = since(self.last).filter(|incident| incident.at == self.last).count().min(self.sent_at_last);
+        let new_incidents = since(self.last).take(since(self.last).count() - sent);
         let events = new_incidents.filter_map(|incident| {
             Event::default().id(incident.at.to_string()).json_data(document::Event::from(incident)).ok()
         });
         self.pending = events.collect();
         self.last = snapshot.incidents.back().map_or(self.last, |newest| newest.at.max(self.last));
+        self.sent_at_last = since(self.last).count();
     }
 }

@@ -1,10 +1,11 @@
 //! The Events tab: the most recent changes since `top` started.
 
 use ratatui::buffer::Buffer;
-use ratatui::layout::Rect;
+use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::super::model::Model;
 use super::super::rows;
+use super::super::text::{width, wrap};
 use super::groups::selected;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
@@ -14,6 +15,8 @@ use logbus_watch::on_demand::IncidentRow;
 use logbus_watch::rows::Row as _;
 
 const COLUMNS: &[Column] = &[Column::text("TIME", 0), Column::words("EVENT", 0, 20)];
+/// The width of the cursor, the time and the gaps.
+const MARGIN: usize = 13;
 
 pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let rows = rows::incidents(model);
@@ -23,6 +26,18 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     };
     let body = section(&format!("Events ({})", rows.len()), &controls(model), theme, area, buf);
     let empty = "no events since top started";
-    Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty }
-        .draw(theme, body, buf)
+    let (selected, max_width) = (selected(model, &rows), usize::from(body.width));
+    // A change ends with its new value, so the selected event is repeated in full if its row is too short.
+    let text = selected.and_then(|at| rows.get(at)).map(|row| &row.incident.text);
+    let text = text.filter(|text| max_width > MARGIN && width(text) + MARGIN > max_width);
+    let lines = text.map(|text| wrap(std::slice::from_ref(text), max_width - 2)).unwrap_or_default();
+    let height = if lines.is_empty() { 0 } else { (lines.len() + 1).min(usize::from(body.height / 2)) as u16 };
+    let [list, details] = Layout::vertical([Constraint::Fill(1), Constraint::Length(height)]).areas(body);
+    if height > 0 {
+        let details = section("Selected event", "", theme, details, buf);
+        for (line, y) in lines.iter().zip(details.top()..details.bottom()) {
+            buf.set_stringn(details.x + 1, y, line, max_width - 1, ratatui::style::Style::default());
+        }
+    }
+    Table { columns: COLUMNS, rows: &rows, cells: &cells, selected, empty }.draw(theme, list, buf)
 }

@@ -29,7 +29,9 @@ pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, b
     let wanted = if lines.is_empty() { 0 } else { (lines.len() as u16).saturating_add(1).min(area.height / 2) };
     let [problems_area, area] = Layout::vertical([Constraint::Length(wanted), Constraint::Fill(1)]).areas(area);
     if wanted > 0 {
-        let affects_partitions = found.iter().any(|f| matches!(f.id.subject, Subject::Cluster | Subject::Broker(_)));
+        let affects_partitions = found
+            .iter()
+            .any(|f| f.forecast_ms().is_none() && matches!(f.id.subject, Subject::Cluster | Subject::Broker(_)));
         let hint = if affects_partitions { "press 3 then ! for the partitions" } else { "" };
         causes::draw(&lines, found.len(), hint, theme, problems_area, buf);
     }

@@ -77,7 +77,7 @@ impl Player {
         (self.lines, self.read, self.next, self.chapter) = (found.lines(), 0, None, chapter);
         (snapshot.snapshot, snapshot.seen) = (Snapshot::default(), PollStatus::default());
         snapshot.incidents.clear();
-        snapshot.history.connect = None;
+        (snapshot.history.connect, snapshot.history.forecasts) = Default::default();
         snapshot.interval = found.interval.max(Duration::from_millis(1));
     }
 
@@ -111,6 +111,7 @@ fn apply_line(snapshot: &mut ClusterSnapshot, line: Line) -> serde_json::Result<
             "transactions" => change(&mut known.transactions, patch)?,
             "seen" => change(&mut snapshot.seen, patch)?,
             "connect" => change(&mut snapshot.history.connect, patch)?,
+            "forecasts" => change(&mut snapshot.history.forecasts, patch)?,
             // Ignore fields added by later versions.
             _ => {}
         }

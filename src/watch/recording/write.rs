@@ -13,6 +13,8 @@ use super::{ChapterHeader, Line, NAME, VERSION};
 use crate::ClusterSnapshot;
 use crate::connect::{ConnectState, ConnectorsResult};
 use crate::events::{Incident, append};
+use crate::forecasts::Forecasts;
+use crate::inventory::Inventory;
 use crate::parts::{Part, PollResult, PollStatus};
 use crate::samples::Snapshot;
 
@@ -58,6 +60,7 @@ pub struct Recorder {
     written: Snapshot,
     seen: PollStatus,
     connect: Option<ConnectState>,
+    forecasts: Forecasts,
     /// Parts polled successfully since offsets were last written.
     updated_parts: BTreeSet<Part>,
     encoder: Encoder<'static, Vec<u8>>,
@@ -86,6 +89,7 @@ impl Recorder {
             written: Snapshot::default(),
             seen: PollStatus::default(),
             connect: None,
+            forecasts: Forecasts::default(),
             updated_parts: BTreeSet::new(),
             encoder: encoder()?,
             chapter: None,
@@ -100,13 +104,20 @@ impl Recorder {
         if succeeded {
             self.updated_parts.insert(part);
         }
-        self.snapshot.update_snapshot(polled);
+        self.snapshot.take(polled);
         self.write_line((!succeeded).then_some(part))
     }
 
     /// Records the result of a Connect poll, without configs and traces.
     pub fn take_connectors(&mut self, result: ConnectorsResult, at: i64) -> io::Result<Vec<u8>> {
         self.snapshot.take_connectors(result, at);
+        self.write_line(None)
+    }
+
+    /// Records the events and forecasts that follow from an inventory, but not the inventory itself.
+    #[doc(hidden)]
+    pub fn take_inventory(&mut self, inventory: Inventory, at: i64) -> io::Result<Vec<u8>> {
+        self.snapshot.take_inventory(inventory, at);
         self.write_line(None)
     }
 
@@ -196,6 +207,7 @@ impl Recorder {
         let connect = self.snapshot.connectors().map(ConnectState::summary);
         let rest = [
             ("connect", changed(&self.connect, &connect)?),
+            ("forecasts", changed(&self.forecasts, &self.snapshot.history.forecasts)?),
             ("cluster_id", changed(&old.cluster_id, &new.cluster_id)?),
             ("controller", changed(&old.controller, &new.controller)?),
             ("leaderless", changed(&old.leaderless, &new.leaderless)?),
@@ -215,6 +227,7 @@ impl Recorder {
         old.transactions.clone_from(&new.transactions);
         self.seen.clone_from(&self.snapshot.seen);
         self.connect = connect;
+        self.forecasts.clone_from(&self.snapshot.history.forecasts);
         Ok(())
     }
 
@@ -234,7 +247,7 @@ impl Recorder {
         let ended = std::mem::replace(&mut self.encoder, encoder()?).finish()?;
         *self.encoder.get_mut() = ended;
         (self.written, self.seen, self.flushed_at) = (Snapshot::default(), PollStatus::default(), 0);
-        self.connect = None;
+        (self.connect, self.forecasts) = Default::default();
         Ok(())
     }
 }

@@ -109,7 +109,14 @@ fn problems(found: Vec<Finding>) -> Vec<ClusterProblem> {
     let mut problems: Vec<ClusterProblem> = found.into_iter().map(convert).collect();
     let groups = problems.iter().filter_map(|problem| problem.group.as_ref()).collect::<BTreeSet<_>>().len();
     if groups > MAX_GROUP_PROBLEMS {
-        let level = problems.extract_if(.., |p| p.group.is_some()).map(|p| p.level).fold(Level::Warn, Level::max);
+        // The earliest losses of records stay visible.
+        let mut forecasts = 0;
+        let is_folded = |problem: &mut ClusterProblem| {
+            let is_forecast = problem.id.as_ref().is_some_and(|id| id.kind == logbus_findings::Kind::UnreadExpiring);
+            forecasts += usize::from(is_forecast);
+            problem.group.is_some() && (!is_forecast || forecasts > MAX_GROUP_PROBLEMS)
+        };
+        let level = problems.extract_if(.., is_folded).map(|p| p.level).fold(Level::Warn, Level::max);
         let (cause, next) = (format!("{} need attention", plural(groups, "group")), "logbus lag".to_owned());
         problems.push(ClusterProblem { id: None, level, cause, effects: Vec::new(), next, group: None });
         problems.sort_rows_by_key(|problem| std::cmp::Reverse(problem.level));

@@ -46,7 +46,20 @@ pub(super) const FAMILIES: &[Family] = &[
         "Always 1, for each finding, with its ID, kind, subject and level as labels.",
         Cluster(findings),
     ),
+    gauge(
+        "logbus_forecast_seconds",
+        "Time until a broker's disk is full, or until retention can delete a group's unread records.",
+        Cluster(forecasts),
+    ),
 ];
+
+fn forecasts(view: &View<'_>, out: &mut Samples<'_>) {
+    for finding in view.cluster.forecasts().filter(|_| view.is_up) {
+        let (id, subject) = (finding.id.to_string(), finding.id.subject.to_string());
+        let labels = [("id", &*id), ("kind", finding.id.kind.name()), ("subject", &subject)];
+        out.add_known(&labels, finding.forecast_ms().map(|ms| ms as f64 / 1000.0));
+    }
+}
 
 fn findings(view: &View<'_>, out: &mut Samples<'_>) {
     let groups = if view.is_current(Part::Groups) { rows::groups(view.cluster) } else { Vec::new() };

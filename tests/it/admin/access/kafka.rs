@@ -171,3 +171,58 @@ fn reads_and_batches_are_audited_with_the_outcome_that_the_acls_gave_them() {
     assert!(setup.audit_events().iter().all(|event| event["request_id"] != repeated.header("x-request-id")));
     assert!(!setup.audit_text().contains("confidential"));
 }
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn changes_made_elsewhere_are_events_only_for_callers_who_may_describe_them() {
+    let node = SecuredNode::start(&[], &[]);
+    let run = |command: &str| {
+        let done = node.run_as(ADMIN, command, "");
+        assert_eq!(done.code, 0, "{command}: {}", done.err);
+    };
+    for topic in ["orders", "payroll", "listed"] {
+        run(&format!("topics create {topic}"));
+    }
+    run("acls add --allow User:alice --operation all --topic orders");
+    run("acls add --allow User:alice --operation describe --topic listed");
+    let setup = Setup::with(&format!(
+        "clusters:\n{}access: {{kafka: {{}}, password_file: users.htpasswd, default: {{role: viewer}}}}",
+        cluster("prod", &format!("127.0.0.1:{}", node.sasl)),
+    ));
+    let callers = [setup.client(&basic("viewer")), setup.client(CONSOLE).sign_in(ALICE.0, ALICE.1)];
+    callers.iter().for_each(|caller| caller.wait_for_cluster());
+    let (viewer, alice) = (0, 1);
+    let events = |caller: usize| {
+        let rest = callers[caller].get("/v3/clusters/prod/picture").json()["events"].to_string();
+        [rest, callers[caller].get("/api/clusters/prod/events").body.clone()]
+    };
+    let has = |caller, text: &str| events(caller).iter().all(|events| events.contains(text));
+    let expect = |caller, text| assert!(wait_until(|| has(caller, text)), "{text}: {:?}", events(caller));
+    // The first event shows that a caller's polls have read the configs.
+    let mut bytes = 100_000..;
+    assert!(wait_until(|| {
+        run(&format!("configs set --topic orders max.message.bytes={}", bytes.next().unwrap()));
+        has(alice, "max.message.bytes") && has(viewer, "max.message.bytes")
+    }));
+
+    run("configs set --broker 1 log.cleaner.backoff.ms=16000 plugin.password=hunter2");
+    run("acls add --allow User:bob --operation read --topic payroll");
+    for topic in ["payroll", "listed", "orders"] {
+        run(&format!("configs set --topic {topic} retention.ms=999000000"));
+    }
+    expect(viewer, "topic payroll: retention.ms 604800000 (default) → 999000000");
+    expect(viewer, "broker 1: log.cleaner.backoff.ms 15000 (default) → 16000");
+    expect(viewer, "broker 1: plugin.password not set → (hidden)");
+    expect(viewer, "ACL added: allow User:bob Read on topic payroll");
+    expect(alice, "topic orders: retention.ms 604800000 (default) → 999000000");
+
+    run("topics delete payroll --yes");
+    run("acls remove --principal User:alice --topic orders --yes");
+    expect(viewer, "topic payroll deleted");
+    expect(viewer, "ACL removed: allow User:alice All on topic orders");
+    expect(alice, "topic orders is now hidden by ACLs");
+    assert!(!events(viewer).concat().contains("hunter2"));
+    for text in ["payroll", "listed", "User:", "broker 1:", "deleted"] {
+        assert!(!events(alice).concat().contains(text), "{text}: {:?}", events(alice));
+    }
+}

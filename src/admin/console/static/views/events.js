@@ -9,7 +9,7 @@ import { table } from "../ui/table.js";
 /** @import { Context } from "../lib/context.js" */
 /** @import { ClusterEvent } from "../lib/types" */
 
-const noEvents = () => empty("No events", "Leader changes, lost brokers and stalled groups appear here.");
+const noEvents = () => empty("No events", "Lost brokers, stalled groups and config changes appear here.");
 
 /** @param {ClusterEvent} event */
 function describe({ text, bad }) {

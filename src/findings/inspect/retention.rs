@@ -1,0 +1,77 @@
+//! Gathers the evidence for the retention forecast in one run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::Condition;
+use crate::forecasts::{ExpiringBacklog, is_stalled};
+use logbus_client::{At, Cluster, ErrorKind, Permission, Topics};
+use logbus_forecast::RetentionPolicy;
+use logbus_forecast::retention::Backlog;
+use logbus_model::SortRows as _;
+use logbus_ops::configs::{self, Resource, ResourceConfigs};
+use logbus_ops::lag::{Lags, PartitionVerdict, TopicLag};
+use logbus_ops::{Result, log_dirs};
+
+/// Returns the forecast for each group and topic that has one, the earliest first. Sends requests only if a group does
+/// not keep up. A topic whose configs are unavailable has no forecast.
+pub async fn expiring_backlogs(cluster: &Cluster, lags: &Lags) -> Vec<ExpiringBacklog> {
+    let is_behind = |row: &&TopicLag| row.partitions.iter().any(|p| is_stalled_in(p).is_some());
+    let rows: Vec<&TopicLag> = lags.rows.iter().filter(is_behind).collect();
+    // During an outage, a quick partial result matters more.
+    let has_outage = lags.untold.iter().any(|(_, error)| error.kind() == ErrorKind::Unreachable);
+    if rows.is_empty() || has_outage {
+        return Vec::new();
+    }
+    let policies = Box::pin(policies(cluster, &rows)).await.unwrap_or_default();
+    let sizes = Box::pin(leader_sizes(cluster, &policies)).await.unwrap_or_default();
+    let earliest = |row: &TopicLag| {
+        let policy = policies.get(&row.topic)?;
+        let forecasts = row.partitions.iter().filter_map(|p| {
+            let log = sizes.get(&(p.topic.clone(), p.partition)).and_then(|size| Some((p.end? - p.start?, *size)));
+            let age_ms = p.lag_ms.filter(|_| p.waiting_since_ms > Some(0));
+            let backlog = Backlog { lag: p.lag?, age_ms, log, is_stalled: is_stalled_in(p)?, progress: None };
+            Some((p.partition, backlog.forecast(policy)?))
+        });
+        let (partition, forecast) = forecasts.min_by_key(|(_, forecast)| forecast.in_ms)?;
+        Some(ExpiringBacklog { group: row.group.clone(), topic: row.topic.clone(), partition, forecast })
+    };
+    let mut found: Vec<_> = rows.into_iter().filter_map(earliest).collect();
+    found.sort_rows_by_key(|backlog| backlog.forecast.in_ms);
+    found
+}
+
+fn is_stalled_in(partition: &PartitionVerdict) -> Option<bool> {
+    is_stalled(Condition::of(&partition.verdict, true))
+}
+
+async fn policies(cluster: &Cluster, rows: &[&TopicLag]) -> Result<BTreeMap<String, RetentionPolicy>> {
+    let mut topics: BTreeSet<&str> = rows.iter().map(|row| row.topic.as_str()).collect();
+    topics.retain(|topic| !cluster.was_denied(&Permission::DescribeTopicConfigs((*topic).to_owned())));
+    let resources: Vec<Resource> = topics.into_iter().map(Resource::topic).collect();
+    let policy = |ResourceConfigs { resource, result }| {
+        let entries = result.ok()?;
+        let policy = RetentionPolicy::read(|key| entries.iter().find(|entry| entry.name == key)?.value.as_deref())?;
+        Some((resource.name, policy))
+    };
+    Ok(configs::describe(cluster, &resources, false).await?.into_iter().filter_map(policy).collect())
+}
+
+/// Returns the size of each leader replica of the topics that have `retention.bytes`.
+async fn leader_sizes(cluster: &Cluster, policies: &BTreeMap<String, RetentionPolicy>) -> Result<BTreeMap<At, i64>> {
+    let names: Vec<String> = policies.iter().filter(|(_, p)| p.needs_sizes()).map(|(name, _)| name.clone()).collect();
+    let mut sizes = BTreeMap::new();
+    if names.is_empty() {
+        return Ok(sizes);
+    }
+    let mut leaders = BTreeMap::new();
+    for topic in cluster.metadata(Topics::Named(&names)).await?.topics.values() {
+        leaders.extend(topic.partitions.iter().map(|p| ((topic.name.clone(), p.index), p.leader)));
+    }
+    let brokers: BTreeSet<i32> = leaders.values().copied().filter(|id| *id >= 0).collect();
+    for (broker, dirs) in log_dirs::describe(cluster, &Vec::from_iter(brokers)).await {
+        let replicas = dirs.into_iter().flatten().flat_map(|dir| dir.replicas).filter(|replica| !replica.is_future);
+        let replicas = replicas.map(|replica| ((replica.topic, replica.partition), replica.size));
+        sizes.extend(replicas.filter(|(at, _)| leaders.get(at) == Some(&broker)));
+    }
+    Ok(sizes)
+}

@@ -1,0 +1,175 @@
+//! Feeds a snapshot to the retention forecast, and keeps the latest forecasts of both kinds.
+
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::inventory::Inventory;
+use super::merge::find_topic;
+use super::parts::Part;
+use super::samples::{BrokerStatus, GroupOffset, GroupSample, TopicSample};
+use super::snapshot::ClusterSnapshot;
+use super::verdict::partition_states;
+use logbus_findings::forecasts::{ExpiringBacklog, FillingDisk, is_stalled};
+use logbus_findings::{Condition, Finding};
+use logbus_forecast::retention::{Backlog, Progress};
+use logbus_model::{SortRows as _, Uuid};
+
+/// Rates are measured over one to two times this window, which evens out bursts and commit intervals.
+const RATE_WINDOW_MS: i64 = 300_000;
+
+/// The latest forecasts, the earliest first. Recordings store them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Forecasts {
+    disks: Vec<FillingDisk>,
+    backlogs: Vec<ExpiringBacklog>,
+}
+
+/// Two earlier samples of each backlog that is at risk, by group, topic and partition.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BacklogHistory(HashMap<(String, String, Uuid), HashMap<i32, [Offsets; 2]>>);
+
+#[derive(Clone, Copy, Debug)]
+struct Offsets {
+    at: i64,
+    end: i64,
+    committed: i64,
+}
+
+impl ClusterSnapshot {
+    pub(super) fn update_forecasts(&mut self, inventory: &Inventory) {
+        let (before, mut after) = (std::mem::take(&mut self.history.backlogs), BacklogHistory::default());
+        let groups = self.snapshot.groups.iter().filter(|group| group.untold.is_none());
+        let mut backlogs: Vec<_> =
+            groups.filter_map(|g| self.forecast_group(g, inventory, &before, &mut after)).collect();
+        backlogs.sort_rows_by_key(|backlog| backlog.forecast.in_ms);
+        let mut disks = inventory.filling_disks.clone();
+        // A finding's ID names the broker, so its earliest disk stands for all.
+        disks.sort_rows_by_key(|disk| (disk.broker, disk.forecast.in_ms));
+        disks.dedup_by_key(|disk| disk.broker);
+        disks.sort_rows_by_key(|disk| disk.forecast.in_ms);
+        (self.history.backlogs, self.history.forecasts) = (after, Forecasts { disks, backlogs });
+    }
+
+    /// Returns the forecasts whose evidence is still fresh.
+    #[doc(hidden)]
+    pub fn forecasts(&self) -> impl Iterator<Item = Finding> {
+        let Forecasts { disks, backlogs } = &self.history.forecasts;
+        let is_up = |id| self.snapshot.brokers.iter().any(|b| b.id == id && b.standing == BrokerStatus::Serves);
+        let disks = disks.iter().filter(move |disk| self.is_fresh(Part::Sizes) && is_up(disk.broker));
+        let backlogs = backlogs.iter().filter(|_| self.is_fresh(Part::Groups));
+        disks.map(FillingDisk::finding).chain(backlogs.map(ExpiringBacklog::finding))
+    }
+
+    fn forecast_group(
+        &self,
+        group: &GroupSample,
+        inventory: &Inventory,
+        before: &BacklogHistory,
+        after: &mut BacklogHistory,
+    ) -> Option<ExpiringBacklog> {
+        let (at, mut at_risk) = (self.seen.last(Part::Groups)?, HashMap::new());
+        for offsets in group.offsets.chunk_by(|a, b| a.topic == b.topic) {
+            let name = offsets[0].topic.as_str();
+            let known = find_topic(&self.snapshot.topics, name).zip(inventory.retention(name));
+            let Some((topic, (id, policy))) = known.filter(|(topic, (id, _))| topic.id == *id) else { continue };
+            let (key, mut samples) = ((group.id.clone(), name.to_owned(), id), HashMap::new());
+            for offset in offsets {
+                let Some(mut backlog) = backlog(offset, topic, self.now).filter(|b| b.is_at_risk(&policy)) else {
+                    continue;
+                };
+                if let Some((end, committed)) = offset.end.zip(offset.committed) {
+                    let earlier = before.0.get(&key).and_then(|samples| samples.get(&offset.partition));
+                    let (kept, progress) = advance(earlier.copied(), Offsets { at, end, committed });
+                    samples.insert(offset.partition, kept);
+                    backlog.progress = Some(progress);
+                }
+                at_risk.insert((name, offset.partition), (backlog, policy));
+            }
+            after.0.extend((!samples.is_empty()).then_some((key, samples)));
+        }
+        if at_risk.is_empty() {
+            return None;
+        }
+        let forecasts = partition_states(group, &self.history, self.now).filter_map(|state| {
+            let (backlog, policy) = at_risk.get(&(state.topic, state.partition))?;
+            let is_stalled = is_stalled(Condition::of(&state.verdict, state.has_backlog))?;
+            Some((state.topic, state.partition, Backlog { is_stalled, ..*backlog }.forecast(policy)?))
+        });
+        let (topic, partition, forecast) = forecasts.min_by_key(|(.., forecast)| forecast.in_ms)?;
+        Some(ExpiringBacklog { group: group.id.clone(), topic: topic.to_owned(), partition, forecast })
+    }
+}
+
+fn backlog(offset: &GroupOffset, topic: &TopicSample, now: i64) -> Option<Backlog> {
+    let waiting = offset.waiting.as_ref().filter(|waiting| waiting.written > Some(0));
+    let partition = topic.partitions.get(usize::try_from(offset.partition).ok()?);
+    Some(Backlog {
+        lag: offset.lag?.try_into().ok()?,
+        age_ms: waiting.and_then(|waiting| waiting.ms(offset.committed, now).try_into().ok()),
+        log: partition.and_then(|p| Some((p.end? - p.start?, p.size?.try_into().ok()?))),
+        ..Backlog::default()
+    })
+}
+
+/// Returns the samples to keep, and the progress since the older one.
+fn advance(earlier: Option<[Offsets; 2]>, now: Offsets) -> ([Offsets; 2], Progress) {
+    let [older, newer] = match earlier.filter(|[_, newer]| newer.end <= now.end && newer.committed <= now.committed) {
+        Some([_, newer]) if now.at - newer.at >= RATE_WINDOW_MS => [newer, now],
+        Some(samples) => samples,
+        None => [now; 2],
+    };
+    let (produced, consumed) = (now.end - older.end, now.committed - older.committed);
+    ([older, newer], Progress { elapsed_ms: now.at - older.at, produced, consumed })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::inventory::{Origin, Value};
+    use crate::parts::{Groups, PartData, PollResult};
+    use crate::samples::{PartitionSample, Waiting};
+
+    /// Returns the minutes left at each poll for a group that reads `rate` of 60 records per second. Records have 100
+    /// bytes, and the lag starts at one hour.
+    fn minutes_left(rate: i64, limit: (&str, &str)) -> Vec<Option<i64>> {
+        let value = |text: &str| Value { text: Some(text.into()), origin: Origin::Override };
+        let configs = [("cleanup.policy", "delete"), limit].map(|(key, text)| (key.into(), value(text)));
+        let topics = Arc::new([("t".into(), (Uuid::ZERO, Arc::new(configs.into())))].into());
+        let (inventory, mut cluster) = (Inventory { topics, ..Inventory::default() }, ClusterSnapshot::default());
+        let poll = |second: i64| {
+            let (at, committed) = ((3_601 + second) * 1_000, 60 + second * rate);
+            let (start, end) = (Some(0), at * 60 / 1_000);
+            let partition =
+                PartitionSample { start, end: Some(end), size: Some(end as u64 * 100), ..Default::default() };
+            cluster.snapshot.topics =
+                vec![TopicSample { name: "t".into(), partitions: vec![partition], ..Default::default() }];
+            let (end, lag) = (Some(end), Some(end.abs_diff(committed)));
+            let offset =
+                GroupOffset { topic: "t".into(), committed: Some(committed), start, end, lag, ..Default::default() };
+            let groups = vec![GroupSample { id: "g".into(), members: 1, offsets: vec![offset], ..Default::default() }];
+            let answer = Ok(PartData::Groups(Groups { groups, ..Groups::default() }));
+            cluster.take(PollResult { part: Part::Groups, begun: at, at, answer });
+            let waiting =
+                Waiting { committed, written: Some(committed * 1_000 / 60), looked: at, ..Waiting::default() };
+            cluster.snapshot.groups[0].offsets[0].waiting = Some(waiting);
+            cluster.take_inventory(inventory.clone(), at);
+            let forecast = cluster.forecasts().next()?;
+            Some((forecast.forecast_ms()? + 30_000) / 60_000)
+        };
+        (0..=900).step_by(5).map(poll).collect()
+    }
+
+    #[test]
+    fn a_slow_group_is_forecast_once_its_rates_are_known() {
+        // Both limits hold 90 minutes of records, and the backlog grows by 20 seconds per minute.
+        for limit in [("retention.ms", "5400000"), ("retention.bytes", "32400000")] {
+            let left = minutes_left(40, limit);
+            assert_eq!([left[5], left[24], left[180]], [None, Some(88), Some(75)], "{limit:?}");
+            assert!(minutes_left(70, limit).iter().all(Option::is_none));
+        }
+    }
+}
