@@ -7,6 +7,7 @@ mod failed_disks;
 mod failover;
 mod no_controller;
 mod readiness;
+mod rolling_restart;
 mod share_state;
 mod sim;
 mod slow_disk;

@@ -96,6 +96,16 @@ def can_restart(c: Check) -> None:
         c.equal(pick((r for r in verdict["reasons"] if r["reason"] == "last-in-sync"), "topic"), at_risk)
 
 
+@row("brokers restart")
+def restart_needs_a_new_process(c: Check) -> None:
+    command = f"brokers restart {STOPPED_BROKER} --with true --allow-downtime --execute --start-over --step-timeout 5s"
+    if c.limited:
+        c.matches(c.run(command, exit=1).err, "cannot tell whether a restart is safe")
+        return
+    report = c.json(command, exit=4 if c.down else 1)
+    c.equal((report["failure"]["cause"], report["warnings"]), ("not-recovered" if c.down else "not-restarted", []))
+
+
 @row("quorum describe")
 def describe_quorum(c: Check) -> None:
     quorum = c.json("quorum describe", needs=KRAFT, cluster_acl=True)
