@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,7 @@ use super::survey::Survey;
 use super::witness::Observation;
 use super::{Cause, Failure, Options, Start, State, Step};
 use logbus_client::Cluster;
+use logbus_log::files::{FileClass, replace_file};
 
 /// The state of a run. It leaves out the command, which may contain secrets.
 #[derive(Debug, Serialize, Deserialize)]
@@ -97,13 +98,7 @@ impl ProgressFile {
     /// Replaces the file atomically.
     pub fn save(&self, progress: &Progress) -> Result<(), Failure> {
         let Some(path) = &self.0 else { return Ok(()) };
-        let temporary = path.with_extension("tmp");
-        let write = || {
-            let mut file = File::create(&temporary)?;
-            file.write_all(&serde_json::to_vec_pretty(progress)?)?;
-            file.sync_all()?;
-            fs::rename(&temporary, path)
-        };
+        let write = || replace_file(path, &serde_json::to_vec_pretty(progress)?, FileClass::Durable);
         write().map_err(|error| unwritable(path, &error))
     }
 

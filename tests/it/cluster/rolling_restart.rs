@@ -121,7 +121,9 @@ const AUTHORIZER: [&str; 2] = [
 
 #[test]
 fn a_user_who_may_not_elect_gets_a_partial_success() {
-    let cluster = cluster(&AUTHORIZER);
+    // Several voters would have to be super users, and the client shares their principal.
+    let cluster = LocalCluster::with_options("--nodes 2 --controllers 1", &AUTHORIZER);
+    cluster.tool("topics create orders -p 2 -r 2 --config min.insync.replicas=1");
     cluster.tool("acls add --cluster --allow User:*");
     cluster.tool("acls add --cluster --deny User:* --operation alter");
     let done = expect(restart(cluster.bootstrap(), "2 --execute", &bounce(&cluster, "$ID")), 4, "were not restored");
@@ -158,7 +160,7 @@ fn a_hook_that_stops_the_wrong_broker_fails_and_that_broker_blocks_the_others() 
     assert!(wait_until(|| cluster.try_tool("brokers can-restart 1").out.contains(cause)));
     expect(tool(cluster.bootstrap(), "wait --until can-restart=1 --timeout 3s"), 5, cause);
     expect(command("1 --step-timeout 1s --allow-downtime", "exit 9"), 5, cause);
-    assert_eq!(column(&expect(restart(cluster.bootstrap(), "--all", "true"), 0, ""), "id")[0], 3);
+    assert_eq!(column(&expect(restart(cluster.bootstrap(), "--all --start-over", "true"), 0, ""), "id")[0], 3);
     assert_eq!(column(&expect(command("3", &control(&cluster, "start", "$ID")), 0, ""), "proof"), ["was-down"]);
 }
 
