@@ -64,6 +64,8 @@ pub struct OffsetChanges {
     pub group: String,
     /// The selected partitions, including those whose offset stays.
     pub partitions: Vec<OffsetChange>,
+    /// Doubts about the source of the new offsets.
+    pub(super) warnings: Vec<String>,
 }
 
 impl OffsetChanges {
@@ -80,7 +82,7 @@ impl OffsetChanges {
                 change.log = start.zip(end).map(|(start, end)| start..=end);
             }
         }
-        OffsetChanges { group: group.to_owned(), partitions }
+        OffsetChanges { group: group.to_owned(), partitions, warnings: Vec::new() }
     }
 
     /// Returns the partitions whose offset changes.
@@ -135,6 +137,7 @@ impl OffsetChanges {
 
     pub(super) fn report(&self, summary: String) -> Report {
         let mut report = Report { has_changes: self.changed().next().is_some(), ..Report::new(summary) };
+        report.warnings.clone_from(&self.warnings);
         let mut warn = |applies: fn(&&OffsetChange) -> bool, text: &str| {
             let names: Vec<String> = self.changed().filter(applies).map(OffsetChange::name).collect();
             report.warnings.extend((!names.is_empty()).then(|| format!("{text}: {}", list(names))));
@@ -195,7 +198,7 @@ mod tests {
                 offsets: Restored { topic: "t".into(), partition: 0, committed, new: Some(new) },
                 log: Some(10..=120),
             };
-            OffsetChanges { group: "g".into(), partitions: offsets.iter().map(change).collect() }.effect()
+            OffsetChanges { partitions: offsets.iter().map(change).collect(), ..OffsetChanges::default() }.effect()
         };
         assert_eq!(effect(&[(Some(20), 120), (Some(19), 12)]), "skip 100 records and replay 7 records in 2 partitions");
         assert_eq!(effect(&[(Some(500), 120)]), "skip 110 records in 1 partition");

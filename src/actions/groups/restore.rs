@@ -6,6 +6,7 @@ use super::{OffsetChanges, Selection, offsets_hint, with_topics};
 use crate::{Action, ActionError, Context, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::saved::{self, SavedOffset, SavedOffsets};
 use logbus_ops::groups::undo_file;
 use logbus_ops::workflows::offset_reset;
@@ -57,10 +58,13 @@ impl Action for RestoreOffsets {
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, _: bool) -> Result<Self::Plan> {
-        let saved = self.source.load(cluster).await?;
+        let (saved, origin) = self.source.load(cluster).await?;
         // All users of a host share its undo files, and no broker authorizes reading them.
-        cluster.check_not_hidden(&Resources::topics(saved.offsets.iter().map(|offset| &offset.topic)).topics).await?;
-        let changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
+        let topics = Resources::topics(saved.offsets.iter().map(|offset| &offset.topic)).topics;
+        cluster.check_not_hidden(&topics).await?;
+        let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
+        let recreated = origin.differences(&Origin::of(cluster, &topics).await?).into_iter();
+        changes.warnings.extend(recreated.map(|text| format!("{text}, so the group may skip records")));
         Ok((saved, changes))
     }
 
@@ -104,7 +108,7 @@ fn report(verb: &str, changes: &OffsetChanges) -> Report {
 }
 
 impl OffsetsSource {
-    async fn load(&self, cluster: &Cluster) -> Result<SavedOffsets> {
+    async fn load(&self, cluster: &Cluster) -> Result<(SavedOffsets, Origin)> {
         let failed = |message| {
             ActionError::failed(message)
                 .with_hint("pass the undo file that `logbus groups reset-offsets … --execute` printed")
@@ -112,7 +116,9 @@ impl OffsetsSource {
         match self {
             OffsetsSource::File(file) => {
                 let text = read_text(file).map_err(|error| ActionError::file("read", file, &error))?;
-                SavedOffsets::parse(&text).map_err(|error| failed(format!("{}: {error}", file.display())))
+                let saved =
+                    SavedOffsets::parse(&text).map_err(|error| failed(format!("{}: {error}", file.display())))?;
+                Ok((saved, Origin::from_attribute(file)))
             }
             OffsetsSource::LastUndoFile(group) => {
                 cluster.check_group_not_hidden(group).await?;
@@ -121,7 +127,9 @@ impl OffsetsSource {
                         "{group} is neither a file nor a group in this cluster that was reset from this machine"
                     ))
                 };
-                undo_file::last(cluster, group).await?.ok_or_else(|| missing().with_code(ErrorCode::ResourceNotFound))
+                let last = undo_file::last_file(cluster, group).await?;
+                last.map(|(file, saved)| (saved, Origin::from_attribute(&file)))
+                    .ok_or_else(|| missing().with_code(ErrorCode::ResourceNotFound))
             }
             OffsetsSource::Clone(from, to, _) if from == to => {
                 Err(ActionError::usage("the source and destination groups must be different"))
@@ -133,7 +141,11 @@ impl OffsetsSource {
                 };
                 saved.offsets.retain(|offset| topics.is_empty() || topics.iter().any(|topic| selects(topic, offset)));
                 let error = ActionError::failed(format!("group {from} has no committed offsets to copy"));
-                if saved.offsets.is_empty() { Err(error.with_hint(offsets_hint(from))) } else { Ok(saved) }
+                if saved.offsets.is_empty() {
+                    Err(error.with_hint(offsets_hint(from)))
+                } else {
+                    Ok((saved, Origin::default()))
+                }
             }
         }
     }

@@ -14,12 +14,11 @@ use super::monitor::Monitor;
 use super::{ClusterConfig, ManagedCluster, Selected};
 use crate::access::{Identity, KafkaUser};
 use crate::{ApiResult, Problem};
-use logbus_actions::Context;
-use logbus_client::{ClientError, Cluster, Target};
+use logbus_actions::{Context, authorized_operations};
+use logbus_client::{ClientError, Cluster};
 use logbus_connect::ConnectClient;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
-use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 /// Idle time after which a caller's client and caches are dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -124,25 +123,18 @@ impl ClusterContext {
 
     /// Checks that the caller's client may write to a topic, without writing (KIP-430).
     pub(crate) async fn authorize_write(&self, topic: &str) -> ApiResult<()> {
-        let request = MetadataRequest {
-            topics: Some(vec![MetadataRequestTopic { name: Some(topic.to_owned()), ..Default::default() }]),
-            allow_auto_topic_creation: false,
-            include_topic_authorized_operations: true,
-            ..Default::default()
-        };
-        let denied = ErrorCode::TopicAuthorizationFailed;
-        let is_allowed = match self.cluster.request(Target::Any, &request).await?.topics.first() {
-            Some(found) if found.error_code == denied.code() => false,
-            Some(found) if found.topic_authorized_operations >= 0 => {
-                found.topic_authorized_operations & (1 << Operation::Write.code()) != 0
-            }
+        let topics = [topic.to_owned()];
+        self.cluster.check_not_hidden(&topics).await?;
+        let is_allowed = match authorized_operations(&self.cluster, &topics).await?.get(topic) {
+            Some(allowed) => allowed.contains(&Operation::Write),
             // The cluster does not report operations. The role is enough only for a caller who acts as the daemon.
-            _ => self.identity.kafka_user.is_none(),
+            None => self.identity.kafka_user.is_none(),
         };
         if is_allowed {
             Ok(())
         } else {
-            Err(ClientError::refused(format!("cannot produce to {topic}"), denied, None).into())
+            Err(ClientError::refused(format!("cannot produce to {topic}"), ErrorCode::TopicAuthorizationFailed, None)
+                .into())
         }
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rustix::fs::{FileType, XattrFlags, fsetxattr, fstat, getxattr};
+use rustix::fs::{FileType, fstat};
 
 use super::describe_command;
 use crate::actions::print_notes;
@@ -20,11 +20,6 @@ use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{self, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{Member, describe_one};
 use logbus_ops::times;
-
-/// The extended attribute of an exported file that holds the cluster and topic IDs.
-const ORIGIN_ATTRIBUTE: &str = "user.logbus.origin";
-/// `XATTR_SIZE_MAX` of Linux.
-const MAX_ATTRIBUTE_BYTES: usize = 65_536;
 
 /// Reset a group's offsets; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
@@ -112,12 +107,8 @@ impl To {
 
     /// Returns the IDs in the text of the offsets file, or else those in its extended attribute.
     fn origin(&self, text: &str) -> Origin {
-        let (in_text, mut attribute) = (Origin::parse(text), vec![0; MAX_ATTRIBUTE_BYTES]);
-        let path = self.from_file.as_deref().filter(|_| in_text == Origin::default());
-        match path.and_then(|path| getxattr(path, ORIGIN_ATTRIBUTE, &mut attribute[..]).ok()) {
-            Some(len) => Origin::parse(&String::from_utf8_lossy(&attribute[..len])),
-            None => in_text,
-        }
+        let in_text = Origin::parse(text);
+        self.from_file.as_deref().filter(|_| in_text == Origin::default()).map_or(in_text, Origin::from_attribute)
     }
 
     fn target(&self, group: &str, file: Option<&str>) -> Result<ResetTo, CliError> {
@@ -199,11 +190,10 @@ impl Args {
         if self.with_ids {
             return print_out(&self.origin_of(plan)?.to_lines());
         }
-        if fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file()) {
-            let lines = self.origin_of(plan)?.to_lines();
-            if fsetxattr(io::stdout(), ORIGIN_ATTRIBUTE, lines.as_bytes(), XattrFlags::empty()).is_err() {
-                note!("hint: the file cannot store the cluster and topic IDs as an attribute; --with-ids adds them");
-            }
+        if fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
+            && !self.origin_of(plan)?.set_attribute(io::stdout())
+        {
+            note!("hint: the file cannot store the cluster and topic IDs as an attribute; --with-ids adds them");
         }
         Ok(())
     }

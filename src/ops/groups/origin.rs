@@ -2,12 +2,21 @@
 //! file's offsets point at other records in a copy of the topic, or after the topic was recreated.
 
 use std::collections::BTreeMap;
+use std::os::fd::AsFd;
+use std::path::Path;
+
+use rustix::fs::{XattrFlags, fsetxattr, getxattr};
 
 use crate::{Result, csv};
 use logbus_client::{Cluster, Topics};
 
 /// The start of the lines that hold the IDs.
 const PREFIX: &str = "# logbus ";
+
+/// The extended attribute of an offsets file that holds the cluster and topic IDs.
+const ORIGIN_ATTRIBUTE: &str = "user.logbus.origin";
+/// `XATTR_SIZE_MAX` of Linux.
+const MAX_ATTRIBUTE_BYTES: usize = 65_536;
 
 /// The cluster and the topics that offsets belong to. An ID is absent if the file or the cluster does not have it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +53,20 @@ impl Origin {
             }
         }
         origin
+    }
+
+    /// Reads the IDs from a file's extended attribute. There are none if the file has no such attribute.
+    #[doc(hidden)]
+    pub fn from_attribute(file: &Path) -> Origin {
+        let mut attribute = vec![0; MAX_ATTRIBUTE_BYTES];
+        let len = getxattr(file, ORIGIN_ATTRIBUTE, &mut attribute[..]).unwrap_or(0);
+        Origin::parse(&String::from_utf8_lossy(&attribute[..len]))
+    }
+
+    /// Stores the IDs in a file's extended attribute, and returns whether the file system supports that.
+    #[doc(hidden)]
+    pub fn set_attribute(&self, file: impl AsFd) -> bool {
+        fsetxattr(file, ORIGIN_ATTRIBUTE, self.to_lines().as_bytes(), XattrFlags::empty()).is_ok()
     }
 
     /// Returns the lines to append to an offsets file.

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use super::origin::Origin;
 use super::saved::{self, SavedOffsets};
 use crate::{OpsError, Result, undo};
 use logbus_client::{At, Cluster, Topics, read_text};
@@ -18,12 +19,18 @@ fn file_label(group: &str) -> String {
 /// Returns [`OpsError::Blocked`] if a file that may be the latest is unreadable. Falling back to an older one would
 /// undo too much.
 pub async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>> {
+    Ok(last_file(cluster, group).await?.map(|(_, saved)| saved))
+}
+
+/// Like [`last`], and also returns the file.
+#[doc(hidden)]
+pub async fn last_file(cluster: &Cluster, group: &str) -> Result<Option<(PathBuf, SavedOffsets)>> {
     let cluster_id = cluster.metadata(Topics::None).await?.cluster_id;
     for file in undo::files(&file_label(group)) {
         let saved = read(&file)?;
         // File names allow fewer characters than group IDs, so different groups may map to the same name.
         if saved.group == group && saved.cluster_id == cluster_id {
-            return Ok(Some(saved));
+            return Ok(Some((file, saved)));
         }
     }
     Ok(None)
@@ -48,12 +55,17 @@ fn read(file: &Path) -> Result<SavedOffsets> {
 /// Returns [`OpsError`] if the offsets cannot be fetched, or if the file already exists or cannot be written.
 pub async fn write(cluster: &Cluster, group: &str, partitions: &[At], file: Option<&Path>) -> Result<PathBuf> {
     let saved = save_existing(cluster, group, partitions).await?;
+    let mut topics: Vec<String> = partitions.iter().map(|(topic, _)| topic.clone()).collect();
+    topics.dedup();
+    let origin = Origin::of(cluster, &topics).await?;
     // Never overwrite: an existing undo file may be the only record of earlier offsets.
     let created = match file {
         Some(path) => File::create_new(path).map(|file| (path.to_owned(), file)).map_err(|e| (path.to_owned(), e)),
         None => undo::create(&file_label(group)),
     };
     let written = created.and_then(|(path, mut file)| {
+        // An attribute, because earlier releases reject unknown fields.
+        origin.set_attribute(&file);
         match file.write_all(saved.to_json().as_bytes()).and_then(|()| file.sync_all()) {
             Ok(()) => Ok(path),
             Err(e) => Err((path, e)),

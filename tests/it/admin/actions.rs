@@ -1,6 +1,7 @@
 //! The console's actions.
 
 mod connectors;
+mod frontends;
 mod groups;
 mod partitions;
 mod roles;

@@ -10,7 +10,7 @@ use crate::support::harness::wait_until;
 use logbus::model::base64_encode;
 
 /// The bcrypt hash of `secret`.
-const HASH: &str = "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW";
+pub(super) const HASH: &str = "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW";
 
 #[test]
 fn roles_limit_actions_and_runs_are_audited_without_secrets() {
