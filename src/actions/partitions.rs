@@ -2,18 +2,23 @@
 
 mod cancel;
 pub mod elect;
+mod move_dir;
 pub mod reassign;
 pub mod throttle;
 mod watcher;
 
 pub use cancel::CancelReassignments;
 pub use elect::ElectLeaders;
+pub use move_dir::MoveToLogDirs;
 pub use reassign::{Goal, Reassign, Reassignment};
 pub use throttle::ChangeThrottles;
 pub use watcher::ThrottleWatcher;
 
 use crate::{Resources, Result, list, topics};
 use logbus_client::{At, Cluster, Partition, Topics};
+
+/// Allowed deviation of a broker's disk usage from the mean: 10%.
+pub const BALANCE_TOLERANCE: f64 = 0.1;
 
 /// Topics, each with one partition or with `None` for all. Without a list, it selects the whole cluster.
 #[derive(Clone, Default)]

@@ -1,17 +1,17 @@
 //! `logbus partitions move-dir`.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
 use crate::connect::{Connect, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
-use logbus_client::{At, ClientError};
+use logbus_actions::partitions::MoveToLogDirs;
+use logbus_actions::{Context, preview_or_run};
+use logbus_client::At;
 use logbus_model::ErrorCode;
 use logbus_ops::reassign::name;
-use logbus_ops::reassign::requests::{self, LogDirs};
+use logbus_ops::reassign::requests::LogDirs;
 
 /// Move replicas to another log directory on the same broker
 ///
@@ -51,12 +51,9 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let wanted = self.partitions.iter().map(|word| Ok(((parse_partition(word)?, self.broker), self.to.clone())));
         let wanted = wanted.collect::<Result<LogDirs, CliError>>()?;
-        let cluster = self.connect.cluster()?;
+        let context = Context::new(self.connect.cluster()?);
         self.output.validate(&[(); 0], |_, _| table(&[], self.dry_run))?;
-        let codes: BTreeMap<(At, i32), ErrorCode> = match self.dry_run {
-            true => block_on(requests::try_log_dirs(&cluster, &wanted))??,
-            false => block_on(requests::alter_log_dirs(&cluster, &wanted))??,
-        };
+        let (report, codes) = block_on(preview_or_run(&context, MoveToLogDirs(wanted), self.dry_run))??;
         let results: Vec<MoveResult> = codes
             .iter()
             .map(|(((topic, partition), broker), code)| MoveResult {
@@ -69,29 +66,20 @@ impl Args {
             .collect();
         let names = || codes.keys().map(|(at, _)| name(at)).collect();
         self.output.show("log-dir-moves", &results, names, |_, _| table(&results, self.dry_run))?;
-        let refused: Vec<&ErrorCode> = codes.values().filter(|code| **code != ErrorCode::None).collect();
-        if refused.len() < codes.len() && self.output.is_table() {
+        if report.has_changes && self.output.is_table() {
             match self.dry_run {
                 true => print_out("Nothing was changed: leave out --dry-run to move the replicas.\n")?,
                 false => note!("next: logbus brokers log-dirs   shows the progress"),
             }
         }
-        if refused.contains(&&ErrorCode::LogDirNotFound) {
-            CliError::failed(format!("broker {} has no log directory {}", self.broker, self.to))
-                .with_hint("`logbus brokers log-dirs` lists its log directories")
-                .print();
-        }
-        for ((at, _), code) in
-            codes.iter().filter(|(_, code)| !matches!(code, ErrorCode::None | ErrorCode::LogDirNotFound))
-        {
-            let error = CliError::from(ClientError::refused(format!("cannot move {}", name(at)), *code, None));
-            if error.has_hint() { error } else { error.with_hint("`logbus brokers log-dirs` lists the replicas") }
-                .print();
-        }
-        Ok(match refused.len() {
-            0 => Exit::Done,
-            n if n == codes.len() => Exit::Failed,
-            _ => Exit::Partly,
+        let mut errors: Vec<_> = report.errors().cloned().collect();
+        // A missing directory is the same error for every replica.
+        errors.dedup_by(|a, b| a.message == b.message);
+        errors.into_iter().for_each(|error| CliError::from(error).print());
+        Ok(match report.errors().next() {
+            None => Exit::Done,
+            Some(_) if report.has_changes => Exit::Partly,
+            Some(_) => Exit::Failed,
         })
     }
 }

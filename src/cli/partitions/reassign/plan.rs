@@ -8,6 +8,7 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::partitions::execute;
+use logbus_actions::partitions::BALANCE_TOLERANCE;
 use logbus_actions::partitions::reassign;
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
@@ -54,9 +55,6 @@ pub struct Args {
     output: Output,
 }
 
-/// Allowed deviation of a broker's disk usage from the mean: 10%.
-const TOLERANCE: f64 = 0.1;
-
 fn parse_broker_pair(text: &str) -> Result<(i32, i32), String> {
     let ids = text.split_once(':').and_then(|(old, new)| Some((old.parse().ok()?, new.parse().ok()?)));
     ids.ok_or_else(|| format!("expected two broker IDs as OLD:NEW, got `{text}`"))
@@ -102,8 +100,8 @@ impl Args {
             (Some(broker), ..) => plan::drain(layout, broker)?,
             (_, Some((old, new)), _) => plan::replace(layout, old, new)?,
             (.., Some(factor)) => plan::replication_factor(layout, usize::from(factor))?,
-            _ if self.leaders => even_leaders(layout, &balance::rebalance(layout, TOLERANCE)),
-            _ if self.balance => balance::rebalance(layout, TOLERANCE),
+            _ if self.leaders => even_leaders(layout, &balance::rebalance(layout, BALANCE_TOLERANCE)),
+            _ if self.balance => balance::rebalance(layout, BALANCE_TOLERANCE),
             _ if self.onto.is_empty() => {
                 return Err(OpsError::Invalid("specify a goal, such as --drain, --balance or --onto".to_owned()));
             }
