@@ -139,7 +139,7 @@ parity-record: setup test-build ## Record the output of Kafka's tools, which mak
 	mkdir -p tests/golden/parity
 	scripts/parity --jars .cache/kafka-libs --logbus $(QUICK) --on logbus --record tests/golden/parity $(PARITY)
 
-runbooks: setup ## Run every script in docs/runbooks on a broken cluster and on a healthy one
+runbooks: setup ## Run every runbook on a broken cluster and on a healthy one
 	cargo test --profile quick --test it -- --include-ignored runbooks
 
 contract: setup release ## Test the REST API against its OpenAPI document for ten minutes (CONTRACT="60 --seed 7" for less)

@@ -79,11 +79,15 @@ impl Undo {
 
     /// Returns the line that shows how to apply the undo file.
     pub fn hint(&self) -> Option<String> {
-        let command = match self {
+        self.command().map(|command| format!("to undo: {command}"))
+    }
+
+    /// Returns the command that applies the undo file.
+    pub fn command(&self) -> Option<SuggestedCommand> {
+        Some(match self {
             Undo::Offsets(file) => SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--execute"),
             other => SuggestedCommand::new("partitions reassign apply").arg(other.file()?.display()),
-        };
-        Some(format!("to undo: {command}"))
+        })
     }
 }
 

@@ -13,8 +13,8 @@ use super::error::{CliError, Exit};
 use super::{
     acls, backup, bench, broker, brokers, cluster, complete, configs, connectors, consume, copy, docs, doctor,
     dump_log, examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata,
-    metrics, migrate, offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, schemas,
-    sim, sql, storage, tokens, top, topics, transactions, users, wait, watch,
+    metrics, migrate, offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, runbook,
+    schemas, sim, sql, storage, tokens, top, topics, transactions, users, wait, watch,
 };
 
 const WELCOME: &str = "\
@@ -85,6 +85,8 @@ enum Command {
     Health(health::Args),
     /// Wait for a condition; exit code 5 on timeout
     Wait(wait::Args),
+    /// Diagnose and fix common incidents
+    Runbook(runbook::Args),
     /// Show a live dashboard of the cluster
     Top(top::Args),
     /// Look up partition offsets
@@ -189,6 +191,7 @@ impl Command {
             Command::Apply(args) => args.run(),
             Command::Health(args) => args.run(),
             Command::Wait(args) => args.run(),
+            Command::Runbook(args) => args.run(),
             Command::Top(args) => args.run(),
             Command::Offsets(verb) => verb.run(),
             Command::Configs(verb) => verb.run(),

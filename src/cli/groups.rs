@@ -51,7 +51,7 @@ impl Verb {
 }
 
 /// Parses `topic` or `topic:0,1,2`.
-fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
+pub(crate) fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
     let Some((topic, partitions)) = text.split_once(':') else { return Ok((text.to_owned(), None)) };
     let ids: Result<Vec<i32>, _> = partitions.split(',').map(|p| p.trim().parse::<i32>()).collect();
     match ids {

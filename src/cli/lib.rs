@@ -54,6 +54,7 @@ mod progress;
 mod quorum;
 mod quotas;
 mod report;
+mod runbook;
 mod schemas;
 mod sim;
 mod sql;

@@ -3,6 +3,7 @@
 mod check;
 mod node_file;
 mod plan;
+pub(crate) mod runbook;
 mod status;
 
 use std::path::PathBuf;
@@ -79,6 +80,15 @@ enum Destination {
     Kafka,
 }
 
+impl Destination {
+    const fn software(self) -> Software {
+        match self {
+            Destination::Logbus => Software::Logbus,
+            Destination::Kafka => Software::Kafka,
+        }
+    }
+}
+
 impl Nodes {
     fn read_files(&self) -> Result<Vec<NodeConfig>, CliError> {
         self.files.iter().map(|path| NodeConfig::read(path)).collect()
@@ -109,12 +119,23 @@ async fn describe(cluster: &Cluster, files: &[NodeConfig]) -> Result<(Status, Op
     Ok((status, Some(error.with_exit(exit).with_hint(hint))))
 }
 
+/// Runs the checks of the cluster and of the nodes' files.
+async fn check_nodes(
+    cluster: &Cluster,
+    status: &Status,
+    to: Software,
+    files: &[NodeConfig],
+) -> Result<Vec<Finding>, OpsError> {
+    let mut checked = Vec::new();
+    for file in files.iter().filter(|_| to == Software::Logbus) {
+        checked.push(file.check(status.voters().count()).await);
+    }
+    migration::check(cluster, status, to, &checked, max_feature_level).await
+}
+
 impl Args {
     const fn to(&self) -> Software {
-        match self.to {
-            Destination::Logbus => Software::Logbus,
-            Destination::Kafka => Software::Kafka,
-        }
+        self.to.software()
     }
 
     fn check(&self) -> Result<(Status, Vec<Finding>), CliError> {
@@ -124,11 +145,7 @@ impl Args {
             if let Some(error) = no_controller {
                 return Err(error);
             }
-            let mut checked = Vec::new();
-            for file in files.iter().filter(|_| self.to() == Software::Logbus) {
-                checked.push(file.check(status.voters().count()).await);
-            }
-            let findings = migration::check(&cluster, &status, self.to(), &checked, max_feature_level).await?;
+            let findings = check_nodes(&cluster, &status, self.to(), &files).await?;
             Ok((status, findings))
         })
     }

@@ -10,7 +10,10 @@ const GROUPS: &[(&str, &[&str])] = &[
         &["topics", "produce", "consume", "sql", "offsets", "schemas", "copy", "redrive", "backup", "connect"],
     ),
     ("Consumer groups and transactions", &["groups", "lag", "transactions", "producers"]),
-    ("Monitoring and diagnosis", &["health", "top", "admin", "isr", "explain", "doctor", "wait", "report", "metrics"]),
+    (
+        "Monitoring and diagnosis",
+        &["health", "top", "admin", "isr", "explain", "doctor", "runbook", "wait", "report", "metrics"],
+    ),
     ("Cluster administration", &["cluster", "brokers", "partitions", "log-dirs", "quorum", "features", "migrate"]),
     ("Configuration", &["configs", "quotas", "export", "plan", "apply"]),
     ("Security", &["acls", "users", "tokens"]),

@@ -52,7 +52,7 @@ fn text(Report { plan: Plan { to, steps, .. }, blockers }: &Report<'_>) -> Strin
         let _ = writeln!(text, "   check:     `logbus migrate status` shows {to} on node {node}, and exits with 0");
         let _ = writeln!(text, "   rollback:  stop {to} on node {node}, and start {from}");
     }
-    text + "\nThe runbook migrate.sh carries out these steps.\n"
+    text + "\n`logbus runbook migrate` carries out these steps.\n"
 }
 
 fn table(plan: &Plan) -> Table {

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::support::harness::{CommandResult, command_result, logbus, logbus_bin, repository, skip};
+use crate::support::harness::{CommandResult, command_result, logbus, logbus_bin, repository};
 use crate::support::local_cluster::LocalCluster;
 
 /// Read-only native commands and their arguments. [`prepared_cluster`] creates the resources that they need.
@@ -161,21 +161,17 @@ fn assert_none_succeeds(cluster: &LocalCluster, missing: &[&str]) {
         command_result(logbus(words).output().unwrap())
     });
     kafka.into_iter().for_each(|(line, ran)| check(line, ran));
-    if Command::new("jq").arg("--version").stdout(Stdio::null()).status().is_ok() {
-        let scripts = run_all(SCRIPTS.iter().map(|line| (*line).to_owned()).collect(), |line| {
-            let mut words = line.split_whitespace();
-            let script = format!("docs/runbooks/{}.sh", words.next().unwrap());
-            let mut command = Command::new(repository().join(script));
-            command.args(words).args(["--dry-run", "-b", cluster.bootstrap()]);
-            command.env("LOGBUS", logbus_bin()).env("XDG_CONFIG_HOME", "/dev/null/config");
-            command_result(command.stdin(Stdio::null()).output().unwrap())
-        });
-        for (line, ran) in scripts {
-            assert_ne!(ran.code, 4, "{line} claims to have changed something: {}{}", ran.out, ran.err);
-            check(line, ran);
-        }
-    } else {
-        skip("runbooks while a node is down", "no jq");
+    let scripts = run_all(SCRIPTS.iter().map(|line| (*line).to_owned()).collect(), |line| {
+        let mut words = line.split_whitespace();
+        let script = format!("docs/runbooks/{}.sh", words.next().unwrap());
+        let mut command = Command::new(repository().join(script));
+        command.args(words).args(["--dry-run", "-b", cluster.bootstrap()]);
+        command.env("LOGBUS", logbus_bin()).env("XDG_CONFIG_HOME", "/dev/null/config");
+        command_result(command.stdin(Stdio::null()).output().unwrap())
+    });
+    for (line, ran) in scripts {
+        assert_ne!(ran.code, 4, "{line} claims to have changed something: {}{}", ran.out, ran.err);
+        check(line, ran);
     }
     assert!(
         wrong.is_empty(),

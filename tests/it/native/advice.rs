@@ -1,7 +1,5 @@
 //! Verdicts and advice of `lag`, `health` and `explain`: each needs evidence, and none loses data.
 
-mod runbooks;
-
 use std::process::Stdio;
 use std::time::Duration;
 

@@ -16,6 +16,7 @@ BY_REASON = {
         kafka-storage, links install, links list, links remove, man, metadata shell, profiles create, profiles delete,
         profiles import, profiles list, profiles show, profiles use, storage format, storage info,
         storage random-uuid""",
+    "only lists its subcommands": "runbook",
     "runs on simulated time": "sim, sim check, sim scale",
     "only explains that it needs a JVM": """
         connect-distributed, connect-mirror-maker, connect-plugin-path, connect-standalone, kafka-jmx,

@@ -1,0 +1,98 @@
+//! The options, the output and the exit code that all runbooks share.
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use crate::connect::{Connect, block_on};
+use crate::consume::interrupted;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::table::Table;
+use logbus_actions::Context;
+use logbus_model::visible_line;
+use logbus_runbooks::hook::Hook;
+use logbus_runbooks::runbook::{Line, Outcome, Report, Run, Runbook};
+
+const COLUMNS: [&str; 2] = ["KIND", "TEXT"];
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Common {
+    /// Run the steps; without this flag, only show them
+    #[arg(short = 'y', long, visible_alias = "yes")]
+    execute: bool,
+    /// Only show the steps (the default)
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
+    /// Limit for each of your commands and each wait; --timeout limits only single requests here
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = display::parse_duration)]
+    step_timeout: Duration,
+    /// Replace line prefixes, for the scripts in docs/runbooks
+    #[arg(long, value_name = "OLD=NEW,…", value_delimiter = ',', hide = true)]
+    prefixes: Vec<String>,
+    #[command(flatten)]
+    connect: Connect,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Common {
+    pub(crate) fn run(&self, runbook: &impl Runbook) -> Result<Exit, CliError> {
+        self.output.validate(&(), |_, _| Table::new(&COLUMNS))?;
+        let context =
+            Context { command_options: self.connect.typed_options(), ..Context::new(self.connect.cluster()?) };
+        let mut on_line = |line: &Line| self.print(line.kind.name(), &line.text);
+        let run = Run::new(context, self.execute, self.step_timeout, &mut on_line);
+        self.finish(block_on(run.follow(runbook, interrupted()))?)
+    }
+
+    fn prints_lines(&self) -> bool {
+        self.output.is_table() && !self.output.is_arranged()
+    }
+
+    /// Formats a line. Control characters are escaped even in a pipe, so that a name cannot forge a result.
+    fn format(&self, kind: &str, text: &str) -> String {
+        let replaced = self.prefixes.iter().rev().find_map(|pair| pair.strip_prefix(kind)?.strip_prefix('='));
+        format!("{}: {}", replaced.unwrap_or(kind), visible_line(text))
+    }
+
+    fn print(&self, kind: &str, text: &str) {
+        let text = self.format(kind, text);
+        // On a closed pipe, `print_out` would exit with 0, even between two steps.
+        let is_printed = self.prints_lines() && writeln!(std::io::stdout(), "{text}").is_ok();
+        if !is_printed && self.execute {
+            note!("{text}");
+        }
+    }
+
+    fn finish(&self, report: Report) -> Result<Exit, CliError> {
+        let (outcome, summary) = (report.conclusion.outcome, &report.conclusion.summary);
+        if !self.prints_lines() {
+            let ids = || report.findings.iter().map(|finding| finding.id.to_string()).collect();
+            self.output.show("runbook", &report, ids, |_, _| table(&report))?;
+        } else if !self.prefixes.is_empty() || outcome != Outcome::Failed {
+            let is_hinted = outcome == Outcome::Preview && self.prefixes.is_empty();
+            let hint = if is_hinted { "; add --execute to run these steps" } else { "" };
+            self.print(outcome.name(), &format!("{summary}{hint}"));
+        }
+        match report.conclusion.error {
+            Some(error) => Err((*error).into()),
+            None if outcome.is_success() => Ok(Exit::Done),
+            None if report.changed => Ok(Exit::Partly),
+            None => Ok(Exit::ConditionFails),
+        }
+    }
+}
+
+fn table(Report { lines, conclusion, .. }: &Report) -> Table {
+    let mut table = Table::new(&COLUMNS);
+    for line in lines {
+        table.row([line.kind.name().to_owned(), line.text.clone()]);
+    }
+    table.row([conclusion.outcome.name().to_owned(), conclusion.summary.clone()]);
+    table
+}
+
+pub(crate) fn parse_hook(command: &str) -> Result<Hook, &'static str> {
+    if command.trim().is_empty() { Err("the command is empty") } else { Ok(Hook::new(command)) }
+}

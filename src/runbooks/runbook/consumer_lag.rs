@@ -1,0 +1,164 @@
+//! Explains why groups lag, and starts consumers where that helps.
+
+mod advice;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::{Conclusion, Outcome, Result, Run, Runbook};
+use crate::hook::Hook;
+use advice::{Remedy, remedy};
+use logbus_actions::list;
+use logbus_client::Cluster;
+use logbus_findings::{Condition, GroupVerdict};
+use logbus_model::{format, plural};
+use logbus_ops::health::Level;
+use logbus_ops::lag::{self, Lags, TopicLag};
+
+/// Diagnoses lagging groups, and waits for those that can catch up.
+pub struct ConsumerLag {
+    /// The groups, or none for all.
+    pub groups: Vec<String>,
+    /// The acceptable lag on a topic, in records.
+    pub max: u64,
+    /// The time for which to measure rates.
+    pub sample: Duration,
+    /// The command that starts consumers of `$GROUP`.
+    pub start_with: Option<Hook>,
+}
+
+impl Runbook for ConsumerLag {
+    const NAME: &str = "consumer-lag";
+
+    async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
+        let lags = self.measure(&run.cluster(), &self.groups).await?;
+        if let (true, Some((_, error))) = (lags.rows.is_empty(), lags.untold.first()) {
+            return Err(error.clone().into());
+        }
+        let by_group = lags.rows.chunk_by(|a, b| a.group == b.group);
+        run.findings.extend(by_group.filter_map(|rows| GroupVerdict::of_rows(&rows[0].group, rows).finding()));
+        let mut awaited = Vec::new();
+        for row in &lags.rows {
+            if self.diagnose(run, row) {
+                awaited.push(row);
+            }
+        }
+        if awaited.is_empty() {
+            return self.conclude(run, &lags, Outcome::Healthy).await;
+        }
+        let short_of_consumers = awaited.iter().filter(|row| self.needs_consumers(row)).map(|row| &row.group);
+        for group in BTreeSet::from_iter(short_of_consumers) {
+            self.start_consumers(run, group).await?;
+        }
+        let groups = Vec::from_iter(BTreeSet::from_iter(awaited.iter().map(|row| row.group.clone())));
+        let is_awaited = |now: &TopicLag| awaited.iter().any(|row| row.group == now.group && row.topic == now.topic);
+        run.wait(&format!("the lag is at most {}", records(self.max)), async |cluster| {
+            let now = self.measure(cluster, &groups).await?;
+            let behind = now.rows.iter().find(|row| is_awaited(row) && self.is_problem(row));
+            Ok(behind.map(describe).or_else(|| unmeasured(&now, &groups)))
+        })
+        .await?;
+        run.end_preview()?;
+        let after = self.measure(&run.cluster(), &self.groups).await?;
+        self.conclude(run, &after, Outcome::Fixed).await
+    }
+}
+
+impl ConsumerLag {
+    async fn measure(&self, cluster: &Cluster, groups: &[String]) -> Result<Lags> {
+        let sample = |time| Box::pin(lag::lag(cluster, (!groups.is_empty()).then_some(groups), time));
+        let now = sample(Duration::ZERO).await?;
+        // Only a sample shows a stall, and a stalled group may have any lag.
+        let needs_sample = now.rows.iter().any(|row| row.min_unread() > 0 && condition(row) != Condition::Stopped);
+        Ok(if needs_sample && !self.sample.is_zero() { sample(self.sample).await? } else { now })
+    }
+
+    fn is_problem(&self, row: &TopicLag) -> bool {
+        row.min_unread().unsigned_abs() > self.max || condition(row).level() == Level::Fail
+    }
+
+    fn needs_consumers(&self, row: &TopicLag) -> bool {
+        self.is_problem(row) && matches!(remedy(row), Remedy::Start { .. })
+    }
+
+    /// Reports a group's lag on one topic. Returns whether to wait for it.
+    fn diagnose(&self, run: &mut Run<'_>, row: &TopicLag) -> bool {
+        if !self.is_problem(row) {
+            if condition(row).level() != Level::Ok {
+                run.note(describe(row));
+            }
+            return false;
+        }
+        run.found(describe(row));
+        match remedy(row) {
+            Remedy::Start { may_be_running } if self.start_with.is_none() => {
+                let more = row.partitions.len().saturating_sub(row.members).max(1);
+                run.next(format!("start consumers of {}, up to {more} more (--start-with does it)", row.group));
+                if may_be_running {
+                    run.next("check first that none is running: one that uses assign() is not a member");
+                }
+            }
+            Remedy::Manual(text, command) => run.suggest(&text, &command),
+            Remedy::Start { .. } | Remedy::Wait => return true,
+        }
+        false
+    }
+
+    async fn start_consumers(&self, run: &mut Run<'_>, group: &str) -> Result<()> {
+        let Some(hook) = &self.start_with else { return Ok(()) };
+        // An earlier hook may have started these consumers too.
+        if run.changed {
+            let now = self.measure(&run.cluster(), &[group.to_owned()]).await?;
+            if now.untold.is_empty() && !now.rows.iter().any(|row| self.needs_consumers(row)) {
+                run.note(format!("{group} no longer needs more consumers"));
+                return Ok(());
+            }
+        }
+        run.hook(&format!("start consumers of {group}"), hook, &[("GROUP", group)]).await
+    }
+
+    async fn conclude(&self, run: &Run<'_>, lags: &Lags, success: Outcome) -> Result<Conclusion> {
+        let behind = BTreeSet::from_iter(lags.rows.iter().filter(|row| self.is_problem(row)).map(|r| r.group.clone()));
+        if !behind.is_empty() {
+            return Ok(Outcome::Unresolved.because(format!("groups that need attention: {}", list(behind))));
+        }
+        let mut gap = unmeasured(lags, &self.groups);
+        if self.groups.is_empty() && gap.is_none() {
+            gap = run.cluster().visibility().await?.ignoring_cluster().gap();
+        }
+        let groups = plural(BTreeSet::from_iter(lags.rows.iter().map(|row| &row.group)).len(), "group");
+        Ok(match gap {
+            Some(gap) => Outcome::Unknown.because(gap),
+            None => success.because(format!("checked {groups}; none lags by more than {}", records(self.max))),
+        })
+    }
+}
+
+fn condition(row: &TopicLag) -> Condition {
+    GroupVerdict::of_rows(&row.group, std::slice::from_ref(row)).condition
+}
+
+/// Names a lag that could not be measured, and so may be of any size.
+fn unmeasured(lags: &Lags, named: &[String]) -> Option<String> {
+    if let Some((_, error)) = lags.untold.first() {
+        return Some(error.to_string());
+    }
+    if let Some(row) = lags.rows.iter().find(|row| row.unknown_partitions() > 0) {
+        return Some(describe(row));
+    }
+    let missing = named.iter().find(|group| lags.rows.iter().all(|row| row.group != **group))?;
+    Some(format!("group {missing} has no committed offsets and no subscription"))
+}
+
+fn describe(row: &TopicLag) -> String {
+    let (bound, lag) = (if row.lag.is_some() { "" } else { "at least " }, records(row.min_unread().unsigned_abs()));
+    let drains = row.drains_in_s.map(|seconds| format!(", drains in {}", format::millis((seconds * 1e3) as i64)));
+    format!("{} lags by {bound}{lag} on {}; {}{}", row.group, row.topic, row.reason(), drains.unwrap_or_default())
+}
+
+fn records(count: u64) -> String {
+    plural(format::grouped(count), "record")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,77 @@
+use super::*;
+use logbus_model::ErrorCode;
+use logbus_ops::groups::PartitionLag;
+use logbus_ops::lag::{PartitionVerdict, Verdict};
+
+const BEHIND: Verdict = Verdict::FallingBehind { percent: 50 };
+
+/// Returns the row of a group with one member, from each partition's lag and verdict.
+fn row(group: &str, partitions: &[(i64, Verdict)]) -> TopicLag {
+    let partition = |(partition, (lag, verdict)): (i32, &(i64, Verdict))| PartitionVerdict {
+        standing: PartitionLag {
+            topic: "t".into(),
+            partition,
+            committed: Some(40),
+            leader_epoch: None,
+            start: Some(0),
+            end: Some(40 + lag),
+            lag: Some(*lag),
+            member: Some(0),
+            error: None,
+        },
+        lag_ms: None,
+        waiting_since_ms: None,
+        deleted_unread: 0,
+        verdict: verdict.clone(),
+    };
+    TopicLag {
+        group: group.into(),
+        topic: "t".into(),
+        state: "Stable".into(),
+        members: 1,
+        lag: Some(partitions.iter().map(|(lag, _)| lag).sum()),
+        lag_ms: None,
+        deleted_unread: 0,
+        in_rate: None,
+        out_rate: None,
+        drains_in_s: None,
+        verdict: partitions.last().unwrap().1.clone(),
+        worst: Vec::new(),
+        partitions: (0..).zip(partitions).map(partition).collect(),
+    }
+}
+
+#[test]
+fn the_advice_fits_the_cause() {
+    assert_eq!(remedy(&row("g", &[(5_000, BEHIND), (5_000, BEHIND)])), Remedy::Start { may_be_running: false });
+    assert_eq!(remedy(&row("g", &[(5_000, Verdict::Ok)])), Remedy::Wait);
+    let looping = Verdict::Rebalancing { rejoins: 4, seconds: 50 };
+    for (row, advice) in [
+        (row("g", &[(400, Verdict::Ok), (9_600, BEHIND)]), "only one consumer can read t-1"),
+        (row("g", &[(9_600, BEHIND)]), "add partitions"),
+        (row("g", &[(9_000, Verdict::HeldBack { whose: "transaction sink".into() })]), "logbus explain lso t"),
+        (row("g", &[(3, Verdict::Ok), (9_000, Verdict::Stalled)]), "g is stuck at offset 40 of t-1"),
+        (row("g", &[(3, Verdict::Ok), (9, Verdict::PastEnd { committed: 40, end: 9 })]), "--topic t:1 --to-earliest"),
+        (row("-my 'own' $HOME", &[(9_000, looping)]), r"logbus explain group -- '-my '\''own'\'' $HOME'"),
+    ] {
+        let Remedy::Manual(text, command) = remedy(&row) else { panic!("no advice for {row:?}") };
+        assert!(format!("{text}: {command}").contains(advice), "{text}: {command}");
+    }
+}
+
+#[test]
+fn the_lag_limit_does_not_hide_a_failing_verdict() {
+    let runbook = ConsumerLag { groups: Vec::new(), max: 1_000, sample: Duration::ZERO, start_with: None };
+    assert!(runbook.is_problem(&row("g", &[(223, Verdict::Stalled)])));
+    assert!(!runbook.is_problem(&row("g", &[(223, Verdict::Ok)])));
+}
+
+#[test]
+fn a_lag_that_was_not_measured_is_unknown() {
+    let mut lags = Lags { rows: vec![row("g", &[(18, Verdict::Ok)])], ..Lags::default() };
+    assert_eq!(unmeasured(&lags, &["g".into()]), None);
+    assert!(unmeasured(&lags, &["other".into()]).is_some());
+    let partition = &mut lags.rows[0].partitions[0].standing;
+    (partition.lag, partition.end, partition.error) = (None, None, Some(ErrorCode::LeaderNotAvailable));
+    assert!(unmeasured(&lags, &[]).is_some());
+}

@@ -1,0 +1,153 @@
+//! Balances replicas and leaders, and reports hot keys.
+
+use std::cell::Cell;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, inspect, leaders};
+use logbus_actions::ActionError;
+use logbus_actions::partitions::reassign::summary;
+use logbus_actions::partitions::{BALANCE_TOLERANCE, Goal, Reassign, Reassignment, throttle::down_broker_lines};
+use logbus_client::Cluster;
+use logbus_findings::Kind;
+use logbus_model::{SuggestedCommand, format, plural};
+use logbus_ops::log_dirs::FULL_PERCENT;
+use logbus_ops::reassign::leaders::even_leaders;
+use logbus_ops::reassign::{Plan, apply, balance, file, gather};
+use logbus_ops::topics::skew::skew;
+use logbus_ops::undo;
+
+// The defaults of `logbus topics skew`.
+const RATE_WINDOW: Duration = Duration::from_secs(600);
+const SAMPLED_RECORDS: u64 = 10_000;
+const TOP_KEYS: usize = 10;
+
+/// Balances the brokers, and reports the skew that only producers can fix.
+pub struct SkewedPartitions {
+    /// The topics whose keys to check.
+    pub topics: Vec<String>,
+    /// The multiple of the mean above which a partition is hot.
+    pub factor: f64,
+    /// The replication throttle, in bytes per second.
+    pub throttle: u64,
+    /// The file to which the plan is written. The undo file is then `FILE.undo.json`.
+    pub plan_file: Option<PathBuf>,
+}
+
+impl Runbook for SkewedPartitions {
+    const NAME: &str = "skewed-partitions";
+
+    async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
+        let report = inspect(&run.cluster(), FULL_PERCENT.into()).await?;
+        report.of_kind(Kind::NoController).chain(report.of_kind(Kind::BrokerDown)).for_each(|found| run.finding(found));
+        if !run.findings.is_empty() {
+            return Ok(Outcome::Unresolved.because("balancing needs the controller and every broker"));
+        }
+        run.require_full_view().await?;
+        run.findings.extend(report.of_kind(Kind::LeaderImbalance).cloned());
+        let hot = self.report_hot_partitions(run).await?;
+        let (plan, displaced) = (plan(&run.cluster()).await?, leaders::displaced(run).await?.len());
+        if displaced > 0 {
+            run.found(format!("{} not led by the preferred replica", plural(displaced, "partition")));
+        }
+        let is_balanced = plan.moves.is_empty() && displaced == 0;
+        if !plan.moves.is_empty() {
+            run.found(format!("the brokers are unbalanced: {}", summary(&plan)));
+            self.reassign(run, plan).await?;
+        }
+        if !is_balanced {
+            leaders::restore(run).await?;
+            run.end_preview()?;
+            if !self::plan(&run.cluster()).await?.moves.is_empty() || !leaders::displaced(run).await?.is_empty() {
+                return Ok(Outcome::Unresolved.because("the brokers are still unbalanced"));
+            }
+        }
+        if hot > 0 {
+            return Ok(Outcome::Unresolved.because(format!("no reassignment can fix {}", plural(hot, "hot partition"))));
+        }
+        let success = if is_balanced { Outcome::Healthy } else { Outcome::Fixed };
+        Ok(success
+            .because(format!("replicas and leaders are balanced over {}", plural(report.facts.live.len(), "broker"))))
+    }
+}
+
+impl SkewedPartitions {
+    /// Reports the hot partitions, and returns their number.
+    async fn report_hot_partitions(&self, run: &mut Run<'_>) -> Result<usize> {
+        let mut count = 0;
+        for topic in &self.topics {
+            let skew = Box::pin(skew(&run.cluster(), topic, RATE_WINDOW, SAMPLED_RECORDS, TOP_KEYS)).await?;
+            if let Some(partition) = skew.untold.first() {
+                return Err(Outcome::Unknown.because(format!("the offsets of {topic}-{partition} are unavailable")));
+            }
+            let factors = skew.partitions.iter().map(|share| (share.partition, share.of_mean.max(share.rate_of_mean)));
+            for (partition, factor) in factors.filter(|(_, factor)| *factor > self.factor) {
+                let key = skew.keys.iter().find(|key| key.partition == partition).map(|top| {
+                    let key = top.key.as_ref().map_or_else(|| "no key".to_owned(), |key| format!("the key {key}"));
+                    format!("; {}% of the sampled records have {key}", top.records * 100 / skew.sampled.max(1))
+                });
+                run.found(format!("{topic}-{partition} has {factor:.1} times the mean{}", key.unwrap_or_default()));
+                count += 1;
+            }
+        }
+        if count > 0 {
+            run.next("change the key in the producers, or add a suffix to it");
+        }
+        Ok(count)
+    }
+
+    async fn reassign(&self, run: &mut Run<'_>, plan: Plan) -> Result<()> {
+        let beside_plan = self.plan_file.as_ref().map(|path| PathBuf::from(format!("{}.undo.json", path.display())));
+        let undo_file = beside_plan.unwrap_or_else(|| undo::file("rebalance"));
+        let status = run.command(&SuggestedCommand::new("partitions reassign status").arg(undo_file.display()));
+        let action =
+            Reassign { goal: Goal::Rebalance(plan), throttle: Some(self.throttle), undo_file: Some(undo_file) };
+        let preview = run.preview(action).await?;
+        run.check_allowed(preview.report.denied.clone())?;
+        if let Some(path) = self.plan_file.as_ref().filter(|_| run.execute) {
+            let text = file::format(&preview.output.plan.target(), &file::LogDirs::new()) + "\n";
+            std::fs::write(path, text).map_err(|error| ActionError::file("write", path, &error))?;
+        }
+        let step = format!("move the replicas, throttled to {}/s", format::size(self.throttle));
+        if let Some(started) = run.apply(step, preview).await? {
+            let text = format!("follow the reassignment, and remove its throttle at the end: {status}");
+            run.unfinished = Some((LineKind::Next, text));
+            finish(run, &started).await?;
+            run.unfinished = None;
+        }
+        Ok(())
+    }
+}
+
+async fn plan(cluster: &Cluster) -> Result<Plan> {
+    apply::nothing_moves(cluster).await?;
+    let layout = gather(cluster, None).await?;
+    Ok(even_leaders(&layout, &balance::rebalance(&layout, BALANCE_TOLERANCE)))
+}
+
+/// Waits for a reassignment. Copying can take hours, so the timeout limits only the time without progress.
+async fn finish(run: &mut Run<'_>, Reassignment { plan, throttle }: &Reassignment) -> Result<()> {
+    run.print(LineKind::Step, "wait until the replicas have moved".to_owned());
+    let (cluster, timeout, last_progress) = (run.cluster(), run.timeout, Cell::new(Instant::now()));
+    let on_update = |update: &apply::ProgressUpdate| {
+        if update.rate > 0.0 {
+            last_progress.set(Instant::now());
+        }
+    };
+    let stalled = async {
+        while let Some(left) = timeout.checked_sub(last_progress.get().elapsed()) {
+            sleep(left).await;
+        }
+    };
+    let cleared = tokio::select! {
+        cleared = Box::pin(apply::finish(&cluster, plan, throttle.as_ref(), on_update)) => cleared?,
+        () = stalled => {
+            let limit = format::duration(timeout);
+            return Err(Outcome::Unresolved.because(format!("the reassignment has copied nothing for {limit}")));
+        }
+    };
+    down_broker_lines(&cleared).into_iter().for_each(|line| run.next(line));
+    Ok(())
+}

@@ -1,0 +1,116 @@
+//! Brings replicas back in sync.
+
+use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, inspect, leaders};
+use crate::hook::Hook;
+use logbus_actions::list;
+use logbus_actions::partitions::ChangeThrottles;
+use logbus_findings::{Evidence, Finding, Kind, Outage, Subject};
+use logbus_model::{SuggestedCommand, plural};
+use logbus_ops::log_dirs::FULL_PERCENT;
+use logbus_ops::reassign::{requests, throttle};
+use logbus_ops::wait::Condition;
+
+const GOAL: &str = "every replica is in sync";
+
+/// Removes a leftover throttle, starts the brokers that are down, and waits for the replicas.
+pub struct UnderReplicated {
+    /// The command that starts broker `$ID`.
+    pub start_with: Option<Hook>,
+}
+
+impl Runbook for UnderReplicated {
+    const NAME: &str = "under-replicated-partitions";
+
+    async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
+        let report = inspect(&run.cluster(), FULL_PERCENT.into()).await?;
+        if report.facts.under_replicated.is_empty() {
+            run.require_full_view().await?;
+            return Ok(Outcome::Healthy.because(GOAL));
+        }
+        let causes: Vec<&Finding> = report.findings.iter().filter(|finding| affects_replicas(finding)).collect();
+        causes.iter().for_each(|finding| run.finding(finding));
+        let partitions = plural(report.facts.under_replicated.len(), "under-replicated partition");
+        let unresolved = Outcome::Unresolved.because(format!("found {partitions}"));
+        if !report.facts.evidence.has_controller() {
+            run.suggest("restore the controller first", &SuggestedCommand::new("runbook lost-controller"));
+            return Ok(unresolved);
+        }
+        remove_leftover_throttle(run).await?;
+        let mut can_recover = true;
+        for cause in causes {
+            can_recover &= self.address(run, cause).await?;
+        }
+        if can_recover {
+            run.wait_for(GOAL, Condition::InSync(Vec::new())).await?;
+            leaders::restore(run).await?;
+        }
+        run.end_preview()?;
+        Ok(if can_recover { Outcome::Fixed.because(GOAL) } else { unresolved })
+    }
+}
+
+impl UnderReplicated {
+    /// Takes or suggests the step for one cause. Returns whether its replicas can now catch up.
+    async fn address(&self, run: &mut Run<'_>, cause: &Finding) -> Result<bool> {
+        let Subject::Broker(id) = cause.id.subject else {
+            run.next(format!("inspect the offline partitions: {}", cause.next));
+            return Ok(false);
+        };
+        match (&cause.evidence, &self.start_with) {
+            (Evidence::Broker { state: Outage::Unreachable, .. }, _) => {
+                let text = format!("the cluster still lists broker {id} as live, so check the connection");
+                run.suggest(&text, &SuggestedCommand::new("doctor"));
+            }
+            (Evidence::Broker { .. }, Some(hook)) => {
+                if inspect(&run.cluster(), FULL_PERCENT.into()).await?.findings.iter().any(|now| now.id == cause.id) {
+                    run.hook(&format!("start broker {id}"), hook, &[("ID", &id.to_string())]).await?;
+                } else {
+                    run.note(format!("broker {id} is already back"));
+                }
+                return Ok(true);
+            }
+            (Evidence::Broker { .. }, None) => {
+                let text = format!("start broker {id} (--start-with does it), or move its replicas");
+                run.suggest(&text, &SuggestedCommand::new("brokers drain").arg(id));
+            }
+            (Evidence::Disk { .. } | Evidence::LogDirs { .. }, _) => {
+                run.suggest(&format!("fix the disk of broker {id}"), &SuggestedCommand::new("runbook disk-full"));
+            }
+            _ => return Ok(true),
+        }
+        Ok(false)
+    }
+}
+
+fn affects_replicas(finding: &Finding) -> bool {
+    match finding.evidence {
+        Evidence::Broker { impact, .. } | Evidence::Disk { impact, .. } | Evidence::LogDirs { impact, .. } => {
+            impact.replicas > 0
+        }
+        _ => matches!(finding.id.kind, Kind::NoController | Kind::ReplicasLagging | Kind::PartitionsOffline),
+    }
+}
+
+/// Removes a throttle that has outlived its reassignment, because it slows down every replica that must catch up.
+async fn remove_leftover_throttle(run: &mut Run<'_>) -> Result<()> {
+    let throttles = match throttle::available_limits(&run.cluster()).await {
+        Ok((limits, _)) if limits.brokers.is_empty() => return Ok(()),
+        Ok((limits, _)) => limits,
+        Err(error) => {
+            run.note(format!("cannot check for a replication throttle: {error}"));
+            return Ok(());
+        }
+    };
+    let rates = list(throttles.brokers.iter().map(|(id, rate)| format!("broker {id}: {rate} B/s")));
+    let removal = run.preview(ChangeThrottles::default()).await?;
+    if !requests::moving(&run.cluster(), None).await?.is_empty() {
+        run.next(format!("review the throttle of the running reassignment ({rates})"));
+    } else if run.apply(format!("remove the replication throttle ({rates})"), removal).await?.is_some() {
+        for (id, rate) in &throttles.brokers {
+            let command = SuggestedCommand::new("brokers throttle").option("--broker", id).option("--rate", rate);
+            let topics = throttles.whole_topics.union(&throttles.moved_topics);
+            run.print(LineKind::Undo, run.command(&topics.fold(command, |all, topic| all.option("--topic", topic))));
+        }
+    }
+    Ok(())
+}
