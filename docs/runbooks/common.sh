@@ -33,6 +33,7 @@ runbook() {
     for _word; do
         shift
         if [ -n "$_option" ]; then
+            [ "$_word" != --dry-run ] || usage_error "$_option needs a value"
             [ "$_option" != --timeout ] || _option=--step-timeout
             # For these options, an empty value is the same as none.
             case $_option=$_word in

@@ -202,7 +202,11 @@ impl AlterConfigs {
 /// Returns whether an override reflects a change. Brokers normalize numbers, booleans and lists, and resolve providers.
 fn shows(value: Option<&Option<String>>, change: &Change) -> bool {
     let items = |list: &str| -> Vec<String> {
-        let normalize = |item: &str| item.parse::<f64>().map_or_else(|_| item.to_lowercase(), |n| n.to_string());
+        let normalize = |item: &str| {
+            item.trim_end_matches(['d', 'D', 'f', 'F'])
+                .parse::<f64>()
+                .map_or_else(|_| item.to_lowercase(), |n| n.to_string())
+        };
         list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(normalize).collect()
     };
     let includes = |list: &str, part: &str| items(part).iter().all(|item| items(list).contains(item));
@@ -238,7 +242,7 @@ mod tests {
     #[test]
     fn a_normalized_value_confirms_its_change_and_an_old_one_does_not() {
         let shows = |now: &str, new: &str| shows(Some(&Some(now.into())), &Change::Set(new.into()));
-        assert!(shows("0.5", "0.50") && shows("true", "TRUE") && shows("compact,delete", "compact, delete"));
+        assert!(shows("0.5", "0.50d") && shows("true", "TRUE") && shows("compact,delete", "compact, delete"));
         assert!(!shows("1000", "100") && !shows("compact,delete", "compact"));
     }
 

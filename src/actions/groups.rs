@@ -12,6 +12,8 @@ pub use delete_offsets::DeleteOffsets;
 pub use reset::{Reset, ResetOffsets};
 pub use restore::{OffsetsSource, RestoreOffsets};
 
+use crate::Result;
+use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 use logbus_text::display;
 
@@ -33,4 +35,10 @@ fn offsets_hint(group: &str) -> String {
 fn members_hint(group: &str) -> String {
     let members = SuggestedCommand::new("groups describe").arg(group).flag("--members");
     format!("stop the group's consumers first; `{members}` lists them")
+}
+
+/// Returns a warning if ACLs may hide some of a group's offsets, which the coordinator leaves out without an error.
+async fn hidden_offsets(cluster: &Cluster, subject: &str) -> Result<Option<String>> {
+    let warning = format!("{subject} leaves out any offsets of topics that this principal may not describe");
+    Ok((!cluster.visibility().await?.all_topics).then_some(warning))
 }

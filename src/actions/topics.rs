@@ -38,6 +38,7 @@ fn refused(verb: &str, name: &str, refusal: &Refusal) -> ActionError {
     let reason = refusal.text().lines().next().unwrap_or_default();
     let error = ActionError::failed(format!("cannot {verb} topic {name}: {reason}")).with_code(refusal.code);
     let hint = match refusal.code {
+        _ if is_being_deleted(refusal) => "the deletion ends once every broker with one of its replicas is running",
         ErrorCode::TopicAlreadyExists => {
             &format!("`{}` shows the topic", SuggestedCommand::new("topics describe").arg(name))
         }
@@ -53,4 +54,9 @@ fn refused(verb: &str, name: &str, refusal: &Refusal) -> ActionError {
         _ => return error,
     };
     error.with_hint(hint)
+}
+
+/// With ZooKeeper, only the message tells a topic that is being deleted from one that exists (`AdminZkClient`).
+fn is_being_deleted(refusal: &Refusal) -> bool {
+    refusal.text().contains("is marked for deletion")
 }

@@ -24,8 +24,8 @@ pub enum AbortTransaction {
 pub enum Plan {
     /// As its coordinator describes it.
     Coordinator(Described),
-    /// The marker to write, and its consequences.
-    Marker(AbortSpec, Vec<String>),
+    /// The marker to write, and the transaction's owner if it is known.
+    Marker(AbortSpec, Option<Owner>),
 }
 
 impl Action for AbortTransaction {
@@ -59,7 +59,14 @@ impl Action for AbortTransaction {
     }
 
     fn resources(&self, plan: &Plan) -> Resources {
-        if let Plan::Marker(marker, _) = plan { Resources::topics([&marker.topic]) } else { Resources::default() }
+        match plan {
+            // The records of a hanging transaction can never be committed, so its abort loses nothing.
+            Plan::Marker(marker, Some(Owner::Hanging)) => Resources::topics([&marker.topic]),
+            Plan::Marker(marker, _) => Resources::topics([&marker.topic]).at_risk(),
+            Plan::Coordinator(transaction) => {
+                Resources::topics(transaction.partitions.iter().map(|at| &at.0)).at_risk()
+            }
+        }
     }
 
     async fn preview(&self, _: &Context, plan: &Plan) -> Result<(Report, ())> {
@@ -116,8 +123,8 @@ impl AbortTransaction {
                 let partitions = plural(t.partitions.len(), "partition");
                 format!("{terminate} the transaction of {name} (producer {producer_id}, {state}) in {partitions}")
             }
-            Plan::Marker(AbortSpec { producer_id, .. }, consequences) => {
-                report.warnings.clone_from(consequences);
+            Plan::Marker(AbortSpec { producer_id, topic, partition, .. }, owner) => {
+                report.warnings = partition_consequences(owner.as_ref(), &(topic.clone(), *partition));
                 format!("{abort} the transaction of producer {producer_id} starting at offset {start} in {name}")
             }
         };
@@ -142,7 +149,7 @@ async fn plan_marker(cluster: &Cluster, at: &At, start: i64) -> logbus_ops::Resu
     };
     // An abort needs only the partition leader, so it must still work while a coordinator is down.
     let owner = transactions::owner(cluster, at, &producer).await.ok();
-    Ok(Plan::Marker(marker, partition_consequences(owner.as_ref(), at)))
+    Ok(Plan::Marker(marker, owner))
 }
 
 /// Describes the consequences for the producer of terminating its transaction by transactional ID.

@@ -21,6 +21,7 @@ use progress::{Progress, ProgressFile};
 use roll::Roll;
 use survey::Survey;
 
+pub(crate) use progress::exclude_other_restarts;
 pub use proof::{Proof, Status};
 pub use report::{Cause, Event, Failure, Report, State, Step};
 pub use witness::Witness;
@@ -71,7 +72,7 @@ pub async fn blockers(cluster: &Cluster, id: i32) -> Result<Vec<String>, Failure
 /// Returns the order of the restarts and what blocks each of them now. Changes nothing.
 pub async fn preview(cluster: &Cluster, options: &Options) -> Result<Report, Failure> {
     let survey = Survey::take(cluster).await?;
-    let saved = ProgressFile::of(options, cluster, &survey).load(options)?;
+    let saved = ProgressFile::of(options.progress_dir.as_deref(), cluster, &survey.metadata).load(options)?;
     let (progress, mut report) = prepare(cluster, options, &survey, saved).await?;
     report.brokers = progress.steps;
     let first = report.brokers.iter().find(|step| step.state != State::Restarted);
@@ -93,7 +94,7 @@ pub async fn run(
 ) -> Result<Report, Failure> {
     cluster.config().guard.check_change("restarting a broker")?;
     let survey = Survey::take(cluster).await?;
-    let file = ProgressFile::of(options, cluster, &survey);
+    let file = ProgressFile::of(options.progress_dir.as_deref(), cluster, &survey.metadata);
     let _lock = file.lock()?;
     let (mut progress, mut report) = prepare(cluster, options, &survey, file.load(options)?).await?;
     if report.failure.is_none() {

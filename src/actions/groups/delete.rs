@@ -1,6 +1,6 @@
 //! Deletes a group.
 
-use super::members_hint;
+use super::{hidden_offsets, members_hint};
 use crate::{Action, ActionError, Context, Failure, Report, Resources, Result, Risk, Undo};
 use logbus_client::{At, Cluster, ErrorKind};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -17,6 +17,8 @@ pub struct Plan {
     offsets: Result<Vec<SavedOffset>, String>,
     /// Whether a preview has promised an undo file. A script deletes the group even if none can be written.
     requires_undo: bool,
+    /// The warning that the undo may be incomplete.
+    hidden: Option<String>,
 }
 
 impl Action for DeleteGroup {
@@ -36,7 +38,7 @@ impl Action for DeleteGroup {
             Err(error) if error.failure == Failure::Unreachable => return Err(error),
             saved => saved.map(|saved| saved.offsets).map_err(|error| error.message),
         };
-        Ok(Plan { offsets, requires_undo: for_preview })
+        Ok(Plan { offsets, requires_undo: for_preview, hidden: hidden_offsets(&context.cluster, "the undo").await? })
     }
 
     fn resources(&self, plan: &Plan) -> Resources {
@@ -55,6 +57,7 @@ impl Action for DeleteGroup {
             Err(reason) => report.warnings.push(no_undo(reason)),
         }
         report.confirm_with = (!report.warnings.is_empty()).then(|| self.0.clone());
+        report.warnings.extend(plan.hidden.clone().filter(|_| report.has_changes));
         Ok((report, ()))
     }
 
@@ -84,7 +87,7 @@ impl Action for DeleteGroup {
                     _ => undo,
                 }
                 .map(Undo::Offsets);
-                report.warnings.extend(file.err().filter(|_| result.is_ok()));
+                report.warnings.extend(file.err().or(plan.hidden.clone()).filter(|_| result.is_ok()));
                 report.add(group, result.map(|()| format!("deleted group {group}")).map_err(|e| self.refused(&e)));
             }
         }

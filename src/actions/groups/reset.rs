@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{OffsetChanges, with_topics};
+use super::{OffsetChanges, hidden_offsets, with_topics};
 use crate::{Action, Context, Report, Resources, Result, Role, Undo};
 use logbus_model::SuggestedCommand;
 use logbus_ops::groups::reset::{ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
@@ -81,7 +81,12 @@ impl Action for ResetOffsets {
             committed: m.committed,
             new: Some(m.new),
         };
-        let changes = OffsetChanges::read(cluster, group, plan.moves.iter().map(offsets).collect()).await;
+        let mut changes = OffsetChanges::read(cluster, group, plan.moves.iter().map(offsets).collect()).await;
+        if self.scope == Scope::Committed && !matches!(self.to, ResetTo::Each(_)) {
+            let no_offsets =
+                plan.moves.is_empty().then(|| format!("group {group} has no committed offsets: select a topic"));
+            changes.warnings.extend(no_offsets.into_iter().chain(hidden_offsets(cluster, "the reset").await?));
+        }
         let mut new_group = None;
         if plan.state == "Dead" {
             // The list only serves the suggestion.
@@ -134,8 +139,7 @@ impl Action for ResetOffsets {
 impl Reset {
     fn report(&self, prefix: &str) -> Report {
         let mut report = self.changes.report(format!("{prefix} {}", self.changes.effect()));
-        let no_offsets = || format!("group {} has no committed offsets: select a topic", self.plan.group);
-        report.warnings.extend(self.plan.moves.is_empty().then(no_offsets).into_iter().chain(self.new_group.clone()));
+        report.warnings.extend(self.new_group.clone());
         report
     }
 

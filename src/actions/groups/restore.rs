@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{OffsetChanges, Selection, offsets_hint, with_topics};
+use super::{OffsetChanges, Selection, hidden_offsets, offsets_hint, with_topics};
 use crate::{Action, ActionError, Context, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -65,6 +65,9 @@ impl Action for RestoreOffsets {
         let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
         let recreated = origin.differences(&Origin::of(cluster, &topics).await?).into_iter();
         changes.warnings.extend(recreated.map(|text| format!("{text}, so the group may skip records")));
+        if matches!(&self.source, OffsetsSource::Clone(_, _, topics) if topics.is_empty()) {
+            changes.warnings.extend(hidden_offsets(cluster, "the copy").await?);
+        }
         Ok((saved, changes))
     }
 

@@ -75,7 +75,9 @@ impl CreateTopics {
         let mut report = Report::default();
         report.warnings.extend(no_effect::of_new_topics(cluster, &configs).await);
         report.warnings.extend(min_isr_warning(&min_isr));
-        let exists = |o: &Outcome<_>| o.result.as_ref().is_err_and(|e| e.code == ErrorCode::TopicAlreadyExists);
+        let exists = |o: &Outcome<_>| {
+            o.result.as_ref().is_err_and(|e| e.code == ErrorCode::TopicAlreadyExists && !super::is_being_deleted(e))
+        };
         let existing = outcomes.extract_if(.., |outcome| self.if_not_exists && exists(outcome));
         report.warnings.extend(existing.map(|outcome| format!("topic {} already exists", outcome.name)));
         let verb = if validate_only { "would create" } else { "created" };

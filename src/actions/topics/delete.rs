@@ -70,7 +70,7 @@ impl Action for DeleteTopics {
             self.add(&mut report, name, find(&plan.metadata, name).map(|topic| would_delete(topic, &plan.logs)));
         }
         if report.has_changes {
-            report.warnings.insert(0, "the records are deleted permanently".to_owned());
+            report.warnings.push("the records are deleted permanently".to_owned());
             report.warnings.extend(match timeout(CLIENTS_TIMEOUT, self.readers(&context.cluster)).await {
                 Ok(Ok(groups)) if groups.is_empty() => None,
                 Ok(Ok(groups)) => {

@@ -269,7 +269,9 @@ async fn change<O: Owner>(
     validate_only: bool,
 ) -> ApiResult<StatusCode> {
     resolve_cluster(state, base, owner.cluster_id(), Topics::None).await?;
-    let action = AlterConfigs { resource: owner.resource(), changes: changes.to_vec(), measures_impact: false };
+    // The impact of a broker's config depends on every broker, and one that hangs must not delay the change.
+    let measures_impact = owner.resource().kind == configs::ResourceType::Topic;
+    let action = AlterConfigs { resource: owner.resource(), changes: changes.to_vec(), measures_impact };
     runner.run(action, validate_only).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -73,7 +73,7 @@ impl Args {
             self.output.show("created-topics", &outcomes, names, |_, _| table(&outcomes))?;
         }
         let errors = report.items.iter_mut().filter_map(|item| item.error.as_mut());
-        for error in errors.filter(|error| error.code == Some(ErrorCode::TopicAlreadyExists)) {
+        for error in errors.filter(|error| !self.if_not_exists && error.code == Some(ErrorCode::TopicAlreadyExists)) {
             error.hint.get_or_insert_default().push_str("; add --if-not-exists to ignore this error");
         }
         Ok(print_notes(&report))

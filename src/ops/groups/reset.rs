@@ -208,7 +208,7 @@ pub(super) async fn moves(
     let gone = named(&mut partitions.iter().filter(|at| is_gone(at)));
     // The group may have offsets for deleted topics. Waiting for a broker to return would not help with those.
     if !gone.is_empty() {
-        return Err(OpsError::Invalid(format!("The partitions \"{}\" do not exist", gone.join(","))));
+        return Err(unknown_partitions(&gone));
     }
     let leaderless = named(&mut partitions.iter().filter(|at| !is_known(at)));
     if !leaderless.is_empty() {
@@ -260,11 +260,15 @@ async fn partitions(
             }
         }
     }
-    if missing.is_empty() {
-        Ok(all)
-    } else {
-        Err(OpsError::Invalid(format!("The partitions \"{}\" do not exist", missing.join(","))))
-    }
+    if missing.is_empty() { Ok(all) } else { Err(unknown_partitions(&missing)) }
+}
+
+/// The start of Kafka's message for partitions that do not exist. The released error has only a string.
+#[doc(hidden)]
+pub const UNKNOWN_PARTITIONS: &str = "The partitions ";
+
+fn unknown_partitions(names: &[String]) -> OpsError {
+    OpsError::Invalid(format!("{UNKNOWN_PARTITIONS}\"{}\" do not exist", names.join(",")))
 }
 
 /// Applies a plan. Fails if the group has members, because their commits would overwrite the new offsets.

@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::survey::Survey;
 use super::witness::Observation;
 use super::{Cause, Failure, Options, Start, State, Step};
-use logbus_client::Cluster;
+use logbus_client::{Cluster, Metadata, Topics};
 use logbus_log::files::{FileClass, replace_file};
 
 /// The state of a run. It leaves out the command, which may contain secrets.
@@ -43,10 +42,10 @@ impl Progress {
 pub(super) struct ProgressFile(Option<PathBuf>);
 
 impl ProgressFile {
-    pub fn of(options: &Options, cluster: &Cluster, survey: &Survey) -> ProgressFile {
-        let id = survey.metadata.cluster_id.clone().unwrap_or_else(|| cluster.config().bootstrap.join("_"));
+    pub fn of(dir: Option<&Path>, cluster: &Cluster, metadata: &Metadata) -> ProgressFile {
+        let id = metadata.cluster_id.clone().unwrap_or_else(|| cluster.config().bootstrap.join("_"));
         let id: String = id.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).take(100).collect();
-        ProgressFile(options.progress_dir.as_ref().map(|dir| dir.join(format!("logbus-restart-{id}.json"))))
+        ProgressFile(dir.map(|dir| dir.join(format!("logbus-restart-{id}.json"))))
     }
 
     /// Takes the lock, which lasts until the result is dropped.
@@ -105,6 +104,19 @@ impl ProgressFile {
     pub fn remove(&self) -> Result<(), Failure> {
         self.0.as_ref().map_or(Ok(()), |path| fs::remove_file(path).map_err(|error| unwritable(path, &error)))
     }
+}
+
+/// Keeps the user's other restarts away while a runbook stops nodes, and fails if one is running or may still take effect.
+pub(crate) async fn exclude_other_restarts(cluster: &Cluster) -> Result<Option<File>, Failure> {
+    let dir = logbus_ops::undo::dir();
+    // A runbook saves no progress, so it must also work for a user without a writable home.
+    let dir = if fs::create_dir_all(&dir).is_ok() { dir } else { std::env::temp_dir() };
+    let file = ProgressFile::of(Some(&dir), cluster, &cluster.metadata(Topics::None).await?);
+    let lock = file.lock()?;
+    let Some(saved) = file.read()?.filter(|saved| saved.awaited.is_some()) else { return Ok(lock) };
+    let hint = "finish it with `logbus brokers restart --resume`";
+    Err(Failure::new(Cause::Progress, "an earlier restart of this cluster is unfinished", hint)
+        .with_details(saved.describe()))
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {

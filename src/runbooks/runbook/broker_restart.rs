@@ -52,6 +52,7 @@ impl Runbook for BrokerRestart {
 
 /// Restarts a broker once that is safe, and waits until its new process is in sync.
 pub(super) async fn restart(run: &mut Run<'_>, id: i32, hook: &Hook, allow_downtime: bool) -> Result<()> {
+    let _lock = lock(run).await?;
     let options = Options { allow_downtime, ..Options::new(vec![id], hook.clone(), run.timeout) };
     let (cluster, step) = (run.cluster(), format!("restart broker {id}: {}", hook.command()));
     let result = if run.execute {
@@ -77,6 +78,14 @@ pub(super) async fn restart(run: &mut Run<'_>, id: i32, hook: &Hook, allow_downt
     }
     run.reconnect();
     Ok(())
+}
+
+/// Takes the lock of `logbus brokers restart`, unless the run is a preview.
+pub(super) async fn lock(run: &mut Run<'_>) -> Result<Option<std::fs::File>> {
+    if !run.execute {
+        return Ok(None);
+    }
+    restart::exclude_other_restarts(&run.cluster()).await.map_err(|failure| conclude(run, failure))
 }
 
 fn conclude(run: &mut Run<'_>, Failure { cause, message, details, hint, error }: Failure) -> Conclusion {

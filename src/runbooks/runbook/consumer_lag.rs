@@ -54,7 +54,9 @@ impl Runbook for ConsumerLag {
         let is_awaited = |now: &TopicLag| awaited.iter().any(|row| row.group == now.group && row.topic == now.topic);
         run.wait(&format!("the lag is at most {}", records(self.max)), async |cluster| {
             let now = self.measure(cluster, &groups).await?;
-            let behind = now.rows.iter().find(|row| is_awaited(row) && self.is_problem(row));
+            // A lag also shrinks when its records are deleted.
+            let behind =
+                now.rows.iter().find(|row| is_awaited(row) && (self.is_problem(row) || row.deleted_unread > 0));
             Ok(behind.map(describe).or_else(|| unmeasured(&now, &groups)))
         })
         .await?;
@@ -74,7 +76,7 @@ impl ConsumerLag {
     }
 
     fn is_problem(&self, row: &TopicLag) -> bool {
-        row.min_unread().unsigned_abs() > self.max || condition(row).level() == Level::Fail
+        row.min_unread().unsigned_abs() > self.max || condition(row).level() == Level::Fail || has_expired(row)
     }
 
     fn needs_consumers(&self, row: &TopicLag) -> bool {
@@ -122,16 +124,20 @@ impl ConsumerLag {
         if !behind.is_empty() {
             return Ok(Outcome::Unresolved.because(format!("groups that need attention: {}", list(behind))));
         }
-        let mut gap = unmeasured(lags, &self.groups);
-        if self.groups.is_empty() && gap.is_none() {
-            gap = run.cluster().visibility().await?.ignoring_cluster().gap();
-        }
+        let view = run.cluster().visibility().await?.ignoring_cluster();
+        let gap = unmeasured(lags, &self.groups).or(view.gap().filter(|_| self.groups.is_empty()));
+        let scope = if view.all_topics { "" } else { " on the topics that this principal may describe" };
         let groups = plural(BTreeSet::from_iter(lags.rows.iter().map(|row| &row.group)).len(), "group");
         Ok(match gap {
             Some(gap) => Outcome::Unknown.because(gap),
-            None => success.because(format!("checked {groups}; none lags by more than {}", records(self.max))),
+            None => success.because(format!("checked {groups}{scope}; none lags by more than {}", records(self.max))),
         })
     }
+}
+
+/// Returns whether a consumer that starts now would find its offset deleted, and follow `auto.offset.reset`.
+const fn has_expired(row: &TopicLag) -> bool {
+    row.deleted_unread > 0 && row.members == 0
 }
 
 fn condition(row: &TopicLag) -> Condition {

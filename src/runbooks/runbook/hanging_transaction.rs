@@ -78,7 +78,8 @@ impl Runbook for HangingTransaction {
             run.require_full_view().await?;
         }
         let limit = format::duration(self.older_than);
-        Ok(success.because(format!("no transaction is hanging, or open for longer than {limit}")))
+        let scope = if self.topics.is_empty() { String::new() } else { format!(" in {}", self.topics.join(", ")) };
+        Ok(success.because(format!("no transaction{scope} is hanging, or open for longer than {limit}")))
     }
 }
 

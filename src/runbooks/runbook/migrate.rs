@@ -51,6 +51,7 @@ impl<C: Checks> Runbook for Migrate<C> {
         if nodes.is_empty() {
             return Ok(Outcome::Healthy.because(remaining));
         }
+        let _lock = super::broker_restart::lock(run).await?;
         for id in &nodes {
             self.switch(run, *id).await?;
         }

@@ -1,15 +1,17 @@
 //! Resets a group's offsets between a stop and a start of its consumers.
 
+use std::fs::{self, File};
 use std::path::PathBuf;
 
 use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook};
 use crate::hook::Hook;
-use logbus_actions::Preview;
 use logbus_actions::groups::{Reset, ResetOffsets, Selection};
+use logbus_actions::{ActionError, Preview};
 use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::groups::reset::{ClampReason, ResetTo, Scope};
 use logbus_ops::groups::saved;
+use logbus_ops::undo;
 use logbus_ops::wait::{self, Condition};
 
 /// Resets a group's offsets.
@@ -47,7 +49,13 @@ impl Runbook for OffsetReset {
         }
         let conclusion = match reset {
             Some(reset) => Outcome::Fixed.because(self.reset(run, reset).await?),
-            None => Outcome::Healthy.because(format!("no offset of {group} needs to change")),
+            None => {
+                let is_empty = wait::holds(&run.cluster(), &Condition::GroupEmpty(vec![group.clone()])).await?.is_ok();
+                if self.start_with.is_some() && is_empty {
+                    run.next(format!("{group} has no members, and --start-with runs only after a reset: start them"));
+                }
+                Outcome::Healthy.because(format!("no offset of {group} needs to change"))
+            }
         };
         run.end_preview()?;
         Ok(if past_end.is_empty() {
@@ -94,7 +102,11 @@ impl OffsetReset {
         }
         // Consumers must not be stopped for a reset that will be refused.
         run.check_allowed(preview.report.denied.clone())?;
-        let preview = if preview.report.blocked.is_some() {
+        if run.execute {
+            self.check_undo_file()?;
+        }
+        // A consumer that uses `assign()` is not a member, but its next commit would overwrite the reset too.
+        let preview = if preview.report.blocked.is_some() || self.stop_with.is_some() {
             self.stop_consumers(run).await?;
             // The consumers commit until they stop.
             self.plan(run).await?.reset
@@ -115,6 +127,12 @@ impl OffsetReset {
             self.start_consumers(run, hook).await?;
         }
         Ok(summary)
+    }
+
+    fn check_undo_file(&self) -> Result<()> {
+        let path = self.undo_file.clone().unwrap_or_else(|| undo::file("check"));
+        let written = File::create_new(&path).and_then(|_| fs::remove_file(&path));
+        Ok(written.map_err(|error| ActionError::file("write the undo file", &path, &error))?)
     }
 
     async fn stop_consumers(&self, run: &mut Run<'_>) -> Result<()> {

@@ -46,6 +46,7 @@ impl Runbook for SkewedPartitions {
             return Ok(Outcome::Unresolved.because("balancing needs the controller and every broker"));
         }
         run.require_full_view().await?;
+        report_leftover_throttle(run).await;
         run.findings.extend(report.of_kind(Kind::LeaderImbalance).cloned());
         let hot = self.report_hot_partitions(run).await?;
         let (plan, displaced) = (plan(&run.cluster()).await?, leaders::displaced(run).await?.len());
@@ -150,4 +151,13 @@ async fn finish(run: &mut Run<'_>, Reassignment { plan, throttle }: &Reassignmen
     };
     down_broker_lines(&cleared).into_iter().for_each(|line| run.next(line));
     Ok(())
+}
+
+/// Reports the throttle of an earlier run that stopped waiting. Only its undo file has the throttles to restore.
+async fn report_leftover_throttle(run: &mut Run<'_>) {
+    let limits = logbus_ops::reassign::throttle::available_limits(&run.cluster()).await;
+    if limits.is_ok_and(|(limits, _)| !limits.moved_topics.is_empty()) {
+        run.note("the throttle of an earlier reassignment is still set");
+        run.suggest("remove it once that has ended", &SuggestedCommand::new("partitions reassign status"));
+    }
 }

@@ -152,6 +152,10 @@ fn status_line(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Segment>, Vec<S
         };
         let is_healthy =
             t.groups_not_known == 0 && findings(&model.picture).is_empty() && poll_warnings(&model.picture).is_empty();
+        if let Some(failure) = findings(&model.picture).into_iter().find(|found| found.health == Health::Broken) {
+            let cause = Segment(0, format!("⚠ {}", failure.cause), theme.health(Health::Broken));
+            return (vec![cause, Segment(1, all, theme.dim()), Segment(2, groups, theme.dim())], help);
+        }
         let status = match (model.picture.is_partial_view(), is_healthy) {
             (true, _) => format!("✓ Partial view: {all}"),
             (false, true) => format!("✓ Healthy: {all}"),

@@ -213,7 +213,9 @@ fn invalid_actions_are_rejected_with_the_reason() {
         (reset(json!({"to": "shift", "value": "1.5"})), 400, "not a whole number"),
     ] {
         let message = setup.console.refusal(&action, status);
-        assert!(message.contains(reason) && !message.contains(" --"), "{message}");
+        // A browser has no flags, but a complete command in backticks helps there too.
+        let has_flag = message.split('`').step_by(2).any(|prose| prose.contains(" --"));
+        assert!(message.contains(reason) && !has_flag, "{message}");
     }
     assert!(!setup.tool("topics list -o name").contains("missing"));
 }

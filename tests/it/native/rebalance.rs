@@ -43,7 +43,7 @@ fn a_drain_from_top_is_throttled_until_it_ends() {
     top.type_text("G");
     top.wait_for_text("▸ 3");
     top.type_text("ad");
-    top.wait_for_text("brokers drain 3 --throttle 1 --execute");
+    top.wait_for_text("brokers drain 3 --throttle 1B --execute");
     top.type_text("y");
     top.wait_for_text("draining broker 3");
     let is_throttled = || cluster.tool("configs describe --broker 3").out.contains("leader.replication.throttled.rate");

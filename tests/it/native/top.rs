@@ -9,7 +9,7 @@ use crate::support::local_cluster::LocalCluster;
 use crate::support::terminal::Terminal;
 
 /// The status line when all partitions are in sync, with and without other findings.
-const ALL_IN_SYNC: &[&str] = &["✓ Healthy: all ", "✓ all "];
+const ALL_IN_SYNC: &[&str] = &["✓ Healthy: all ", "✓ all ", "% full   all "];
 
 /// Starts a cluster with spare brokers for reassignments and without automatic leader rebalancing.
 fn cluster() -> LocalCluster {

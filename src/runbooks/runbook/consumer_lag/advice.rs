@@ -1,6 +1,6 @@
 //! The remedy for each verdict on a group. None of them skips records.
 
-use super::condition;
+use super::{condition, has_expired};
 use crate::runbook::offset_reset::read_from_start;
 use logbus_findings::Condition;
 use logbus_model::SuggestedCommand;
@@ -24,6 +24,10 @@ pub(super) fn remedy(row: &TopicLag) -> Remedy {
     let affected: Vec<_> = row.partitions.iter().filter(|p| Condition::of(&p.verdict, false) == condition).collect();
     let describe = SuggestedCommand::new("groups describe").arg(group);
     let (text, command) = match condition {
+        _ if has_expired(row) => (
+            "before you start consumers, move their offsets to the log start, or they may skip the backlog".to_owned(),
+            SuggestedCommand::new("runbook offset-reset").arg(group),
+        ),
         Condition::Stopped => return Remedy::Start { may_be_running: false },
         Condition::Pending | Condition::NoCommits if row.members == 0 && row.out_rate <= Some(0.0) => {
             return Remedy::Start { may_be_running: true };

@@ -59,7 +59,7 @@ fn acls_decide_and_each_cluster_judges_the_credentials_itself() {
     assert_eq!(alice.send("DELETE", "/v3/clusters/prod/topics/orders", "").status, 403);
     setup.audited(&json!({"user": "alice", "cluster": "prod", "outcome": "denied"}));
     let undo = alice.post("/v3/clusters/prod/consumer-groups/billing/offsets:undo-reset", &json!({}));
-    assert!(undo.status == 403 && undo.body.contains("not authorized to describe"), "{}", undo.body);
+    assert!(undo.status == 403 && undo.body.contains("Group authorization failed"), "{}", undo.body);
     assert_ne!(alice.get("/metrics").status, 200);
 
     let status = |cluster: &str| alice.get(&format!("/api/clusters/{cluster}/topics"));

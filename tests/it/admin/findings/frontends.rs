@@ -15,6 +15,13 @@ type Verdict = BTreeSet<String>;
 /// The findings that describe the test machine.
 const OF_THE_MACHINE: [&str; 2] = [" slow-requests", " disk-"];
 
+/// The runbook for each kind of finding that has one.
+const RUNBOOKS: [(&str, &str); 3] = [
+    ("group-", "consumer-lag --max 0"),
+    ("hanging-", "hanging-transaction"),
+    ("broker-down", "under-replicated-partitions"),
+];
+
 #[derive(Clone, Copy, Debug)]
 pub enum Frontend {
     Console,
@@ -99,6 +106,11 @@ impl Frontends {
                 last.as_ref() == Some(&expected)
             });
             assert!(agrees, "{frontend:?} reports {last:?} instead of {expected:?}");
+        }
+        for id in findings.iter().filter_map(|finding| Some(finding.split_once(' ')?.1)) {
+            let Some((_, runbook)) = RUNBOOKS.iter().find(|(prefix, _)| id.starts_with(prefix)) else { continue };
+            let ran = self.run(&format!("runbook {runbook} -o json"));
+            assert!(ran.code == 5 && ran.out.contains(&format!("\"{id}\"")), "{runbook} lacks {id}: {ran:?}");
         }
     }
 }

@@ -84,6 +84,8 @@ fn the_scripting_example_runs_as_written() {
     assert!(retire("1s").code != 0 && exists());
 
     operator.logbus("groups reset-offsets billing --topic orders --to-latest --execute");
+    operator.logbus("topics create unread");
+    assert_eq!(operator.program("sh", &["-c", script, "retire-topic.sh", "unread", "billing"]).code, 5);
     operator.logbus("groups reset-offsets audit --topic orders --to-earliest --execute");
     let needed = retire("1m");
     assert!(needed.code == 5 && needed.err.contains("still needed by: audit") && exists(), "{}", needed.err);

@@ -203,3 +203,43 @@ fn a_migration_previews_its_steps_and_needs_to_see_the_new_software() {
     assert!(operator.expect("migrate", &words(log), 4, "broken").out.contains("\nundo: stop Kafka on node "));
     assert_eq!(std::fs::read_to_string(operator.dir.path().join("hooks")).unwrap(), "logbus\nkafka\n");
 }
+
+#[test]
+fn a_deleted_backlog_is_not_a_fix_and_its_consumers_are_not_started() {
+    let (_broker, operator) = lagging_group();
+    let trim = [
+        "billing",
+        "--max",
+        "10",
+        "--sample",
+        "0s",
+        "--timeout",
+        "3s",
+        "--start-with",
+        "logbus topics trim orders --offset 15 --yes",
+    ];
+    operator.expect("consumer-lag", &trim, 4, "broken");
+    let ran = operator.expect("consumer-lag", &["billing", "--sample", "0s", "--start-with", "exit 9"], 5, "broken");
+    assert!(ran.out.contains("logbus runbook offset-reset billing"), "{}", ran.out);
+}
+
+#[test]
+fn a_reset_stops_consumers_that_are_not_members_unless_it_cannot_succeed() {
+    let (_broker, operator) = lagging_group();
+    let reset =
+        |more: &[&str]| operator.run("offset-reset", &[&["billing", "--to-latest", "--stop-with"], more].concat());
+    assert!(reset(&["exit 9"]).err.contains("exit code 9"));
+    assert!(reset(&["exit 9", "--backup", "/dev/null/undo"]).err.contains("cannot write the undo file"));
+    // An empty variable must not turn --dry-run into the command.
+    assert_eq!(reset(&["--dry-run"]).code, 2);
+    assert_eq!(committed(&operator), 0);
+}
+
+#[test]
+fn a_runbook_restarts_no_broker_during_another_restart() {
+    let (_broker, operator) = lagging_group();
+    let inner = "logbus runbook broker-restart 1 --allow-downtime --restart-with 'exit 9' --execute";
+    let outer = format!("logbus brokers restart 1 --allow-downtime --execute --with \"{inner}\"");
+    let ran = operator.program("sh", &["-c", &outer]);
+    assert!(ran.err.contains("another restart of this cluster is running"), "{ran:?}");
+}
