@@ -137,6 +137,9 @@ impl From<StoreError> for ClientError {
     }
 }
 
+/// Ends the reason of a disconnect after a response in another protocol. The released variant has only a string.
+pub(crate) const NOT_KAFKA: &str = "not a Kafka listener?";
+
 impl ClientError {
     /// The detail of [`ClientError::Unsupported`] when the broker supports no version of the request.
     pub const REQUEST_UNKNOWN: &str = "the API is unknown to the broker";
@@ -201,7 +204,7 @@ impl ClientError {
                  LOGBUS_BOOTSTRAP_SERVER, or start a local broker with `logbus broker`"
                     .into()
             }
-            ClientError::Disconnected { reason, .. } if reason.ends_with("not a Kafka listener?") => {
+            ClientError::Disconnected { reason, .. } if reason.ends_with(NOT_KAFKA) => {
                 "another program seems to be listening on this port; check the port number".into()
             }
             ClientError::Disconnected { .. } => {

@@ -44,7 +44,7 @@ pub fn merge(mut found: Vec<Finding>, sampled: &[Finding]) -> Vec<Finding> {
     };
     let more: Vec<Finding> = sampled.iter().filter(|new| !is_explained(new)).cloned().collect();
     found.extend(more);
-    found.sort_rows_by_key(|finding| finding.severity);
+    found.sort_rows_by_key(Finding::urgency);
     found
 }
 

@@ -117,7 +117,7 @@ pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding
     let problems = groups.iter().filter(|row| row.verdict.is_problem());
     let problems = problems.filter_map(|row| find_group(&cluster.snapshot.groups, &row.id));
     found.extend(problems.filter_map(|group| cluster.verdict_with(group, &trust).finding()));
-    found.sort_rows_by_key(|finding| finding.severity);
+    found.sort_rows_by_key(rules::Finding::urgency);
     found
 }
 
@@ -142,7 +142,7 @@ pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
     found.extend(rules::cluster::evaluate(&down, &storage, unhealthy, Limits::default().disk_percent));
     found.extend(connect::findings(cluster));
     found.extend(cluster.forecasts());
-    found.sort_rows_by_key(|finding| finding.severity);
+    found.sort_rows_by_key(rules::Finding::urgency);
     found
 }
 

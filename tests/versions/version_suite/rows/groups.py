@@ -77,7 +77,7 @@ def explain_group(c: Check) -> None:
 def reset_offsets_to_datetime(c: Check) -> None:
     group, expected = c.new_group([1, 2, 3]), c.world.flight_offsets_at(NOON)
     reset = f"groups reset-offsets {group} --topic app-flights --to-datetime {NOON}"
-    c.equal([move["new"] for move in c.json(reset)["moves"]], expected)
+    c.equal([move["new"] for move in c.json(reset, warns=True)["moves"]], expected)
     c.equal(c.oracle.committed(group, "app-flights"), [1, 2, 3], "offsets after the preview")
     c.run(f"{reset} --execute")
     c.equal(c.oracle.committed(group, "app-flights"), expected)
@@ -94,14 +94,14 @@ def reset_of_active_group_is_refused(c: Check) -> None:
 @row("groups clone", access=Access.WRITE)
 def clone_group(c: Check) -> None:
     clone = c.new_name()
-    c.run(f"groups clone app-billing {clone} --execute")
+    c.run(f"groups clone app-billing {clone} --execute", warns=c.limited)
     c.equal(c.oracle.committed(clone, "app-flights"), BILLING_OFFSETS)
 
 
 @row("groups delete", access=Access.WRITE)
 def delete_group(c: Check) -> None:
     group = c.new_group([1, 2, 3])
-    c.run(f"groups delete {group} --yes")
+    c.run(f"groups delete {group} --yes", warns=c.limited)
     c.holds(group not in c.oracle.groups(), "the group to be gone")
 
 
