@@ -9,7 +9,7 @@ NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout
 export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-groups test-migration test-restart test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-restart test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -72,6 +72,10 @@ test-schemas: setup release ## Test the Schema Registry with real clients, under
 	tests/schemas/failover.py --logbus $(RELEASE)
 	tests/schemas/failover.py --logbus $(RELEASE) --kafka
 	cargo test --profile quick -p logbus-schema --lib -- --ignored avro::
+
+test-json-schema: ## Run the official JSON Schema tests from the checkout in SUITE=DIRECTORY
+	@test -d "$(SUITE)/tests" || { echo "set SUITE to a checkout of json-schema-org/JSON-Schema-Test-Suite" >&2; exit 2; }
+	JSON_SCHEMA_SUITE="$$(cd "$(SUITE)" && pwd)" cargo test --profile quick -p logbus-schema --lib -- --ignored --nocapture json::tests::official
 
 test-groups: setup release ## Test consumer, share and Streams groups with real clients, under kills, and across migrations
 	.cache/venv/bin/python tests/groups/clients.py --logbus $(RELEASE)

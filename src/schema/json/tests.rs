@@ -2,6 +2,7 @@
 
 mod compatibility;
 mod limits;
+mod official;
 mod parsing;
 mod random;
 mod records;
