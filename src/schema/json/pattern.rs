@@ -15,6 +15,11 @@ const MAX_PATTERN_BYTES: usize = 64 << 10;
 // limits: ordinary patterns stay cheap, and expensive ones use up the budget.
 const PROGRAM_BYTES: [usize; 3] = [64 << 10, 1 << 20, 16 << 20];
 const BACKTRACKS: [usize; 3] = [500, 20_000, 1_000_000];
+/// Maximum of [`empty_iterations`] for [`Engine::Counting`], because the limit on backtracking does not cover them.
+const MAX_EMPTY_ITERATIONS: usize = 100;
+
+/// A class that matches nothing.
+const NO_CHARACTER: &str = r"[^\x00-\x{10FFFF}]";
 
 /// A pattern. It is compiled at its first use, because most schemas are only stored or used for decoding.
 #[derive(Debug)]
@@ -29,6 +34,8 @@ enum Engine {
     Linear(regex::Regex),
     /// For look-around and backreferences.
     Backtracking(fancy_regex::Regex),
+    /// For long repetitions such as `.{1,65535}`. It backtracks with a counter, where the linear engine makes copies.
+    Counting(fancy_regex::Regex),
 }
 
 /// The reason why a pattern could not be matched.
@@ -76,11 +83,13 @@ impl Pattern {
             budget.spend(1 + text.len() / (16 >> (2 * size)))?;
             match compiled.get_or_init(|| compile(&self.source, program_bytes, backtracks).map(Box::new)).as_deref() {
                 Ok(Engine::Linear(regex)) => return Ok(regex.is_match(text)),
-                Ok(Engine::Backtracking(regex)) => {
+                Ok(engine @ (Engine::Backtracking(regex) | Engine::Counting(regex))) => {
                     // A look-around can scan the whole text again after each backtrack.
                     budget.spend(backtracks.saturating_mul(128 + text.len()) / 4096)?;
                     match regex.is_match(text) {
                         Ok(matched) => return Ok(matched),
+                        // The linear engine may fit into the next size.
+                        Err(_) if matches!(engine, Engine::Counting(_)) && size + 1 < PROGRAM_BYTES.len() => size += 1,
                         Err(_) => (effort, reason) = (effort + 1, "it backtracks too much"),
                     }
                 }
@@ -100,17 +109,35 @@ fn parse_steps(source: &str) -> usize {
 
 fn compile(source: &str, program_bytes: usize, backtracks: usize) -> Result<Engine, String> {
     let translated = translate(source);
-    match regex::RegexBuilder::new(&translated).size_limit(program_bytes).build() {
-        Ok(regex) => Ok(Engine::Linear(regex)),
-        Err(regex::Error::CompiledTooBig(_)) => Err("it is too large when compiled".to_owned()),
-        Err(_) => fancy_regex::RegexBuilder::new(&translated)
+    let backtracking = |pattern: &str| {
+        fancy_regex::RegexBuilder::new(pattern)
             .backtrack_limit(backtracks)
             // The limit applies to each piece between two look-arounds, and a longer pattern can have more of them.
             .delegate_size_limit(program_bytes / (1 + source.len() / 64))
             .build()
-            .map(Engine::Backtracking)
-            .map_err(|error| excerpt(&error.to_string())),
+    };
+    let error = match regex::RegexBuilder::new(&translated).size_limit(program_bytes).build() {
+        Ok(regex) => return Ok(Engine::Linear(regex)),
+        Err(regex::Error::CompiledTooBig(_)) => "it is too large when compiled".to_owned(),
+        Err(_) => match backtracking(&translated) {
+            Ok(regex) => return Ok(Engine::Backtracking(regex)),
+            Err(error) => excerpt(&error.to_string()),
+        },
+    };
+    if program_bytes == PROGRAM_BYTES[0] || empty_iterations(&translated) > MAX_EMPTY_ITERATIONS {
+        return Err(error);
     }
+    // The look-ahead always holds. It keeps `fancy-regex` from passing the repetitions on to the linear engine.
+    backtracking(&format!("(?:{translated})(?!{NO_CHARACTER})")).map(Engine::Counting).map_err(|_| error)
+}
+
+/// Returns an upper bound for the required iterations of groups and anchors, which may consume no text.
+fn empty_iterations(pattern: &str) -> usize {
+    let parts = || pattern.split('{');
+    let repeated =
+        parts().zip(parts().skip(1)).filter(|(before, _)| before.ends_with([')', '^', '$', 'b', 'B', 'A', 'z', 'Z']));
+    let counts = repeated.filter_map(|(_, after)| after.split([',', '}']).next()?.parse::<usize>().ok());
+    counts.fold(1, |product, count| product.saturating_mul(count.max(1)))
 }
 
 /// Translates ECMA-262 syntax to that of the `regex` crate, along with Java's `\Q…\E` and `\h`.
@@ -165,6 +192,9 @@ fn translate_escape<'a>(text: &'a str, in_class: bool, out: &mut String) -> &'a 
         out.push('\\');
         return text;
     };
+    if let Some(rest) = translate_surrogate(text, in_class, out) {
+        return rest;
+    }
     let rest = &text[c.len_utf8()..];
     match c {
         'd' => out.push_str("[0-9]"),
@@ -195,4 +225,39 @@ fn translate_escape<'a>(text: &'a str, in_class: bool, out: &mut String) -> &'a 
         c => out.push_str(&regex::escape(c.encode_utf8(&mut [0; 4]))),
     }
     rest
+}
+
+/// Translates an escape such as `uD800`, and returns the rest. As in Java, a pair of surrogates is one character, and a
+/// single one matches nothing in valid text.
+fn translate_surrogate<'a>(text: &'a str, in_class: bool, out: &mut String) -> Option<&'a str> {
+    let (character, mut rest) = surrogate_escape(text)?;
+    let ends_range = in_class && out.ends_with('-') && ![r"\-", "[-", "[^-"].iter().any(|end| out.ends_with(end));
+    let range_end = rest.strip_prefix('-').filter(|end| in_class && !end.starts_with(']'));
+    match (character, range_end) {
+        (Some(character), _) => out.push(character),
+        (None, _) if ends_range => out.push('\u{D7FF}'),
+        (None, Some(end)) => match end.strip_prefix('\\').and_then(surrogate_escape) {
+            Some((None, after)) => {
+                out.push_str(NO_CHARACTER);
+                rest = after;
+            }
+            _ => out.push('\u{E000}'),
+        },
+        (None, None) => out.push_str(NO_CHARACTER),
+    }
+    Some(rest)
+}
+
+/// Reads the escape of a surrogate after its backslash. Returns the character if it starts a pair, and the rest.
+fn surrogate_escape(text: &str) -> Option<(Option<char>, &str)> {
+    fn unit(text: &str) -> Option<(u16, &str)> {
+        let (digits, rest) = text.strip_prefix('u')?.split_at_checked(4)?;
+        Some((u16::from_str_radix(digits, 16).ok().filter(|unit| (0xD800..=0xDFFF).contains(unit))?, rest))
+    }
+    let (high, rest) = unit(text)?;
+    let pair = rest
+        .strip_prefix('\\')
+        .and_then(unit)
+        .and_then(|(low, rest)| Some((Some(char::decode_utf16([high, low]).next()?.ok()?), rest)));
+    Some(pair.unwrap_or((None, rest)))
 }

@@ -96,3 +96,21 @@ fn patterns_that_cannot_be_evaluated_are_errors() {
     assert!(encode(&unknown, "{'a':1}").unwrap_err().starts_with(r"the pattern \p{InGreek} cannot be evaluated"));
     assert_eq!(kinds(&unknown, &schema("{'properties':{'a':{}}}")), "SCHEMA_TOO_COMPLEX");
 }
+
+#[test]
+fn patterns_with_surrogates_or_long_repetitions_are_evaluated() {
+    for (pattern, matching, other) in [
+        (r"^[^\uD800-\uDFFF]+$", "abc😀", ""),
+        (r"^[a\uD800-\uDBFF\uDFFF]$", "a", "b"),
+        (r"^[\u0020-\uD800]+[\uDFFF-\uFFFF]$", "abc\u{FFFD}", "abc"),
+        (r"^[\uD83D\uDE00-\uD83D\uDE4F]\uD800?$", "😁", "a"),
+        (r"^[\p{L} ]{1,500}$", &"é".repeat(500), &"é".repeat(501)),
+        (r"^(?!x)[\p{L} ]{1,500}$", "abc", "xyz"),
+        (r"^.{1,65535}$", &"a".repeat(65535), ""),
+    ] {
+        let schema = schema(&json!({ "pattern": pattern }).to_string());
+        assert_eq!(encode(&schema, &format!("'{matching}'")), Ok(()), "{pattern}");
+        let error = encode(&schema, &format!("'{other}'")).unwrap_err();
+        assert!(error.contains("match"), "{pattern}: {error}");
+    }
+}
