@@ -60,7 +60,7 @@ impl Encoder {
             DataError::new(format!("invalid JSON: {}", error.to_string().replace(" at line 1 column", " at column")))
         })?;
         let mut payload = self.prefix.clone();
-        self.schema.encode(&value, &self.message, self.style, &mut payload)?;
+        self.schema.encode_parsed(json, &value, &self.message, self.style, &mut payload)?;
         if self.schema.kind() == SchemaType::Json {
             // The parsed value has lost the digits of long numbers.
             payload.truncate(self.prefix.len());

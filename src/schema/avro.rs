@@ -24,7 +24,7 @@ use serde_json::Value;
 
 use self::print::Form;
 use self::types::{Type, TypeId};
-use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle};
+use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, Literals, Strictness};
 
 /// An Avro schema, together with the types of its references.
 #[derive(Debug)]
@@ -37,7 +37,15 @@ pub struct Schema {
 
 impl Schema {
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
-        parse::parse(text, dependencies)
+        Schema::parse_with(text, dependencies, Strictness::Strict)
+    }
+
+    pub(crate) fn parse_with(
+        text: &str,
+        dependencies: &[Dependency],
+        strictness: Strictness,
+    ) -> Result<Schema, InvalidSchema> {
+        parse::parse(text, dependencies, strictness)
     }
 
     pub fn validate_defaults(&self) -> Result<(), InvalidSchema> {
@@ -56,6 +64,10 @@ impl Schema {
         print::print(self, Form::Resolved)
     }
 
+    pub fn resolved_normalized(&self) -> String {
+        print::print(self, Form::ResolvedNormalized)
+    }
+
     pub fn name(&self) -> Option<String> {
         self.types[self.root].name.as_ref().map(|name| name.full.clone())
     }
@@ -64,8 +76,14 @@ impl Schema {
         decode::decode(self, payload, style, json)
     }
 
-    pub fn encode(&self, value: &Value, style: JsonStyle, payload: &mut Vec<u8>) -> Result<(), DataError> {
-        encode::encode(self, value, style, payload)
+    pub fn encode(
+        &self,
+        value: &Value,
+        literals: &Literals<'_>,
+        style: JsonStyle,
+        payload: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        encode::encode(self, value, literals, style, payload)
     }
 
     pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {

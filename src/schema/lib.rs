@@ -6,6 +6,7 @@ mod avro;
 mod data_type;
 mod error;
 mod json;
+mod literals;
 mod protobuf;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,7 @@ use serde_json::Value;
 
 pub use data_type::{DataType, Field};
 pub use error::{DataError, InvalidSchema};
+use literals::Literals;
 
 /// Maximum size of a schema's text, without its references.
 pub const MAX_SCHEMA_BYTES: usize = 4 << 20;
@@ -78,7 +80,17 @@ pub enum JsonStyle {
 
 /// A parsed schema, with its references resolved.
 #[derive(Debug)]
-pub struct Schema(Parsed);
+pub struct Schema(Parsed, Option<InvalidSchema>);
+
+/// The rules that a schema's text must follow. Its references already exist, so they are always parsed leniently.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Strictness {
+    /// All rules of the language.
+    #[default]
+    Strict,
+    /// Only the rules that determine the encoding of records.
+    Lenient,
+}
 
 #[derive(Debug)]
 enum Parsed {
@@ -94,16 +106,40 @@ impl Schema {
         if text.len() > MAX_SCHEMA_BYTES {
             return Err(InvalidSchema(format!("the schema is larger than {} MiB", MAX_SCHEMA_BYTES >> 20)));
         }
-        Ok(Schema(match kind {
+        let parsed = match kind {
             SchemaType::Avro => Parsed::Avro(avro::Schema::parse(text, dependencies)?),
             SchemaType::Protobuf => Parsed::Protobuf(protobuf::Schema::parse(text, dependencies)?),
             SchemaType::Json => Parsed::Json(json::Schema::parse(text, dependencies)?),
-        }))
+        };
+        Ok(Schema(parsed, None))
+    }
+
+    /// Parses a schema that a registry has already accepted. Unlike [`Schema::parse`], it tolerates errors that do not
+    /// affect the encoding of records, because other registries do not check for them.
+    #[doc(hidden)]
+    pub fn parse_stored(kind: SchemaType, text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
+        Schema::parse(kind, text, dependencies).or_else(|violation| {
+            let parsed = match kind {
+                _ if text.len() > MAX_SCHEMA_BYTES => return Err(violation),
+                SchemaType::Avro => Parsed::Avro(avro::Schema::parse_with(text, dependencies, Strictness::Lenient)?),
+                SchemaType::Protobuf => {
+                    Parsed::Protobuf(protobuf::Schema::parse_with(text, dependencies, Strictness::Lenient)?)
+                }
+                SchemaType::Json => return Err(violation),
+            };
+            Ok(Schema(parsed, Some(violation)))
+        })
+    }
+
+    /// Returns the error that [`Schema::parse_stored`] tolerated, which a new schema must not have.
+    #[doc(hidden)]
+    pub const fn violation(&self) -> Option<&InvalidSchema> {
+        self.1.as_ref()
     }
 
     /// Reads a binary `FileDescriptorSet`. Its last file is the schema, and the others are dependencies.
     pub fn from_descriptor_set(bytes: &[u8]) -> Result<Schema, InvalidSchema> {
-        protobuf::Schema::from_descriptor_set(bytes).map(Parsed::Protobuf).map(Schema)
+        protobuf::Schema::from_descriptor_set(bytes).map(|schema| Schema(Parsed::Protobuf(schema), None))
     }
 
     /// Returns the import paths of a `.proto` text, except those that are built in, such as `google/protobuf/any.proto`.
@@ -113,8 +149,8 @@ impl Schema {
 
     /// Checks that the default of each Avro field has the field's type. Schemas in other languages always pass.
     ///
-    /// Parsing accepts invalid defaults, because existing registries hold many. A registry rejects them only when it
-    /// normalizes a new schema.
+    /// Parsing accepts invalid defaults, because existing registries hold many. A registry rejects them only in a
+    /// new schema.
     pub fn validate_defaults(&self) -> Result<(), InvalidSchema> {
         match &self.0 {
             Parsed::Avro(schema) => schema.validate_defaults(),
@@ -147,6 +183,13 @@ impl Schema {
             Parsed::Protobuf(schema) => schema.normalized(),
             Parsed::Json(schema) => schema.normalized(),
         }
+    }
+
+    /// Returns the canonical or normalized text of an Avro schema, with the types of its references defined in place.
+    #[doc(hidden)]
+    pub fn inlined(&self, normalize: bool) -> Option<String> {
+        let Parsed::Avro(schema) = &self.0 else { return None };
+        Some(if normalize { schema.resolved_normalized() } else { schema.resolved() })
     }
 
     /// Returns the text for the registry's `format` parameter: `serialized` for Protobuf, or `resolved` for Avro.
@@ -211,10 +254,35 @@ impl Schema {
         style: JsonStyle,
         payload: &mut Vec<u8>,
     ) -> Result<(), DataError> {
+        self.encode_with(value, &Literals::default(), message, style, payload)
+    }
+
+    /// Like [`Schema::encode`], for a value that was parsed from `json`. Decimals get the digits of that text, which
+    /// the value may have rounded to a double.
+    #[doc(hidden)]
+    pub fn encode_parsed(
+        &self,
+        json: &[u8],
+        value: &Value,
+        message: &[u32],
+        style: JsonStyle,
+        payload: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        self.encode_with(value, &Literals::new(json, value), message, style, payload)
+    }
+
+    fn encode_with(
+        &self,
+        value: &Value,
+        literals: &Literals<'_>,
+        message: &[u32],
+        style: JsonStyle,
+        payload: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
         let length = payload.len();
         let encoded = match &self.0 {
-            Parsed::Avro(schema) => schema.encode(value, style, payload),
-            Parsed::Protobuf(schema) => schema.encode(value, message, payload),
+            Parsed::Avro(schema) => schema.encode(value, literals, style, payload),
+            Parsed::Protobuf(schema) => schema.encode(value, literals, message, payload),
             Parsed::Json(schema) => schema.encode(value, payload),
         };
         encoded.inspect_err(|_| payload.truncate(length))

@@ -7,6 +7,7 @@ mod data_type;
 mod decode;
 mod encode;
 mod indexes;
+mod lenient;
 mod link;
 mod names;
 mod options;
@@ -28,8 +29,8 @@ use prost_reflect::FileDescriptor;
 use prost_reflect::prost_types::FileDescriptorProto;
 use serde_json::Value;
 
-use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, MAX_SCHEMA_BYTES};
-use link::Linker;
+use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, Literals, MAX_SCHEMA_BYTES, Strictness};
+use link::{Linked, Linker};
 use source::Source;
 use types::Types;
 
@@ -40,6 +41,8 @@ pub struct Schema {
     /// The file before linking, which has the imports as they were written, and distinguishes `map<K, V>` from an entry.
     written: Box<FileDescriptorProto>,
     is_descriptor_set: bool,
+    /// A comment line for each option that was not linked. It is printed, so that such options still distinguish schemas.
+    ignored_options: Vec<String>,
     /// Built on first use, because a registry never converts a payload.
     types: OnceLock<Types>,
 }
@@ -51,6 +54,14 @@ pub fn imports(text: &str) -> Vec<String> {
 
 impl Schema {
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
+        Schema::parse_with(text, dependencies, Strictness::Strict)
+    }
+
+    pub(crate) fn parse_with(
+        text: &str,
+        dependencies: &[Dependency],
+        strictness: Strictness,
+    ) -> Result<Schema, InvalidSchema> {
         if text.trim().is_empty() {
             return Err(InvalidSchema("the schema is empty".into()));
         }
@@ -59,7 +70,7 @@ impl Schema {
         while dependencies.iter().any(|dependency| dependency.name == name) {
             name.push('_');
         }
-        let link = |source| Schema::new(Linker::with_dependencies(dependencies).link(source)?, false);
+        let link = |source| Schema::new(Linker::with_dependencies(dependencies).link(source, strictness)?, false);
         catch_library_panic(|| {
             let source = Source::parse(&name, text).map_err(InvalidSchema)?;
             if source.encoded.is_none() {
@@ -78,10 +89,11 @@ impl Schema {
     }
 
     fn new(
-        (file, written): (FileDescriptor, FileDescriptorProto),
+        Linked { file, written, ignored_options }: Linked,
         is_descriptor_set: bool,
     ) -> Result<Schema, InvalidSchema> {
-        let schema = Schema { file, written: Box::new(written), is_descriptor_set, types: OnceLock::new() };
+        let schema =
+            Schema { file, written: Box::new(written), is_descriptor_set, ignored_options, types: OnceLock::new() };
         // Printing can make a schema larger or deeper, and a registry must be able to load what it has stored.
         let normalized = schema.normalized();
         if normalized.len() > MAX_SCHEMA_BYTES {
@@ -92,11 +104,11 @@ impl Schema {
     }
 
     pub fn canonical(&self) -> String {
-        print::print(&self.file, &self.written, false)
+        print::print(&self.file, &self.written, false) + &self.ignored_options.concat()
     }
 
     pub fn normalized(&self) -> String {
-        print::print(&self.file, &self.written, true)
+        print::print(&self.file, &self.written, true) + &self.ignored_options.concat()
     }
 
     pub fn serialized(&self) -> String {
@@ -138,10 +150,16 @@ impl Schema {
         decoded.map(drop)
     }
 
-    pub fn encode(&self, value: &Value, message: &[u32], payload: &mut Vec<u8>) -> Result<(), DataError> {
+    pub fn encode(
+        &self,
+        value: &Value,
+        literals: &Literals<'_>,
+        message: &[u32],
+        payload: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
         let types = self.types();
         let found = self.messages_at(message).find_map(|message| types.find(message.full_name()));
-        encode::encode(types, found.ok_or_else(|| no_such_message(message))?, value, payload)
+        encode::encode(types, found.ok_or_else(|| no_such_message(message))?, value, literals, payload)
     }
 
     fn types(&self) -> &Types {

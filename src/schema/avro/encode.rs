@@ -10,7 +10,7 @@ use super::text::{self, describe, expected};
 use super::types::{Branch, Field, Kind, Record, Type, TypeId};
 use super::unions::{self, Choice};
 use super::{Schema, time};
-use crate::{DataError, JsonStyle, MAX_DEPTH, MAX_JSON_BYTES};
+use crate::{DataError, JsonStyle, Literals, MAX_DEPTH, MAX_JSON_BYTES};
 
 /// The ways in which JSON can represent a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,16 +23,23 @@ pub enum Notation {
 
 type Encoded = Result<(), DataError>;
 
-pub fn encode(schema: &Schema, value: &Value, style: JsonStyle, payload: &mut Vec<u8>) -> Encoded {
+pub fn encode(
+    schema: &Schema,
+    value: &Value,
+    literals: &Literals<'_>,
+    style: JsonStyle,
+    payload: &mut Vec<u8>,
+) -> Encoded {
     let notation = match style {
         JsonStyle::Readable => Notation::Readable,
         JsonStyle::Standard => Notation::Standard,
     };
-    let mut encoder = Encoder { types: &schema.types, out: payload, default_values: 0, default_bytes: 0 };
+    let mut encoder = Encoder { types: &schema.types, literals, out: payload, default_values: 0, default_bytes: 0 };
     encoder.value(schema.root, value, notation, 0)
 }
 
 struct Encoder<'a> {
+    literals: &'a Literals<'a>,
     types: &'a [Type],
     out: &'a mut Vec<u8>,
     /// The work spent on defaults, including the branches of unions that were tried in vain.
@@ -73,6 +80,11 @@ impl Encoder<'_> {
                 }
                 self.out.push(0);
                 Ok(())
+            }
+            _ if notation == Notation::Readable
+                && matches!(this.logical, Some(Logical::Decimal { .. } | Logical::BigDecimal)) =>
+            {
+                scalar(this, self.literals.exact(value), notation, self.out).map_err(DataError::new)
             }
             _ => scalar(this, value, notation, self.out).map_err(DataError::new),
         }

@@ -11,7 +11,7 @@ use super::logical::Logical;
 use super::text::{self, describe, quote};
 use super::types::{Branch, Enum, Field, Kind, Name, Properties, Record, Type, TypeId, Wrap, split_name};
 use super::{Schema, print, unions};
-use crate::{DataError, Dependency, InvalidSchema};
+use crate::{DataError, Dependency, InvalidSchema, Strictness};
 
 const MAX_NAME_BYTES: usize = 1024;
 /// Maximum size of all full names, counted at each use. Each repeats its namespace, so they can outgrow the schema.
@@ -25,11 +25,12 @@ type Object = Map<String, Value>;
 /// The error has the path to the field whose definition is invalid.
 type Parsed<T> = Result<T, DataError>;
 
-pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
-    let mut parser = Parser::default();
+pub(crate) fn parse(text: &str, dependencies: &[Dependency], strictness: Strictness) -> Result<Schema, InvalidSchema> {
+    let mut parser = Parser { strictness: Strictness::Lenient, ..Parser::default() };
     for Dependency { name, text } in dependencies {
         parser.document(text).map_err(|error| InvalidSchema(format!("reference {name}: {error}")))?;
     }
+    parser.strictness = strictness;
     let first_own_type = parser.types.len();
     let root = parser.document(text).map_err(|error| InvalidSchema(error.to_string()))?;
     unions::plan_wrapping(&mut parser.types);
@@ -46,6 +47,7 @@ pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidS
 
 #[derive(Default)]
 struct Parser {
+    strictness: Strictness,
     types: Vec<Type>,
     /// The named types, by full name.
     names: HashMap<String, TypeId>,
@@ -157,7 +159,7 @@ impl Parser {
         }
         let owner = format!("{keyword} {}", name.full);
         let kind = match keyword {
-            "enum" => enumeration(object, &owner)?,
+            "enum" => enumeration(object, &owner, self.strictness)?,
             "fixed" => fixed(object, &owner)?,
             _ => self.record(object, &owner, name.namespace(), keyword == "error")?,
         };
@@ -175,13 +177,13 @@ impl Parser {
         let namespace = optional_text(object, "namespace").unwrap_or(namespace);
         let full = self.full_name(required_text(object, "name", &format!("the {keyword}"))?, namespace)?;
         let (namespace, simple) = split_name(&full);
-        check_name(simple, "type name")?;
+        check_name(simple, "type name", self.strictness)?;
         if Kind::primitive(&full).is_some() {
             return invalid(format!("a type cannot have the name of the primitive type {full}"));
         }
         let mut full_aliases = Vec::new();
         for alias in aliases(object)? {
-            check_name(split_name(&alias).1, "alias")?;
+            check_name(split_name(&alias).1, "alias", self.strictness)?;
             full_aliases.push(self.full_name(&alias, namespace)?);
         }
         let doc = optional_text(object, "doc").map(str::to_owned);
@@ -195,7 +197,7 @@ impl Parser {
             else {
                 return invalid(format!("each field of {owner} must be an object with a \"name\" and a \"type\""));
             };
-            check_name(name, "field name")?;
+            check_name(name, "field name", self.strictness)?;
             if positions.insert(name.to_owned(), fields.len()).is_some() {
                 return invalid(format!("{owner} has two fields named {name}"));
             }
@@ -259,13 +261,13 @@ impl Parser {
     }
 }
 
-fn enumeration(object: &Object, owner: &str) -> Parsed<Kind> {
+fn enumeration(object: &Object, owner: &str, strictness: Strictness) -> Parsed<Kind> {
     let (mut symbols, mut positions) = (Vec::new(), HashMap::new());
     for json in required_array(object, "symbols", owner)? {
         let Value::String(symbol) = json else {
             return invalid(format!("the symbols of {owner} must be strings, but one is {}", describe(json)));
         };
-        check_name(symbol, "enum symbol")?;
+        check_name(symbol, "enum symbol", strictness)?;
         if positions.insert(symbol.clone(), symbols.len()).is_some() {
             return invalid(format!("{owner} has the symbol {symbol} twice"));
         }
@@ -332,7 +334,11 @@ fn check_length(name: &str) -> Parsed<()> {
 }
 
 /// Checks a simple name. Like Java, this allows the letters and digits of every script.
-fn check_name(name: &str, what: &str) -> Parsed<()> {
+fn check_name(name: &str, what: &str, strictness: Strictness) -> Parsed<()> {
+    // The decoder writes names to JSON without escaping them.
+    if strictness == Strictness::Lenient && !name.contains(|c: char| c.is_control() || c == '"' || c == '\\') {
+        return check_length(name);
+    }
     let starts_with_letter = name.starts_with(|c: char| c.is_alphabetic() || c == '_');
     if !starts_with_letter || !name.chars().all(|c| c.is_alphanumeric() || c == '_') {
         let name = quote(name);

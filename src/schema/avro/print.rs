@@ -15,6 +15,8 @@ pub enum Form {
     Normalized,
     /// The types of references are defined at their first use.
     Resolved,
+    /// Both `Resolved` and `Normalized`.
+    ResolvedNormalized,
 }
 
 pub fn print(schema: &Schema, form: Form) -> String {
@@ -38,10 +40,10 @@ struct Printer<'a> {
 
 impl<'a> Printer<'a> {
     fn run(schema: &'a Schema, form: Form) -> Printer<'a> {
-        let is_known = |id| form != Form::Resolved && id < schema.first_own_type;
+        let is_known = |id| matches!(form, Form::Canonical | Form::Normalized) && id < schema.first_own_type;
         let mut printer = Printer {
             types: &schema.types,
-            normalize: form == Form::Normalized,
+            normalize: matches!(form, Form::Normalized | Form::ResolvedNormalized),
             is_known: (0..schema.types.len()).map(is_known).collect(),
             out: Vec::new(),
             nesting: 0,

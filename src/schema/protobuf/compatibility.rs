@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use prost_reflect::{Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax};
 
+use super::lenient::written_name;
 use crate::Incompatibility;
 
 pub fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
@@ -149,7 +150,8 @@ impl Comparison<'_> {
                 continue;
             }
             let moved = written.iter().filter(|field| oneof_name(field).as_deref() != Some(oneof.name()));
-            let moved: Vec<String> = moved.map(|field| format!("{} = {}", field.name(), field.number())).collect();
+            let moved: Vec<String> =
+                moved.map(|field| format!("{} = {}", written_name(field.name()), field.number())).collect();
             let kind = if moved.len() > 1 { "MULTIPLE_FIELDS_MOVED_TO_ONEOF" } else { "FIELD_MOVED_TO_EXISTING_ONEOF" };
             let (name, moved) = (oneof.full_name(), moved.join(", "));
             let message =
@@ -195,7 +197,7 @@ fn map_entry(field: &FieldDescriptor) -> Option<MessageDescriptor> {
 }
 
 fn describe(field: &FieldDescriptor) -> String {
-    format!("field {} (number {})", field.full_name(), field.number())
+    format!("field {} (number {})", written_name(field.full_name()), field.number())
 }
 
 fn type_name(field: &FieldDescriptor) -> String {

@@ -9,14 +9,21 @@ use serde_json::Value;
 
 use super::types::{Enum, Field, Integer, Message, Shape, Type, Types, WellKnown};
 use super::wire;
-use crate::{DataError, MAX_DEPTH};
+use crate::{DataError, Literals, MAX_DEPTH};
 
-pub fn encode(types: &Types, message: &Message, value: &Value, payload: &mut Vec<u8>) -> Result<(), DataError> {
-    Encoder { types, out: payload }.message(message, value, 0)
+pub fn encode(
+    types: &Types,
+    message: &Message,
+    value: &Value,
+    literals: &Literals<'_>,
+    payload: &mut Vec<u8>,
+) -> Result<(), DataError> {
+    Encoder { types, literals, out: payload }.message(message, value, 0)
 }
 
 struct Encoder<'a> {
     types: &'a Types,
+    literals: &'a Literals<'a>,
     out: &'a mut Vec<u8>,
 }
 

@@ -3,14 +3,13 @@
 use std::collections::{BTreeSet, HashMap};
 
 use prost_reflect::prost::Message;
-use prost_reflect::prost_types::{
-    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, UninterpretedOption,
-};
+use prost_reflect::prost_types::FileDescriptorProto;
 use prost_reflect::{DescriptorPool, FileDescriptor};
 
+use super::lenient::{self, visit_options};
 use super::source::Source;
 use super::{builtin, wire};
-use crate::{Dependency, InvalidSchema};
+use crate::{Dependency, InvalidSchema, Strictness};
 
 /// Maximum number of files in a schema, with all direct and indirect imports.
 const MAX_FILES: usize = 1000;
@@ -18,7 +17,11 @@ const MAX_FILES: usize = 1000;
 const MAX_SET_BYTES: usize = 64 << 20;
 
 /// A linked file, and the file as it was written.
-type Linked = (FileDescriptor, FileDescriptorProto);
+pub struct Linked {
+    pub file: FileDescriptor,
+    pub written: FileDescriptorProto,
+    pub ignored_options: Vec<String>,
+}
 
 #[derive(Default)]
 pub struct Linker<'a> {
@@ -58,7 +61,7 @@ impl<'a> Linker<'a> {
         let Some(last) = names.last().and_then(|name| linker.sources.remove(name)) else {
             return Err(InvalidSchema("the descriptor set has no files".into()));
         };
-        let (file, written) = linker.link(last)?;
+        let Linked { file, written, ignored_options } = linker.link(last, Strictness::Strict)?;
         let name = file.name().to_owned();
         // A descriptor shares the pool, which would then be copied when it changes.
         drop(file);
@@ -66,28 +69,39 @@ impl<'a> Linker<'a> {
             if !linker.exports.contains_key(&other)
                 && let Some(source) = linker.open(&other)?
             {
-                linker.link(source).map_err(|error| in_file(&other, &error.0))?;
+                linker.link(source, Strictness::Strict).map_err(|error| in_file(&other, &error.0))?;
             }
         }
-        Ok((linker.file(&name), written))
+        Ok(Linked { file: linker.file(&name), written, ignored_options })
     }
 
     /// Links a file after everything that it imports.
-    pub fn link(&mut self, root: Source) -> Result<Linked, InvalidSchema> {
+    pub(crate) fn link(&mut self, root: Source, strictness: Strictness) -> Result<Linked, InvalidSchema> {
         // The files that wait for an import, each with the index of the next one.
         let mut importers: Vec<(Source, usize)> = Vec::new();
         let (mut source, mut next) = (root, 0);
         loop {
             let is_root = importers.is_empty();
+            let strictness = if is_root { strictness } else { Strictness::Lenient };
             let fail = |source: &Source, reason: String| match is_root {
                 true => InvalidSchema(reason),
                 false => in_file(source.proto.name(), &reason),
             };
             let Some(path) = source.proto.dependency.get(next) else {
-                self.add(&source).map_err(|reason| fail(&source, reason))?;
+                let ignored_options = self.add(&source, strictness).map_err(|reason| {
+                    // A missing import is the likely cause of an undefined name.
+                    let missing = source.proto.dependency.iter().position(|path| !self.exports.contains_key(path));
+                    fail(&source, missing.map_or(reason, |index| missing_import(&source, index)))
+                })?;
                 match importers.pop() {
                     Some(importer) => (source, next) = importer,
-                    None => return Ok((self.file(source.proto.name()), source.proto)),
+                    None => {
+                        return Ok(Linked {
+                            file: self.file(source.proto.name()),
+                            written: source.proto,
+                            ignored_options,
+                        });
+                    }
                 }
                 continue;
             };
@@ -101,7 +115,11 @@ impl<'a> Linker<'a> {
             }
             check_file_count(self.exports.len() + importers.len() + 1)?;
             let Some(imported) = self.open(path)? else {
-                return Err(fail_import(format!("the import {path:?} was not found; add a reference with this name")));
+                if strictness == Strictness::Strict {
+                    return Err(fail(&source, missing_import(&source, next)));
+                }
+                next += 1;
+                continue;
             };
             importers.push((source, next + 1));
             (source, next) = (imported, 0);
@@ -126,8 +144,8 @@ impl<'a> Linker<'a> {
         source.transpose().map_err(|reason| in_file(path, &reason))
     }
 
-    /// Adds a file whose imports are in the pool.
-    fn add(&mut self, source: &Source) -> Result<(), String> {
+    /// Adds a file whose imports are in the pool, and returns the options that were ignored.
+    fn add(&mut self, source: &Source, strictness: Strictness) -> Result<Vec<String>, String> {
         let written = &source.proto;
         let with_exports = |paths: &mut dyn Iterator<Item = &String>| -> BTreeSet<String> {
             let all = paths.flat_map(|path| self.exports.get(path).into_iter().flatten().chain([path]));
@@ -149,15 +167,17 @@ impl<'a> Linker<'a> {
         if uses_meta && written.package() != "confluent" && self.provide_meta().map_err(|error| error.0)? {
             visible.insert(builtin::META.to_owned());
         }
-        proto.dependency = visible.into_iter().collect();
+        proto.dependency = visible.into_iter().filter(|path| self.exports.contains_key(path)).collect();
 
         let added = match &source.encoded {
-            Some(encoded) => {
-                self.pool.decode_file_descriptor_proto(&[&proto.encode_to_vec(), &encoded[..]].concat()[..])
-            }
-            None => self.pool.add_file_descriptor_proto(proto),
+            Some(encoded) => self
+                .pool
+                .decode_file_descriptor_proto(&[&proto.encode_to_vec(), &encoded[..]].concat()[..])
+                .map(|()| Vec::new()),
+            None if strictness == Strictness::Lenient => lenient::add(&mut self.pool, proto),
+            None => self.pool.add_file_descriptor_proto(proto).map(|()| Vec::new()),
         };
-        added.map_err(|error| {
+        let ignored_options = added.map_err(|error| {
             let reason = match std::error::Error::source(&error) {
                 Some(cause) => format!("{error}: {cause}"),
                 None => error.to_string(),
@@ -165,7 +185,7 @@ impl<'a> Linker<'a> {
             source.error_at(error.path().unwrap_or_default(), &reason)
         })?;
         self.exports.insert(written.name().to_owned(), exports);
-        Ok(())
+        Ok(ignored_options)
     }
 
     /// Links the built-in `confluent/meta.proto`. Returns false if a file with another path has its definitions.
@@ -174,10 +194,15 @@ impl<'a> Linker<'a> {
             && !self.exports.contains_key(builtin::META)
             && let Some(source) = builtin::open_common_type(builtin::META)
         {
-            self.link(source.map_err(InvalidSchema)?)?;
+            self.link(source.map_err(InvalidSchema)?, Strictness::Strict)?;
         }
         Ok(self.exports.contains_key(builtin::META))
     }
+}
+
+fn missing_import(source: &Source, index: usize) -> String {
+    let path = &source.proto.dependency[index];
+    source.error_at(&[3, index as i32], &format!("the import {path:?} was not found; add a reference with this name"))
 }
 
 fn in_file(path: &str, reason: &str) -> InvalidSchema {
@@ -194,33 +219,15 @@ fn check_file_count(count: usize) -> Result<(), InvalidSchema> {
 /// Makes the names of Confluent's options absolute, and returns whether there are any. Confluent's tools write
 /// `(confluent.field_meta)` also in packages such as `io.confluent.example`, where it would mean `io.confluent`.
 fn qualify_meta_options(file: &mut FileDescriptorProto) -> bool {
-    type Found<'a> = Vec<&'a mut UninterpretedOption>;
-    fn in_fields<'a>(fields: &'a mut [FieldDescriptorProto], found: &mut Found<'a>) {
-        found.extend(fields.iter_mut().flat_map(|field| &mut field.options).flat_map(|o| &mut o.uninterpreted_option));
-    }
-    fn in_types<'a>(messages: &'a mut [DescriptorProto], enums: &'a mut [EnumDescriptorProto], found: &mut Found<'a>) {
-        for message in messages {
-            found.extend(message.options.iter_mut().flat_map(|options| &mut options.uninterpreted_option));
-            in_fields(&mut message.field, found);
-            in_fields(&mut message.extension, found);
-            in_types(&mut message.nested_type, &mut message.enum_type, found);
-        }
-        for enumeration in enums {
-            found.extend(enumeration.options.iter_mut().flat_map(|options| &mut options.uninterpreted_option));
-            let of_values = enumeration.value.iter_mut().flat_map(|value| &mut value.options);
-            found.extend(of_values.flat_map(|options| &mut options.uninterpreted_option));
-        }
-    }
-    let mut found: Found<'_> = file.options.iter_mut().flat_map(|options| &mut options.uninterpreted_option).collect();
-    in_fields(&mut file.extension, &mut found);
-    in_types(&mut file.message_type, &mut file.enum_type, &mut found);
     let mut uses_meta = false;
-    for name in found.into_iter().filter_map(|option| option.name.first_mut()) {
-        let relative = name.name_part.trim_start_matches('.');
-        if name.is_extension && builtin::is_meta_option(relative) {
-            name.name_part = format!(".{relative}");
-            uses_meta = true;
+    visit_options(file, &mut |_, options| {
+        for name in options.iter_mut().filter_map(|option| option.name.first_mut()) {
+            let relative = name.name_part.trim_start_matches('.');
+            if name.is_extension && builtin::is_meta_option(relative) {
+                name.name_part = format!(".{relative}");
+                uses_meta = true;
+            }
         }
-    }
+    });
     uses_meta
 }

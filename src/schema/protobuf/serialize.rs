@@ -8,6 +8,7 @@ use prost_reflect::prost::Message;
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 
 use super::indexes::{nested_order, served_order};
+use super::lenient::written_name;
 use super::source::HEADER_FIELDS;
 use super::wire;
 
@@ -15,6 +16,10 @@ use super::wire;
 const MESSAGE_TYPE: u32 = 4;
 /// The field of `DescriptorProto` that has the messages.
 const NESTED_TYPE: u32 = 3;
+/// The field of `DescriptorProto` that has the fields.
+const FIELD: u32 = 2;
+/// The fields of `FieldDescriptorProto` that have the name and the JSON name.
+const NAMES: [u32; 2] = [1, 10];
 
 pub fn serialize(linked: &FileDescriptor, written: &FileDescriptorProto) -> Vec<u8> {
     let header = FileDescriptorProto {
@@ -38,7 +43,7 @@ fn reorder(parent: &[u8], number: u32, written: &[DescriptorProto], order: &[usi
     let messages: Vec<&[u8]> = wire::fields(parent).filter(|field| field.0 == number).map(|field| field.1).collect();
     let mut positions = order.iter();
     let mut out = Vec::with_capacity(parent.len());
-    for (found, _, encoded) in wire::fields(parent) {
+    for (found, content, encoded) in wire::fields(parent) {
         if found == number
             && let Some(&position) = positions.next()
         {
@@ -46,6 +51,25 @@ fn reorder(parent: &[u8], number: u32, written: &[DescriptorProto], order: &[usi
             let message = reorder(messages[position], NESTED_TYPE, &written.nested_type, &nested_order(written));
             wire::put_tag(&mut out, number, wire::LENGTH_DELIMITED);
             wire::put_bytes(&mut out, &message);
+        } else if (number, found) == (NESTED_TYPE, FIELD) {
+            wire::put_tag(&mut out, FIELD, wire::LENGTH_DELIMITED);
+            wire::put_bytes(&mut out, &with_written_names(content));
+        } else {
+            out.extend_from_slice(encoded);
+        }
+    }
+    out
+}
+
+/// Copies a field, and restores its names if it was renamed for the linker.
+fn with_written_names(field: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(field.len());
+    for (number, content, encoded) in wire::fields(field) {
+        if NAMES.contains(&number)
+            && let Ok(name) = str::from_utf8(content)
+        {
+            wire::put_tag(&mut out, number, wire::LENGTH_DELIMITED);
+            wire::put_bytes(&mut out, written_name(name).as_bytes());
         } else {
             out.extend_from_slice(encoded);
         }

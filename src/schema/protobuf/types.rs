@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use prost_reflect::{Cardinality, DescriptorPool, EnumDescriptor, Kind, MessageDescriptor};
 
+use super::lenient::written_name;
 use super::wire;
 
 #[derive(Debug)]
@@ -238,8 +239,11 @@ impl Indexes {
             let proto = field.field_descriptor_proto();
             let oneof = proto.oneof_index.filter(|_| !proto.proto3_optional()).map(|index| index as usize);
             let kind = self.kind(&field.kind(), field.is_group());
-            let json_name = field.json_name();
-            (Field { oneof, ..Field::new(field.name(), json_name, field.number(), kind, shape) }, json_name.to_owned())
+            let json_name = written_name(field.json_name());
+            (
+                Field { oneof, ..Field::new(written_name(field.name()), json_name, field.number(), kind, shape) },
+                json_name.to_owned(),
+            )
         });
         let extensions = linked.extensions().map(|field| {
             let shape = match field.cardinality() {

@@ -54,6 +54,7 @@ impl Encoder<'_> {
                 paths.split(',').for_each(|path| self.bytes_field(1, snake_case(path).as_bytes()));
             }
             WellKnown::Decimal => {
+                let value = self.literals.exact(value);
                 let parsed = match value {
                     Value::String(text) => decimal(text),
                     Value::Number(number) => decimal(&number.to_string()),
@@ -83,7 +84,7 @@ impl Encoder<'_> {
         self.bytes_field(1, url.as_bytes());
         let only_value = object.get("value").filter(|_| object.len() == 2);
         let mut content = Vec::new();
-        let mut inner = Encoder { types: self.types, out: &mut content };
+        let mut inner = Encoder { types: self.types, literals: self.literals, out: &mut content };
         match self.types.find_by_url(url) {
             Some(message) if message.well_known.is_some_and(|kind| kind != WellKnown::Decimal) => {
                 let reason = || DataError::new(format!("an Any of {} must have only @type and value", message.name));
