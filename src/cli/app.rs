@@ -284,7 +284,11 @@ fn report_parse_error(args: &[OsString], error: &clap::Error) -> ExitCode {
         let _ = error.print();
         return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
     }
-    let (message, tip) = condense_clap_error(&error.render().to_string());
+    let (message, mut tip) = condense_clap_error(&error.render().to_string());
+    let names_broker = ["'-b'", "'--bootstrap-server'"].iter().any(|option| message.contains(option));
+    if names_broker && command_path(args).starts_with("logbus schemas") {
+        tip = Some("pass --schema-registry URL instead (port 8082 of a logbus broker)".to_owned());
+    }
     let error = CliError::usage(message);
     tip.into_iter().fold(error, CliError::with_hint).or_help_of(&command_path(args)).report()
 }

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use logbus_schema::{Dependency, Schema};
 use serde::{Deserialize, Serialize};
 
-use crate::client::{CONCURRENCY, RegisterOptions, RegistryClient};
+use crate::client::{CONCURRENCY, MAX_REFERENCES, RegisterOptions, RegistryClient};
 use crate::error::{RegistryError, Result};
 use crate::types::{Definition, Registered, SchemaId, Setting};
 
@@ -53,6 +54,45 @@ impl Backup {
         let invalid = |why: String| RegistryError::Invalid(format!("not an export of `logbus schemas export`: {why}"));
         let backup: Backup = serde_json::from_str(text).map_err(|error| invalid(error.to_string()))?;
         if backup.format == FORMAT { Ok(backup) } else { Err(invalid(format!("unknown format {}", backup.format))) }
+    }
+
+    /// Describes each version that logbus cannot parse, and therefore cannot decode with or compare.
+    #[doc(hidden)]
+    pub fn unparsable(&self) -> Vec<String> {
+        let mut found = Vec::new();
+        for (name, subject) in &self.subjects {
+            for Version { version, id, definition, .. } in &subject.versions {
+                let mut dependencies = Vec::new();
+                self.collect_dependencies(name, definition, &mut BTreeSet::new(), &mut dependencies);
+                if let Err(error) = Schema::parse_stored(definition.schema_type, &definition.schema, &dependencies) {
+                    found.push(format!("version {version} of {name} (ID {id}): {error}"));
+                }
+            }
+        }
+        found
+    }
+
+    /// Collects the references that the backup has, each after those that it needs.
+    fn collect_dependencies<'a>(
+        &'a self,
+        referrer: &str,
+        definition: &'a Definition,
+        seen: &mut BTreeSet<&'a str>,
+        found: &mut Vec<Dependency>,
+    ) {
+        for reference in &definition.references {
+            let context = context_prefix(referrer).filter(|_| context_prefix(&reference.subject).is_none());
+            let name = format!("{}{}", context.unwrap_or_default(), reference.subject);
+            let mut versions =
+                self.subjects.get(name.trim_start_matches(":.:")).into_iter().flat_map(|subject| &subject.versions);
+            if let Some(target) = versions.find(|each| each.version == reference.version)
+                && seen.len() < MAX_REFERENCES
+                && seen.insert(&reference.name)
+            {
+                self.collect_dependencies(&name, &target.definition, seen, found);
+                found.push(Dependency { name: reference.name.clone(), text: target.definition.schema.clone() });
+            }
+        }
     }
 }
 
@@ -192,7 +232,12 @@ impl<'a> Import<'a> {
         }
         for (name, Version { id, version, definition, .. }) in &self.missing {
             let options = RegisterOptions { normalize: false, import_as: Some((*id, *version)) };
-            let assigned = registry.register(name, definition, options).await?;
+            let assigned = registry.register(name, definition, options).await.map_err(|mut error| {
+                if let RegistryError::Refused { message, .. } = &mut error {
+                    *message = format!("cannot import version {version} of {name}: {message}");
+                }
+                error
+            })?;
             if assigned != *id {
                 let message = format!("the registry gave version {version} of {name} the ID {assigned}, not {id}");
                 return Err(RegistryError::Invalid(message));

@@ -19,7 +19,7 @@ use crate::types::{Definition, Reference, Registered, SchemaId, Setting, Verdict
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of direct and indirect references of a schema.
-const MAX_REFERENCES: usize = 1_000;
+pub(crate) const MAX_REFERENCES: usize = 1_000;
 /// Number of requests that a listing has in flight.
 pub(crate) const CONCURRENCY: usize = 8;
 
@@ -192,9 +192,29 @@ impl RegistryClient {
         if against.is_none() && self.version_numbers(subject, false).await?.is_empty() {
             return Ok(None);
         }
+        self.request_verdict(subject, definition, against).await.map(Some)
+    }
+
+    /// Returns an error if the registry would refuse a schema as the first version of a subject.
+    #[doc(hidden)]
+    pub async fn check_first_version(&self, subject: &str, definition: &Definition) -> Result<()> {
+        let schema = self.parse(definition).await?;
+        let Some(error) = schema.violation().cloned().or_else(|| schema.validate_defaults().err()) else {
+            return Ok(());
+        };
+        // Whether these errors count depends on the registry and its config. An old one cannot check a new subject.
+        match optional(self.request_verdict(subject, definition, None).await)? {
+            Some(Verdict { is_compatible: false, .. }) => {
+                Err(RegistryError::Invalid(format!("invalid {} schema: {error}", definition.schema_type)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn request_verdict(&self, subject: &str, definition: &Definition, against: Option<i32>) -> Result<Verdict> {
         let version = against.map(|version| format!("/{version}")).unwrap_or_default();
         let path = format!("/compatibility/subjects/{}/versions{version}?verbose=true", subject_path(subject)?);
-        self.send(Request::new(Method::POST, path).with_body(&json!(definition)).repeatable()).await.map(Some)
+        self.send(Request::new(Method::POST, path).with_body(&json!(definition)).repeatable()).await
     }
 
     /// Registers a schema, and returns its ID. A schema that the subject already has keeps its ID and version.
@@ -293,10 +313,10 @@ impl RegistryClient {
         Ok(dependencies)
     }
 
-    /// Parses a schema with its references.
+    /// Parses a schema with its references. It tolerates errors that do not affect the encoding of records.
     pub async fn parse(&self, definition: &Definition) -> Result<Schema> {
         let dependencies = self.dependencies(&definition.references).await?;
-        Schema::parse(definition.schema_type, &definition.schema, &dependencies)
+        Schema::parse_stored(definition.schema_type, &definition.schema, &dependencies)
             .map_err(|error| RegistryError::Invalid(format!("invalid {} schema: {error}", definition.schema_type)))
     }
 

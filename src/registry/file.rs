@@ -48,21 +48,65 @@ fn to_text(path: &Path, bytes: &[u8]) -> Result<String> {
     Ok(decoded.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
+/// Keywords that JSON Schema has, and Avro does not.
+const JSON_SCHEMA_KEYWORDS: [&str; 20] = [
+    "$schema",
+    "$id",
+    "$ref",
+    "$defs",
+    "definitions",
+    "properties",
+    "additionalProperties",
+    "required",
+    "oneOf",
+    "anyOf",
+    "allOf",
+    "enum",
+    "const",
+    "pattern",
+    "format",
+    "minLength",
+    "maxLength",
+    "minItems",
+    "maxItems",
+    "uniqueItems",
+];
+/// Types that JSON Schema has, and Avro does not.
+const JSON_SCHEMA_TYPES: [&str; 3] = ["object", "integer", "number"];
+
 /// Guesses the language of a schema from its text.
 fn guess_type(text: &str) -> SchemaType {
-    let is_avro_name = |name: &Value| !["object", "integer", "number"].iter().any(|json| name == json);
-    match serde_json::from_str::<Value>(text) {
-        Ok(Value::Object(fields)) => {
-            let is_json_schema = ["$schema", "$id", "$ref", "properties"].iter().any(|key| fields.contains_key(*key));
-            if !is_json_schema && fields.get("type").is_some_and(is_avro_name) {
-                SchemaType::Avro
-            } else {
-                SchemaType::Json
-            }
+    let is_json_schema = match serde_json::from_str::<Value>(text) {
+        Ok(value) => is_json_schema(&value),
+        Err(_) if !skip_comments(text).starts_with(['{', '[', '"']) => return SchemaType::Protobuf,
+        // The language's parser reports the syntax error.
+        Err(_) => {
+            let has = |word: &&str| text.contains(&format!("\"{word}\""));
+            !["fields", "symbols"].iter().any(has) && JSON_SCHEMA_KEYWORDS.iter().chain(&JSON_SCHEMA_TYPES).any(has)
         }
-        Ok(_) => SchemaType::Avro,
-        Err(_) if text.trim_start().starts_with(['{', '[', '"']) => SchemaType::Avro,
-        Err(_) => SchemaType::Protobuf,
+    };
+    if is_json_schema { SchemaType::Json } else { SchemaType::Avro }
+}
+
+fn is_json_schema(value: &Value) -> bool {
+    let Value::Object(fields) = value else { return value.is_boolean() };
+    match fields.get("type").and_then(Value::as_str) {
+        // Both languages have these types.
+        Some("null" | "boolean" | "string" | "array") => {
+            JSON_SCHEMA_KEYWORDS.iter().any(|key| fields.contains_key(*key))
+                || fields.get("items").is_some_and(is_json_schema)
+        }
+        Some(name) => JSON_SCHEMA_TYPES.contains(&name) || fields.contains_key("$schema"),
+        None => true,
+    }
+}
+
+fn skip_comments(mut text: &str) -> &str {
+    loop {
+        text = text.trim_start();
+        let skip = |(start, end)| Some(text.strip_prefix(start)?.split_once(end)?.1);
+        let Some(rest) = [("//", "\n"), ("/*", "*/")].into_iter().find_map(skip) else { return text };
+        text = rest;
     }
 }
 
@@ -156,6 +200,11 @@ mod tests {
             (r#"{"type":"object"}"#, SchemaType::Json),
             (r#"{"$schema":"x","type":"string"}"#, SchemaType::Json),
             (r#"{"oneOf":[]}"#, SchemaType::Json),
+            (r#"{"type":"string","maxLength":3}"#, SchemaType::Json),
+            (r#"{"type":"array","items":{"type":"integer"}}"#, SchemaType::Json),
+            (r#"{"type":"array","items":"int"}"#, SchemaType::Avro),
+            (r#"{"type":"object",}"#, SchemaType::Json),
+            ("// a\n/* b */ {\"type\":\"object\"}", SchemaType::Json),
             ("// orders\nmessage A {}", SchemaType::Protobuf),
         ] {
             assert_eq!(guess_type(text), kind, "{text}");

@@ -7,6 +7,7 @@ use super::options::{Registry, wait_for};
 use crate::actions::Actions;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
+use logbus_cli_common::terminal::cell;
 use logbus_client::text_file::decoded;
 use logbus_model::plural;
 use logbus_registry::backup::{self, Backup, Import};
@@ -46,6 +47,17 @@ pub struct ImportArgs {
     output: Output,
 }
 
+fn warn_of_unparsable(backup: &Backup) {
+    let versions = backup.unparsable();
+    if !versions.is_empty() {
+        note!("warning: logbus cannot parse {}:", plural(versions.len(), "version"));
+        for version in &versions {
+            note!("  {}", cell(version));
+        }
+        note!("logbus serves such schemas, but cannot decode with them or check compatibility");
+    }
+}
+
 impl ExportArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let client = self.registry.client()?;
@@ -57,6 +69,7 @@ impl ExportArgs {
         } else {
             std::fs::write(&self.out, json).map_err(|error| CliError::file("write", &self.out, &error))?;
         }
+        warn_of_unparsable(&backup);
         let versions: usize = backup.subjects.values().map(|subject| subject.versions.len()).sum();
         note!("exported {} with {}", plural(backup.subjects.len(), "subject"), plural(versions, "version"));
         Ok(Exit::Done)
@@ -80,12 +93,14 @@ impl ImportArgs {
                 .with_details(import.conflicts.iter().take(MAX_LISTED).cloned().collect())
                 .with_hint("import into an empty registry, because records would be decoded with the wrong schemas"));
         }
+        warn_of_unparsable(&backup);
         if import.is_empty() {
             actions.print("the registry already has everything in the file")?;
         }
         if self.yes {
-            wait_for(import.run(&client))
-                .map_err(|error| error.with_extra_detail("run the command again to continue".to_owned()))?;
+            wait_for(import.run(&client)).map_err(|error| {
+                error.with_extra_detail("fix the cause, then run the command again to continue".to_owned())
+            })?;
         }
         let (imports, sets) = if self.yes { ("imported", "set") } else { ("would import", "would set") };
         for (subject, count) in import.versions_by_subject() {

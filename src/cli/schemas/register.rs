@@ -78,9 +78,9 @@ impl Candidate {
     ) -> Result<Option<Vec<String>>, CliError> {
         let verdict = wait_for(client.check(&self.subject, definition, against))?;
         if verdict.is_none() {
-            wait_for(client.parse(definition)).map_err(|error| {
+            wait_for(client.check_first_version(&self.subject, definition)).map_err(|error| {
                 let error = error.about(&self.file.display().to_string());
-                if error.has_hint() {
+                if error.has_hint() || !error.lines().iter().any(|line| line.contains("add a reference")) {
                     error
                 } else {
                     error.with_hint("for a type from another subject, add --reference NAME=SUBJECT")

@@ -55,8 +55,19 @@ impl Content {
     }
 
     /// Returns whether a request for this content can mean `stored`, if their texts are the same schema. The order of
-    /// references does not matter, and a request may leave out the version property.
+    /// references does not matter.
     pub fn matches_apart_from_text(&self, stored: &Content) -> bool {
+        self.has_same_references(stored) && self.matches_contract(stored)
+    }
+
+    /// Returns whether both have the same references, in any order.
+    pub fn has_same_references(&self, other: &Content) -> bool {
+        self.references.len() == other.references.len()
+            && self.references.iter().all(|reference| other.references.contains(reference))
+    }
+
+    /// Returns whether the type, the metadata and the rules match. A request may leave out the version property.
+    pub fn matches_contract(&self, stored: &Content) -> bool {
         let contract = |content: &Content| {
             let mut digest = Md5::new();
             content.metadata.iter().for_each(|metadata| metadata.hash(&mut digest, Some(VERSION_PROPERTY)));
@@ -65,8 +76,6 @@ impl Content {
             digest.finalize()
         };
         self.kind == stored.kind
-            && self.references.len() == stored.references.len()
-            && self.references.iter().all(|reference| stored.references.contains(reference))
             && self.property(VERSION_PROPERTY).is_none_or(|version| stored.property(VERSION_PROPERTY) == Some(version))
             && contract(self) == contract(stored)
     }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
+use serde_json::Value;
 
 use crate::content::{Content, Reference};
 use crate::state::{State, Version};
 use crate::subject::{self, context_of};
-use logbus_schema::{Dependency, Schema};
+use logbus_schema::{Dependency, Schema, SchemaType};
 
 /// Maximum number of schemas that one schema refers to, directly or indirectly.
 pub const MAX_REFERENCES: usize = 1000;
@@ -38,6 +39,12 @@ impl Fingerprints {
         Fingerprints { canonical: canonical.into(), normalized: normalized.into() }
     }
 
+    /// Prints an Avro schema in both forms, with the types of its references defined in place.
+    fn of_inlined(schema: &Schema) -> Option<Fingerprints> {
+        let (canonical, normalized) = (Md5::digest(schema.inlined(false)?), Md5::digest(schema.inlined(true)?));
+        Some(Fingerprints { canonical: canonical.into(), normalized: normalized.into() })
+    }
+
     /// Returns whether two schemas are the same, as they are or after normalization.
     pub fn matches(&self, other: &Fingerprints, normalize: bool) -> bool {
         if normalize { self.normalized == other.normalized } else { self.canonical == other.canonical }
@@ -56,7 +63,7 @@ struct Cache {
 }
 
 impl Parser {
-    /// Parses a schema of a subject. The error is the reason why it is invalid.
+    /// Parses a schema of a subject leniently; see [`Schema::violation`]. The error is the reason why it is unusable.
     pub fn parse(&self, state: &State, subject: &str, content: &Content) -> Result<Arc<Schema>, String> {
         let mut resolver = Resolver { state, seen: HashSet::new(), resolved: Vec::new(), bytes: 0 };
         resolver.visit(subject, &content.references, 0)?;
@@ -78,7 +85,7 @@ impl Parser {
             Some(schema) => schema,
             None => {
                 let dependencies: Vec<Dependency> = resolver.resolved.iter().map(dependency).collect();
-                Arc::new(Schema::parse(content.kind, &content.text, &dependencies).map_err(|e| e.0)?)
+                Arc::new(Schema::parse_stored(content.kind, &content.text, &dependencies).map_err(|e| e.0)?)
             }
         };
         let bytes = content.text.len() + resolver.bytes + ENTRY_OVERHEAD_BYTES;
@@ -104,6 +111,24 @@ impl Parser {
         }
         let schema = self.parse_version(state, version).ok()?;
         Some(*version.fingerprints.get_or_init(|| Fingerprints::of(&schema)))
+    }
+
+    /// Returns the fingerprints that a stored Avro schema with references would have without them.
+    pub fn inlined_fingerprints(&self, state: &State, version: &Version) -> Option<Fingerprints> {
+        if version.content.kind != SchemaType::Avro || version.content.references.is_empty() {
+            return None;
+        }
+        Fingerprints::of_inlined(&*self.parse_version(state, version).ok()?)
+    }
+
+    /// Returns whether `content` is another spelling of a stored schema, so that both can have one id.
+    pub fn is_respelling(&self, state: &State, known: &Version, content: &Content) -> bool {
+        let json = |content: &Content| serde_json::from_str::<Value>(&content.text).ok();
+        let canonical = |content| Some(self.parse(state, &known.subject, content).ok()?.canonical());
+        known.content.kind == content.kind
+            && known.content.has_same_references(content)
+            && (json(content).is_some_and(|value| json(&known.content) == Some(value))
+                || canonical(content).is_some_and(|text| canonical(&known.content) == Some(text)))
     }
 }
 

@@ -34,6 +34,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Maximum number of requests that parse a submitted schema at the same time.
 const MAX_CONCURRENT_CHECKS: usize = 4;
+/// Maximum number of schemas that are logged as unparsable after the topic is loaded.
+const MAX_UNPARSABLE_WARNINGS: usize = 100;
 
 /// Returns an error if a profile forbids deleting from a subject.
 pub type DeletionCheck = fn(&Guard, &str) -> std::result::Result<(), ClientError>;
@@ -265,7 +267,32 @@ impl Registry {
             return Ok(());
         }
         let replica = self.load(location, end).await?;
-        self.replace(Snapshot { cluster_id, location: Some(location), replica }).await
+        self.replace(Snapshot { cluster_id, location: Some(location), replica }).await?;
+        if known.is_none() {
+            tokio::spawn(self.clone().log_unparsable());
+        }
+        Ok(())
+    }
+
+    /// Logs the stored schemas that cannot be parsed. It locks the state for one at a time, so that requests can go on.
+    async fn log_unparsable(self) {
+        let (mut last, mut warnings) = (Default::default(), 0);
+        while warnings < MAX_UNPARSABLE_WARNINGS {
+            let next = self.blocking(move |shared| {
+                let state = &shared.snapshot.read().replica.state;
+                let version = state.after(last).next()?;
+                Some((version.address(), version.id, Parser::default().parse_version(state, version).err()))
+            });
+            let Ok(Some(((subject, number), id, error))) = next.await else { return };
+            if let Some(reason) = error {
+                tracing::warn!(
+                    "cannot parse version {number} of subject {subject} (id {id}), so only its text is served: {reason}"
+                );
+                warnings += 1;
+            }
+            last = (subject, number);
+        }
+        tracing::warn!("further schemas that cannot be parsed are not logged; `logbus schemas export` lists all");
     }
 
     /// Applies new records to the current replica. Returns `false` if the log no longer continues it.

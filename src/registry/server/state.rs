@@ -1,12 +1,14 @@
-//! The registry's state, as a state machine over the records of `_schemas`. It never parses a schema.
+//! The registry's state, as a state machine over the records of `_schemas`.
+//! It parses schemas only if one id has two texts.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
 use crate::content::{Content, Guid};
-use crate::parser::Fingerprints;
+use crate::parser::{Fingerprints, Parser};
 use crate::record::{CHECKPOINT_KEY, Change, Checkpoint, Fields, Key, KeyFields, SchemaValue, salvage_id};
 use crate::subject::{self, DEFAULT_CONTEXT, context_of};
 
@@ -33,7 +35,8 @@ impl Version {
         Key::Schema { subject: self.subject.to_string(), version: self.number }
     }
 
-    fn address(&self) -> Address {
+    /// Returns the subject and the number.
+    pub fn address(&self) -> Address {
         (self.subject.clone(), self.number)
     }
 
@@ -44,7 +47,7 @@ impl Version {
 }
 
 /// A qualified subject and a version number.
-type Address = (Arc<str>, i32);
+pub type Address = (Arc<str>, i32);
 
 /// A map from a key to any number of versions.
 #[derive(Debug)]
@@ -97,6 +100,11 @@ impl State {
     /// Returns all versions, including soft-deleted ones, sorted by subject and number.
     pub fn all(&self) -> impl Iterator<Item = &Version> {
         self.versions.values().map(Box::as_ref)
+    }
+
+    /// Returns the versions that follow an address in the order of [`State::all`].
+    pub fn after(&self, address: Address) -> impl Iterator<Item = &Version> {
+        self.versions.range((Bound::Excluded(address), Bound::Unbounded)).map(|(_, version)| &**version)
     }
 
     /// Returns the versions of a subject in order, including soft-deleted ones.
@@ -243,11 +251,21 @@ impl State {
         let SchemaValue { id, deleted, guid, content, unknown } = value;
         let context = context_of(&address.0);
         self.reserve_id(context, id);
-        if self.with_id(context, id).next().is_some_and(|known| known.content.text != content.text) {
-            // A registry may print the schema again when it soft-deletes a version.
-            let same = self.versions.get_mut(&address).filter(|version| version.id == id && deleted);
-            same.ok_or_else(|| format!("id {id} already belongs to another schema"))?.deleted = true;
+        // A registry may print the schema again when it soft-deletes a version.
+        if let Some(same) = self.versions.get_mut(&address)
+            && deleted
+            && same.id == id
+            && same.content.text != content.text
+        {
+            same.deleted = true;
             return Ok(());
+        }
+        // Karapace sorts the keys of a schema that it has inherited, and keeps its id.
+        if let Some(known) = self.with_id(context, id).next()
+            && known.content.text != content.text
+            && !Parser::default().is_respelling(self, known, &content)
+        {
+            return Err(format!("id {id} already belongs to another schema"));
         }
         self.remove_version(&address);
         let (subject, number) = address.clone();

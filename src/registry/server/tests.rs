@@ -4,6 +4,7 @@ mod api;
 mod log;
 mod model;
 mod storage;
+mod takeover;
 
 use serde_json::{Value, json};
 

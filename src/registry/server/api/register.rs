@@ -30,15 +30,27 @@ pub(super) struct Submission {
     version: Option<i32>,
 }
 
-/// A submitted schema that is valid.
+/// A submitted schema. It may be invalid, and still match one that another registry has stored.
 #[derive(Clone)]
 pub(super) struct Candidate {
     /// The content as it would be stored.
     pub content: Content,
-    pub schema: Arc<Schema>,
+    /// The error is the reason why the text cannot be parsed.
+    schema: Result<Arc<Schema>>,
     submitted_text: String,
-    fingerprints: Fingerprints,
+    fingerprints: Option<Fingerprints>,
     normalize: bool,
+}
+
+impl Candidate {
+    /// Returns the schema if it follows all rules of its language.
+    fn strict(&self) -> Result<Arc<Schema>> {
+        let schema = self.schema.clone()?;
+        match schema.violation() {
+            Some(violation) => Err(Error::invalid_schema(violation.to_string())),
+            None => Ok(schema),
+        }
+    }
 }
 
 impl<'a> Api<'a> {
@@ -47,8 +59,9 @@ impl<'a> Api<'a> {
         let versions = self.existing_versions(subject, self.call.flag("deleted"))?;
         let candidate = self.candidate(subject, submission)?;
         let found = self.find_same(&candidate, &versions);
-        let found = found.or_else(|| self.find_same(&self.with_contract(subject, candidate), &versions));
-        self.describe(found.ok_or_else(Error::no_schema)?).map(Response::json)
+        let found = found.or_else(|| self.find_same(&self.with_contract(subject, candidate.clone()), &versions));
+        self.describe(found.ok_or_else(|| candidate.strict().err().unwrap_or_else(Error::no_schema))?)
+            .map(Response::json)
     }
 
     pub(super) fn register(self, subject: &str) -> Result<Decision> {
@@ -68,7 +81,7 @@ impl<'a> Api<'a> {
         let known = self.find_same(&submitted, &live).filter(|_| has_text);
         if let Some(known) = known.or_else(|| self.find_same(&candidate, &live)) {
             let fields = identify(subject, known.number, known.id, known.guid);
-            return Ok(self.registered(fields, &known.content, &candidate.schema, Vec::new()));
+            return Ok(self.registered(fields, &known.content, &candidate, Vec::new()));
         }
 
         self.require_writable(subject)?;
@@ -103,12 +116,12 @@ impl<'a> Api<'a> {
         let replaced = replaced.filter(|old| self.state.referrers(old).next().is_none());
         changes.extend(replaced.map(|old| Change::tombstone(old.key())));
         let fields = identify(subject, number, id, candidate.content.guid());
-        Ok(self.registered(fields, &candidate.content, &candidate.schema, changes))
+        Ok(self.registered(fields, &candidate.content, &candidate, changes))
     }
 
     /// Checks a new version's compatibility, and returns its id. A known schema keeps its id and its stored text.
     fn prepare_new(self, subject: &str, number: i32, candidate: &mut Candidate) -> Result<i32> {
-        let messages = self.incompatibilities(subject, candidate, self.state.live_versions(subject).collect());
+        let messages = self.incompatibilities(subject, candidate, self.state.live_versions(subject).collect())?;
         if !messages.is_empty() {
             return Err(Code::Incompatible.error(format!(
                 "Schema being registered is incompatible with an earlier schema for subject \"{subject}\" at \
@@ -121,24 +134,59 @@ impl<'a> Api<'a> {
         {
             properties.entry(VERSION_PROPERTY.into()).and_modify(|value| *value = number.to_string());
         }
+        if let Some(known) = self.find_reusable(subject, candidate) {
+            candidate.content = known.content.clone();
+            return Ok(known.id);
+        }
+        self.state.highest_id(context_of(subject)).checked_add(1).ok_or_else(|| exhausted("schema ids", subject))
+    }
+
+    /// Applies the rules for new schemas, unless the registry already has the schema.
+    pub(super) fn validate(self, subject: &str, candidate: &Candidate) -> Result<Arc<Schema>> {
+        let validated = candidate.strict().and_then(|schema| {
+            if candidate.normalize || self.setting(subject, "validateNewSchemas") != Some(&Value::Bool(false)) {
+                let hint =
+                    if candidate.normalize { "" } else { "; fix it, or set the config validateNewSchemas to false" };
+                schema.validate_defaults().map_err(|error| Error::invalid_schema(format!("{error}{hint}")))?;
+            }
+            Ok(schema)
+        });
+        validated.or_else(|error| {
+            let live: Vec<&Version> = self.state.live_versions(subject).collect();
+            let is_known = self.has_text(subject, &candidate.submitted_text, &candidate.content)
+                || self.find_same(candidate, &live).or_else(|| self.find_reusable(subject, candidate)).is_some();
+            if is_known { candidate.schema.clone() } else { Err(error) }
+        })
+    }
+
+    /// Returns whether a version of the subject has this text, with the type and the references of `content`.
+    fn has_text(self, subject: &str, text: &str, content: &Content) -> bool {
+        let mut stored = self.state.live_versions(subject).map(|version| &version.content);
+        stored.any(|stored| stored.text == text && stored.kind == content.kind && stored.has_same_references(content))
+    }
+
+    /// Returns a version whose id a new version can share: one of another subject, or a soft-deleted one.
+    fn find_reusable(self, subject: &str, candidate: &Candidate) -> Option<&'a Version> {
         let context = context_of(subject);
         let as_submitted = Content { text: candidate.submitted_text.clone(), ..candidate.content.clone() };
         let same_text = [candidate.content.guid(), as_submitted.guid()].into_iter().filter_map(|guid| {
             let mut known = self.state.with_guid(guid);
             known.find(|known| context_of(&known.subject) == context && known.content.kind == as_submitted.kind)
         });
-        let related: Vec<&Version> = same_text.chain(self.state.versions(subject).filter(|v| v.deleted)).collect();
-        if let Some(known) = self.find_same(candidate, &related) {
-            candidate.content = known.content.clone();
-            return Ok(known.id);
-        }
-        self.state.highest_id(context).checked_add(1).ok_or_else(|| exhausted("schema ids", subject))
+        let related = same_text.chain(self.state.versions(subject).filter(|v| v.deleted));
+        // Only the candidate's own references are known to exist.
+        let related: Vec<&Version> = related.filter(|v| v.content.has_same_references(&candidate.content)).collect();
+        self.find_same(candidate, &related)
     }
 
     /// Checks that an import takes no id from another schema, and breaks no reference.
     fn prepare_import(self, subject: &str, number: i32, id: i32, candidate: &mut Candidate) -> Result<i32> {
         if let Some(known) = self.state.with_id(context_of(subject), id).next() {
-            if self.find_same(candidate, &[known]).is_none() {
+            let is_respelling = || {
+                candidate.content.matches_contract(&known.content)
+                    && self.parser.is_respelling(self.state, known, &candidate.content)
+            };
+            if self.find_same(candidate, &[known]).is_none() && !is_respelling() {
                 return Err(Code::NotPermitted.error(format!(
                     "Id {id} belongs to another schema, version {} of subject '{}'; import into another context",
                     known.number, known.subject
@@ -156,10 +204,18 @@ impl<'a> Api<'a> {
     }
 
     /// Adds the content to the response if it has a contract, which the registry may have changed.
-    fn registered(self, mut fields: Fields, content: &Content, schema: &Schema, changes: Vec<Change>) -> Decision {
+    fn registered(
+        self,
+        mut fields: Fields,
+        content: &Content,
+        candidate: &Candidate,
+        changes: Vec<Change>,
+    ) -> Decision {
         if content.metadata.is_some() || content.rule_set.is_some() {
             content.write(&mut fields);
-            if let Some(text) = self.call.parameter("format").and_then(|format| schema.formatted(format)) {
+            if let Some(text) =
+                self.call.parameter("format").and_then(|format| candidate.schema.as_ref().ok()?.formatted(format))
+            {
                 fields.insert("schema".into(), text.into());
             }
         }
@@ -184,16 +240,33 @@ impl<'a> Api<'a> {
             let latest = latest.ok_or_else(|| Error::invalid_schema("the field 'schema' is missing or empty"))?;
             content = Content { metadata: content.metadata, rule_set: content.rule_set, ..latest.content.clone() };
         }
-        self.pin_references(subject, &mut content)?;
-        let schema = self.parser.parse(self.state, subject, &content).map_err(Error::invalid_schema)?;
+        // The references of a version that was taken over may no longer exist.
+        if let Err(error) = self.pin_references(subject, &mut content)
+            && !self.has_text(subject, &content.text, &content)
+        {
+            return Err(error);
+        }
+        let schema = self.parser.parse(self.state, subject, &content).map_err(Error::invalid_schema);
         let normalize = self.call.flag("normalize") || self.setting(subject, "normalize") == Some(&Value::Bool(true));
         if normalize {
-            schema.validate_defaults().map_err(|error| Error::invalid_schema(error.to_string()))?;
             content.references.sort_by(|a, b| (&a.subject, a.version, &a.name).cmp(&(&b.subject, b.version, &b.name)));
         }
-        let printed = if normalize { schema.normalized() } else { schema.canonical() };
+        // Printing an invalid schema could lose parts of it.
+        let is_printable =
+            |schema: &&Arc<Schema>| schema.violation().is_none() || is_descriptor(&content.text, content.kind);
+        let printed = match schema.as_ref().ok().filter(is_printable) {
+            Some(schema) if normalize => schema.normalized(),
+            Some(schema) => schema.canonical(),
+            None => content.text.clone(),
+        };
         let submitted_text = std::mem::replace(&mut content.text, printed);
-        Ok(Candidate { content, fingerprints: Fingerprints::of(&schema), schema, submitted_text, normalize })
+        Ok(Candidate {
+            content,
+            fingerprints: schema.as_deref().ok().map(Fingerprints::of),
+            schema,
+            submitted_text,
+            normalize,
+        })
     }
 
     /// Validates the direct references, and replaces version -1 with the latest.
@@ -239,12 +312,17 @@ impl<'a> Api<'a> {
         let similar =
             || versions.iter().rev().copied().filter(|v| candidate.content.matches_apart_from_text(&v.content));
         let has_text = |v: &&Version| [&candidate.content.text, &candidate.submitted_text].contains(&&v.content.text);
-        similar().find(has_text).or_else(|| {
-            similar().find(|version| {
-                let stored = self.parser.fingerprints(self.state, version);
-                stored.is_some_and(|stored| stored.matches(&candidate.fingerprints, candidate.normalize))
-            })
-        })
+        let matches = |stored: Option<Fingerprints>| {
+            stored.zip(candidate.fingerprints).is_some_and(|(stored, own)| stored.matches(&own, candidate.normalize))
+        };
+        let found = similar().find(has_text);
+        let found = found.or_else(|| similar().find(|version| matches(self.parser.fingerprints(self.state, version))));
+        if found.is_some() || !candidate.content.references.is_empty() {
+            return found;
+        }
+        // Generated Avro classes carry their schema with all types defined in place.
+        let mut others = versions.iter().rev().copied().filter(|v| candidate.content.matches_contract(&v.content));
+        others.find(|version| matches(self.parser.inlined_fingerprints(self.state, version)))
     }
 }
 

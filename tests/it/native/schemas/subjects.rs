@@ -142,3 +142,41 @@ fn a_separate_daemon_shares_the_topic_and_applies_its_roles() {
     );
     assert_eq!(sandbox.out("schemas list -o name"), "s\nt\n");
 }
+
+#[test]
+fn an_import_takes_what_another_registry_accepted_and_lists_what_cannot_be_parsed() {
+    let sandbox = Sandbox::new();
+    let subject = |id: i32, text: &str| serde_json::json!({"versions": [{"version": 1, "id": id, "schemaType": "PROTOBUF", "schema": text}]});
+    let export = serde_json::json!({"format": 1, "subjects": {
+        "t-value": subject(1, "syntax = \"proto3\"; message A { string a = 1 [(pii) = true]; }"),
+        "new": subject(2, "edition = \"2023\"; message A {}"),
+    }});
+    sandbox.write("export.json", &export.to_string());
+    for line in ["schemas import -f export.json", "schemas import -f export.json --yes", "schemas export"] {
+        let warning = sandbox.exits(0, line).err;
+        assert!(warning.contains("cannot parse 1 version:\n  version 1 of new (ID 2): "), "{line}: {warning}");
+    }
+    sandbox.out("topics create t");
+    sandbox.feed(0, "produce t --schema-registry @R", "{\"a\": \"x\"}\n");
+    assert_eq!(sandbox.consume("t", "--schema-registry @R"), "{\"a\":\"x\"}\n");
+}
+
+#[test]
+fn a_first_version_is_validated_and_only_a_missing_type_suggests_a_reference() {
+    let sandbox = Sandbox::new();
+    for (field, reason, suggests_reference) in [
+        (r#""type":"string","default":null"#, "invalid default", false),
+        (r#""type":"Other""#, "is not defined", true),
+        ("", "invalid AVRO schema", false),
+    ] {
+        sandbox.write("r.avsc", &format!(r#"{{"type":"record","name":"R","fields":[{{"name":"a",{field}}}]}}"#));
+        let error = sandbox.exits(1, "schemas check s -f r.avsc").err;
+        assert!(error.contains(reason) && error.contains("--reference") == suggests_reference, "{error}");
+    }
+}
+
+#[test]
+fn a_bootstrap_server_gets_a_hint_about_the_registry() {
+    let error = Sandbox::new().exits(2, "schemas list -b @B").err;
+    assert!(error.contains("pass --schema-registry URL"), "{error}");
+}
