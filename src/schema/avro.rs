@@ -24,7 +24,7 @@ use serde_json::Value;
 
 use self::print::Form;
 use self::types::{Type, TypeId};
-use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, Literals, Strictness};
+use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, Literals, Strictness, Tags};
 
 /// An Avro schema, together with the types of its references.
 #[derive(Debug)]
@@ -72,8 +72,14 @@ impl Schema {
         self.types[self.root].name.as_ref().map(|name| name.full.clone())
     }
 
-    pub fn decode(&self, payload: &[u8], style: JsonStyle, json: &mut Vec<u8>) -> Result<(), DataError> {
-        decode::decode(self, payload, style, json)
+    pub fn decode(
+        &self,
+        payload: &[u8],
+        style: JsonStyle,
+        json: &mut Vec<u8>,
+        tags: &mut Tags,
+    ) -> Result<(), DataError> {
+        decode::decode(self, payload, style, json, tags)
     }
 
     pub fn encode(

@@ -8,6 +8,7 @@ mod error;
 mod json;
 mod literals;
 mod protobuf;
+mod tags;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,6 +16,8 @@ use serde_json::Value;
 pub use data_type::{DataType, Field};
 pub use error::{DataError, InvalidSchema};
 use literals::Literals;
+#[doc(hidden)]
+pub use tags::{Tag, Tags};
 
 /// Maximum size of a schema's text, without its references.
 pub const MAX_SCHEMA_BYTES: usize = 4 << 20;
@@ -237,13 +240,29 @@ impl Schema {
         style: JsonStyle,
         json: &mut Vec<u8>,
     ) -> Result<(), DataError> {
+        self.decode_tagged(payload, message, style, json, &mut Tags::default())
+    }
+
+    /// Like [`Schema::decode`], and adds the types that JSON cannot express to `tags`.
+    #[doc(hidden)]
+    pub fn decode_tagged(
+        &self,
+        payload: &[u8],
+        message: &[u32],
+        style: JsonStyle,
+        json: &mut Vec<u8>,
+        tags: &mut Tags,
+    ) -> Result<(), DataError> {
         let length = json.len();
         let decoded = match &self.0 {
-            Parsed::Avro(schema) => schema.decode(payload, style, json),
-            Parsed::Protobuf(schema) => schema.decode(payload, message, style, json),
+            Parsed::Avro(schema) => schema.decode(payload, style, json, tags),
+            Parsed::Protobuf(schema) => schema.decode(payload, message, style, json, tags),
             Parsed::Json(schema) => schema.decode(payload, json),
         };
-        decoded.inspect_err(|_| json.truncate(length))
+        decoded.inspect_err(|_| {
+            json.truncate(length);
+            tags.truncate(length);
+        })
     }
 
     /// Appends the encoding of a value to `payload`. After an error, `payload` is unchanged.

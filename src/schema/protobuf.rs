@@ -129,21 +129,25 @@ impl Schema {
         message: &[u32],
         style: JsonStyle,
         json: &mut Vec<u8>,
+        tags: &mut crate::Tags,
     ) -> Result<(), DataError> {
         let types = self.types();
         let mut candidates = self.messages_at(message).filter_map(|message| types.find(message.full_name()));
         let first = candidates.next().ok_or_else(|| no_such_message(message))?;
         let start = json.len();
-        let decoded = decode::decode(types, first, payload, style, json);
+        let decoded = decode::decode(types, first, payload, style, json, tags);
         if decoded == Ok(decode::Fit::Exact) {
             return Ok(());
         }
         // The producer may have counted nested messages in another way.
         for other in candidates.filter(|other| other.name != first.name) {
-            let mut other_json = Vec::new();
-            if decode::decode(types, other, payload, style, &mut other_json) == Ok(decode::Fit::Exact) {
+            let (mut other_json, mut other_tags) = (Vec::new(), tags.empty_like());
+            if decode::decode(types, other, payload, style, &mut other_json, &mut other_tags) == Ok(decode::Fit::Exact)
+            {
                 json.truncate(start);
                 json.append(&mut other_json);
+                tags.truncate(start);
+                tags.append(start, other_tags);
                 return Ok(());
             }
         }

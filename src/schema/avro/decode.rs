@@ -6,7 +6,7 @@ use super::logical::Logical;
 use super::types::{Branch, Kind, Record, Type, TypeId, Wrap};
 use super::unions::{self, Choice};
 use super::{Schema, decimal, text, time};
-use crate::{DataError, JsonStyle, MAX_DEPTH, MAX_JSON_BYTES};
+use crate::{DataError, JsonStyle, MAX_DEPTH, MAX_JSON_BYTES, Tag, Tags};
 
 /// Maximum number of array items that take no bytes, such as nulls. The size of the payload does not limit them.
 const MAX_EMPTY_ITEMS: u64 = 1_000_000;
@@ -14,7 +14,13 @@ const MAX_EMPTY_ITEMS: u64 = 1_000_000;
 /// The error is boxed to keep the results of the hot path in registers.
 type Decoded<T = ()> = Result<T, Box<DataError>>;
 
-pub fn decode(schema: &Schema, payload: &[u8], style: JsonStyle, json: &mut Vec<u8>) -> Result<(), DataError> {
+pub fn decode(
+    schema: &Schema,
+    payload: &[u8],
+    style: JsonStyle,
+    json: &mut Vec<u8>,
+    tags: &mut Tags,
+) -> Result<(), DataError> {
     let mut decoder = Decoder {
         types: &schema.types,
         input: Input(payload),
@@ -22,6 +28,7 @@ pub fn decode(schema: &Schema, payload: &[u8], style: JsonStyle, json: &mut Vec<
         max_length: json.len() + MAX_JSON_BYTES,
         empty_items: 0,
         out: json,
+        tags,
     };
     decoder.value(schema.root, 0).and_then(|()| decoder.check_room(0)).map_err(|error| *error)?;
     match decoder.input.0.len() {
@@ -113,6 +120,7 @@ struct Decoder<'a> {
     input: Input<'a>,
     is_readable: bool,
     out: &'a mut Vec<u8>,
+    tags: &'a mut Tags,
     max_length: usize,
     empty_items: u64,
 }
@@ -156,8 +164,12 @@ impl<'a> Decoder<'a> {
     }
 
     fn integer(&mut self, number: i64, logical: Option<Logical>) {
-        if !matches!(logical, Some(Logical::Temporal(temporal)) if temporal.write(number, self.out).is_some()) {
-            text::write_integer(number, self.out);
+        let start = self.out.len();
+        match logical {
+            Some(Logical::Temporal(temporal)) if temporal.write(number, self.out).is_some() => {
+                self.tags.push(start, temporal.tag())
+            }
+            _ => text::write_integer(number, self.out),
         }
     }
 
@@ -195,8 +207,12 @@ impl<'a> Decoder<'a> {
         self.check_room(bytes.len())?;
         let mut input = Input(bytes);
         match logical {
-            Some(Logical::Decimal { scale, .. }) => decimal::write(bytes, scale as i64, self.out).map_err(error)?,
+            Some(Logical::Decimal { scale, .. }) => {
+                self.tags.push(self.out.len(), Tag::Decimal);
+                decimal::write(bytes, scale as i64, self.out).map_err(error)?;
+            }
             Some(Logical::BigDecimal) => {
+                self.tags.push(self.out.len(), Tag::Decimal);
                 decimal::write(input.bytes()?, input.int()?, self.out).map_err(error)?;
                 if !input.0.is_empty() {
                     return Err(error("the big-decimal has bytes after its scale"));
@@ -209,7 +225,10 @@ impl<'a> Decoder<'a> {
                 let parts = [input.array()?, input.array()?, input.array()?];
                 self.name(&time::format_duration(parts.map(u32::from_le_bytes)));
             }
-            _ if self.is_readable => self.name(&base64_encode(bytes)),
+            _ if self.is_readable => {
+                self.tags.push(self.out.len(), Tag::Bytes);
+                self.name(&base64_encode(bytes));
+            }
             _ => text::write_string(&bytes.iter().copied().map(char::from).collect::<String>(), self.out),
         }
         Ok(())
@@ -286,6 +305,7 @@ impl<'a> Decoder<'a> {
         match wrap {
             Wrap::Never => return self.value(type_id, depth),
             Wrap::Always => {
+                self.tags.push(self.out.len(), Tag::Wrapper);
                 self.open_wrapper(branch);
                 self.value(type_id, deeper(depth)?)?;
             }
@@ -297,6 +317,7 @@ impl<'a> Decoder<'a> {
                 let length = self.out.len() - start;
                 self.open_wrapper(branch);
                 self.out[start..].rotate_left(length);
+                self.tags.insert_wrapper(start, self.out.len() - start - length);
             }
         }
         self.out.push(b'}');

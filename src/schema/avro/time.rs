@@ -5,6 +5,7 @@ use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::Pieces;
 
 use super::text::quote;
+use crate::Tag;
 
 const EPOCH: Date = Date::constant(1970, 1, 1);
 const SECONDS_PER_DAY: i64 = 86_400;
@@ -44,6 +45,15 @@ pub enum Temporal {
 }
 
 impl Temporal {
+    pub const fn tag(self) -> Tag {
+        match self {
+            Temporal::Date => Tag::Date,
+            Temporal::Time(_) => Tag::Time,
+            Temporal::Timestamp(_) => Tag::Timestamp,
+            Temporal::LocalTimestamp(_) => Tag::LocalTimestamp,
+        }
+    }
+
     /// Appends a JSON string of fixed width, so that the strings sort like the values. Appends nothing and returns
     /// `None` if the year is not between 0 and 9999, or the time is not within a day.
     pub fn write(self, number: i64, out: &mut Vec<u8>) -> Option<()> {

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::types::{Field, Message, Shape, Type, Types};
 use super::wire::{self, Raw, Reader};
-use crate::{DataError, JsonStyle, MAX_DEPTH, MAX_JSON_BYTES};
+use crate::{DataError, JsonStyle, MAX_DEPTH, MAX_JSON_BYTES, Tag, Tags};
 
 /// Maximum number of fields that a payload can have, over all its messages. A packed list counts as one.
 const MAX_FIELDS: usize = 4_000_000;
@@ -27,9 +27,10 @@ pub fn decode(
     payload: &[u8],
     style: JsonStyle,
     json: &mut Vec<u8>,
+    tags: &mut Tags,
 ) -> Result<Fit, DataError> {
     let max_length = json.len() + MAX_JSON_BYTES;
-    let mut decoder = Decoder { types, style, json, max_length, depth: 0, fields: 0, fit: Fit::Exact };
+    let mut decoder = Decoder { types, style, json, tags, max_length, depth: 0, fields: 0, fit: Fit::Exact };
     let occurrences = decoder.split(message, [payload].into_iter())?;
     decoder.message(message, &occurrences)?;
     decoder.check_room(0)?;
@@ -68,6 +69,7 @@ struct Decoder<'a> {
     types: &'a Types,
     style: JsonStyle,
     json: &'a mut Vec<u8>,
+    tags: &'a mut Tags,
     max_length: usize,
     /// The number of open JSON objects and arrays.
     depth: usize,
@@ -246,11 +248,15 @@ impl Decoder<'_> {
                     None => self.serialize(number),
                 }
             }
-            Type::Bytes | Type::Message(_) | Type::Group(_) => {
-                self.check_room(raw.bytes.len() / 3 * 4)?;
-                self.serialize(base64_encode(raw.bytes));
-            }
+            Type::Bytes | Type::Message(_) | Type::Group(_) => self.bytes(raw.bytes, Tag::Bytes)?,
         }
+        Ok(())
+    }
+
+    fn bytes(&mut self, bytes: &[u8], tag: Tag) -> Result<(), DataError> {
+        self.check_room(bytes.len() / 3 * 4)?;
+        self.tags.push(self.json.len(), tag);
+        self.serialize(base64_encode(bytes));
         Ok(())
     }
 

@@ -3,8 +3,8 @@
 use super::{Decoder, Occurrence, last, of_field, utf8};
 use crate::protobuf::encode::well_known::{MAX_DURATION_SECONDS, MAX_SCALE, TIMESTAMP_SECONDS, snake_case};
 use crate::protobuf::print::camel_case;
-use crate::protobuf::types::{Message, Type, WellKnown};
-use crate::{DataError, JsonStyle};
+use crate::protobuf::types::{Message, WellKnown};
+use crate::{DataError, JsonStyle, Tag};
 
 impl Decoder<'_> {
     /// Writes a message in its own form. Returns false if it has none, for example a timestamp that is out of range.
@@ -31,11 +31,17 @@ impl Decoder<'_> {
             WellKnown::Decimal if self.style == JsonStyle::Readable => decimal(value(0).bytes, value(2).bits as i32),
             WellKnown::Decimal => None,
         };
-        text.map_or(Ok(false), |text| self.string(&text).map(|()| true))
+        let Some(text) = text else { return Ok(false) };
+        match kind {
+            WellKnown::Timestamp => self.tags.push(self.json.len(), Tag::Timestamp),
+            WellKnown::Decimal => self.tags.push(self.json.len(), Tag::Decimal),
+            _ => {}
+        }
+        self.string(&text).map(|()| true)
     }
 
     fn any(&mut self, url: &str, value: &[Occurrence<'_>]) -> Result<(), DataError> {
-        let bytes = last(value).bytes;
+        let (bytes, start) = (last(value).bytes, self.json.len());
         self.open(b'{')?;
         if !url.is_empty() || !bytes.is_empty() {
             self.put("\"@type\":");
@@ -44,6 +50,7 @@ impl Decoder<'_> {
                 Some(message) => {
                     let occurrences = self.split(message, [bytes].into_iter())?;
                     if message.well_known.is_some_and(|kind| kind != WellKnown::Decimal) {
+                        self.tags.push(start, Tag::Wrapper);
                         self.put(",\"value\":");
                         self.message(message, &occurrences).map_err(|error| error.in_field("value"))?;
                     } else {
@@ -52,7 +59,7 @@ impl Decoder<'_> {
                 }
                 None => {
                     self.put(",\"value\":");
-                    self.single(Type::Bytes, value)?;
+                    self.bytes(bytes, Tag::Opaque)?;
                 }
             }
         }
