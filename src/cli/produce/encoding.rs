@@ -43,10 +43,11 @@ pub enum Lines {
 
 /// The schemas for keys and values.
 pub struct Encoders {
+    topic: String,
     registry: Option<RegistryClient>,
     chosen: [Option<Chosen>; 2],
-    /// The encoders for the schemas that lines name, and whether their IDs are in headers.
-    by_line: HashMap<(LineSchema, bool), Encoder>,
+    /// The encoders for the schemas that lines name, and whether their IDs are in headers, for keys and for values.
+    by_line: [HashMap<(LineSchema, bool), Encoder>; 2],
 }
 
 struct Chosen {
@@ -103,7 +104,7 @@ impl Options {
                 );
             }
         }
-        Ok(Encoders { registry, chosen, by_line: HashMap::new() })
+        Ok(Encoders { topic: topic.to_owned(), registry, chosen, by_line: Default::default() })
     }
 
     const fn subject(&self, part: Part) -> Option<&String> {
@@ -218,14 +219,15 @@ impl Encoders {
 
     async fn encoder_for(&mut self, part: Part, schema: &LineSchema, in_header: bool) -> Result<&Encoder, CliError> {
         let key = (schema.clone(), in_header);
-        if !self.by_line.contains_key(&key) {
+        if !self.by_line[part as usize].contains_key(&key) {
             let needs = |option| format!("the {} was decoded, so sending it needs {option}", part.name());
             let id =
                 schema.id().map_err(CliError::failed)?.ok_or_else(|| CliError::failed(needs("its schema file")))?;
             let registry = self.registry.as_ref().ok_or_else(|| {
                 CliError::failed(needs("its schema")).with_hint("add --schema-registry URL, or consume with --raw")
             })?;
-            let definition = registry.by_id(id, None).await?.ok_or_else(|| {
+            // The subject selects the context in which the ID is valid, as it does for the decoder.
+            let definition = registry.by_id(id, Some(&part.subject(&self.topic))).await?.ok_or_else(|| {
                 CliError::failed(format!("the registry has no schema {id}")).with_hint(
                     "copy the schemas with `logbus schemas export` and `import`, or choose one with --subject",
                 )
@@ -235,11 +237,11 @@ impl Encoders {
                 SchemaId::Id(id) => Some(id),
                 SchemaId::Guid(_) => return Err(CliError::failed(needs("the header with its GUID"))),
             };
-            self.by_line.insert(
+            self.by_line[part as usize].insert(
                 key.clone(),
                 Encoder::registered(registry, &definition, prefix, schema.message.as_deref()).await?,
             );
         }
-        Ok(&self.by_line[&key])
+        Ok(&self.by_line[part as usize][&key])
     }
 }
