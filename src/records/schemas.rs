@@ -31,7 +31,8 @@ pub struct Schemas {
 #[derive(Default)]
 struct Failures {
     since: Option<Instant>,
-    by_id: HashMap<SchemaId, String>,
+    /// For keys and for values. Many integer keys look like schema IDs, and must not use up the lookups of values.
+    by_id: [HashMap<SchemaId, String>; 2],
     /// The error that any lookup would have.
     outage: Option<String>,
 }
@@ -54,10 +55,10 @@ impl Schemas {
         if failures.since.is_some_and(|since| since.elapsed() >= RETRY_AFTER) {
             *failures = Failures::default();
         }
-        if let Some(reason) = failures.by_id.get(&id).or(failures.outage.as_ref()) {
+        if let Some(reason) = failures.by_id[part as usize].get(&id).or(failures.outage.as_ref()) {
             return Err(reason.clone());
         }
-        if failures.by_id.len() >= MAX_FAILURES {
+        if failures.by_id[part as usize].len() >= MAX_FAILURES {
             return Err(format!("{MAX_FAILURES} schema IDs were not found, so no more are looked up for now"));
         }
         let error = match self.fetch(&part.subject(topic), id) {
@@ -68,7 +69,7 @@ impl Schemas {
         let reason = error.to_string();
         match error {
             RegistryError::Invalid(_) | RegistryError::Refused { status: ..500, .. } => {
-                failures.by_id.insert(id, reason.clone());
+                failures.by_id[part as usize].insert(id, reason.clone());
             }
             _ => failures.outage = Some(reason.clone()),
         }
