@@ -68,7 +68,8 @@ impl ClusterContext {
 
     /// Returns the decoder for the records that this caller reads.
     pub(crate) fn decoder(&self) -> ApiResult<Arc<Decoder>> {
-        Ok(Arc::new(Decoder::new(self.registry()?).with_mask(Mask::from_properties(&self.managed.config.properties))))
+        let mask = Mask::try_from_properties(&self.managed.config.properties).map_err(Problem::internal)?;
+        Ok(Arc::new(Decoder::new(self.registry()?).with_mask(mask)))
     }
 }
 

@@ -96,6 +96,8 @@ impl Broker {
         }
         let variables = Variables::of_process();
         let config = settings::load(&self, &variables)?;
+        logbus_records::Mask::parse("logbus.admin.mask.fields", &config.admin_mask_fields().join(","))
+            .map_err(CliError::failed)?;
         if self.write_config.is_some() {
             return Ok(Exit::Done);
         }

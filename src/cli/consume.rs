@@ -126,9 +126,17 @@ impl Args {
             }
         }
         result?;
+        let unusable = query.unusable_fields();
+        for problem in &unusable {
+            note!("warning: {problem}");
+        }
         if totals.unsearchable > 0 {
             let count = display::grouped(totals.unsearchable as i64);
             note!("warning: matches may be missing, because {count} of the keys and values could not be decoded");
+            return Ok(Exit::Partly);
+        }
+        if !unusable.is_empty() {
+            note!("hint: read a record without --field to see its fields and their values");
             return Ok(Exit::Partly);
         }
         if decoder.has_schemas() && decoder.failures() > 0 && !self.quiet && self.format != Formatter::Json {

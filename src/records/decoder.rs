@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use logbus_registry::{RegistryClient, RegistryError, SchemaFile, SchemaId};
-use logbus_schema::{JsonStyle, Schema, SchemaType};
+use logbus_schema::{JsonStyle, Schema, SchemaType, Tags};
 use logbus_wire::batch::Headers;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -14,7 +14,7 @@ use crate::framing::{Frame, header_name};
 use crate::schemas::Schemas;
 use crate::{Mask, Part};
 
-/// Maximum number of different warnings of one decoder.
+/// Maximum number of different warnings of one decoder. Keys can take only half, so that those of values are seen.
 const MAX_WARNINGS: usize = 10;
 const NO_REGISTRY: &str = "it looks registry-encoded, but no Schema Registry is configured";
 
@@ -181,8 +181,22 @@ impl Decoder {
         headers: Headers<'_>,
         buffer: &'a mut Vec<u8>,
     ) -> Content<'a> {
+        self.decode_tagged(topic, part, data, headers, buffer, &mut Tags::default())
+    }
+
+    /// Like [`Decoder::decode`], and replaces `tags` with those of the result, for a [`crate::TypedValue`].
+    #[doc(hidden)]
+    pub fn decode_tagged<'a>(
+        &self,
+        topic: &str,
+        part: Part,
+        data: &'a [u8],
+        headers: Headers<'_>,
+        buffer: &'a mut Vec<u8>,
+        tags: &mut Tags,
+    ) -> Content<'a> {
         let header = headers.filter(|header| header.key == header_name(part)).last().and_then(|header| header.value);
-        self.decode_with_header(topic, part, data, header, buffer)
+        self.decode_and_mask(topic, part, data, header, buffer, tags)
     }
 
     /// Like [`Decoder::decode`], given the value of the header with the schema ID.
@@ -194,31 +208,55 @@ impl Decoder {
         header: Option<&[u8]>,
         buffer: &'a mut Vec<u8>,
     ) -> Content<'a> {
+        self.decode_and_mask(topic, part, data, header, buffer, &mut Tags::default())
+    }
+
+    fn decode_and_mask<'a>(
+        &self,
+        topic: &str,
+        part: Part,
+        data: &'a [u8],
+        header: Option<&[u8]>,
+        buffer: &'a mut Vec<u8>,
+        tags: &mut Tags,
+    ) -> Content<'a> {
         buffer.clear();
+        if self.mask.is_empty() {
+            tags.truncate(0);
+        } else {
+            *tags = Tags::recording();
+        }
         let encoding = match (&self.files[part as usize], Frame::find(data, header).filter(|_| !self.is_raw)) {
             (None, None) => Encoding::Plain,
-            (None, Some(frame)) => self.decode_registered(topic, part, frame, buffer),
-            (Some(file), frame) => self.decode_local(part, file, data, frame, buffer),
+            (None, Some(frame)) => self.decode_registered(topic, part, frame, buffer, tags),
+            (Some(file), frame) => self.decode_local(part, file, data, frame, buffer, tags),
         };
         if !self.mask.is_empty() {
             let masked = match encoding {
-                Encoding::Plain => self.mask.apply(data),
-                Encoding::Decoded(_) => self.mask.apply(buffer),
+                Encoding::Plain => self.mask.apply_to_plain(part, data),
+                Encoding::Decoded(_) => self.mask.apply_to_decoded(buffer, tags),
                 Encoding::Undecodable(..) => Some(Mask::WITHHELD.into()),
             };
             if let Some(masked) = masked {
-                *buffer = masked;
+                *buffer = masked.into_bytes();
                 return Content { bytes: buffer, encoding };
             }
         }
         Content { bytes: if matches!(encoding, Encoding::Decoded(_)) { buffer } else { data }, encoding }
     }
 
-    fn decode_registered(&self, topic: &str, part: Part, frame: Frame<'_>, json: &mut Vec<u8>) -> Encoding {
+    fn decode_registered(
+        &self,
+        topic: &str,
+        part: Part,
+        frame: Frame<'_>,
+        json: &mut Vec<u8>,
+        tags: &mut Tags,
+    ) -> Encoding {
         let schema = self.schemas.as_ref().map_or(Err(NO_REGISTRY.to_owned()), |all| all.get(topic, part, frame.id));
         match schema {
             Ok(schema) => self
-                .decode_frame(&schema, None, frame, json)
+                .decode_frame(&schema, None, frame, json, tags)
                 .unwrap_or_else(|reason| self.fail(part, Some(frame.id), &format!("schema {}", frame.id), reason)),
             Err(reason) => self.fail(part, Some(frame.id), &reason.clone(), reason),
         }
@@ -231,13 +269,14 @@ impl Decoder {
         data: &[u8],
         frame: Option<Frame<'_>>,
         json: &mut Vec<u8>,
+        tags: &mut Tags,
     ) -> Encoding {
-        let framed = frame.map(|frame| self.decode_frame(&file.schema, file.message.as_deref(), frame, json));
+        let framed = frame.map(|frame| self.decode_frame(&file.schema, file.message.as_deref(), frame, json, tags));
         if let Some(Ok(encoding)) = framed {
             return encoding;
         }
         // A bare payload may begin like a frame.
-        let bare = self.decode_payload(&file.schema, None, data, file.message.as_deref().unwrap_or(&[0]), json);
+        let bare = self.decode_payload(&file.schema, None, data, file.message.as_deref().unwrap_or(&[0]), json, tags);
         bare.unwrap_or_else(|reason| {
             self.fail(part, frame.map(|frame| frame.id), part.name(), framed.and_then(Result::err).unwrap_or(reason))
         })
@@ -249,9 +288,11 @@ impl Decoder {
         message: Option<&[u32]>,
         frame: Frame<'_>,
         json: &mut Vec<u8>,
+        tags: &mut Tags,
     ) -> Result<Encoding, String> {
-        let mut decode =
-            |payload, path: &[u32]| self.decode_payload(schema, Some(frame.id), payload, message.unwrap_or(path), json);
+        let mut decode = |payload, path: &[u32]| {
+            self.decode_payload(schema, Some(frame.id), payload, message.unwrap_or(path), json, tags)
+        };
         let is_protobuf = schema.kind() == SchemaType::Protobuf;
         match frame.payload(is_protobuf) {
             Ok((payload, path)) if !is_protobuf || path == [0] || schema.name(&path).is_some() => {
@@ -271,9 +312,10 @@ impl Decoder {
         payload: &[u8],
         message: &[u32],
         json: &mut Vec<u8>,
+        tags: &mut Tags,
     ) -> Result<Encoding, String> {
         let kind = schema.kind();
-        schema.decode(payload, message, self.style, json).map_err(|error| {
+        schema.decode_tagged(payload, message, self.style, json, tags).map_err(|error| {
             // The error may quote a value.
             if self.mask.is_empty() { format!("invalid {kind} data: {error}") } else { format!("invalid {kind} data") }
         })?;
@@ -284,13 +326,23 @@ impl Decoder {
     /// Reports a failure, with one warning for each `cause`.
     fn fail(&self, part: Part, id: Option<SchemaId>, cause: &str, reason: String) -> Encoding {
         let info = SchemaInfo { id, kind: None, message: None };
+        self.warn(part, cause, || format!("cannot decode a {} ({info}): {reason}", part.name()));
+        Encoding::Undecodable(info, reason)
+    }
+
+    /// Counts a value that a search could not compare as a failure.
+    pub(crate) fn report_unsearchable(&self, cause: &str) {
+        self.warn(Part::Value, cause, || format!("cannot search a value by field: {cause}"));
+    }
+
+    fn warn(&self, part: Part, cause: &str, message: impl FnOnce() -> String) {
         let mut warnings = self.warnings.lock();
         warnings.count += 1;
-        if warnings.causes.len() < MAX_WARNINGS && !warnings.causes.contains(cause) {
+        let max = if part == Part::Key { MAX_WARNINGS / 2 } else { MAX_WARNINGS };
+        if warnings.causes.len() < max && !warnings.causes.contains(cause) {
             warnings.causes.insert(cause.to_owned());
-            warnings.unread.push(format!("cannot decode a {} ({info}): {reason}", part.name()));
+            warnings.unread.push(message());
         }
-        Encoding::Undecodable(info, reason)
     }
 }
 

@@ -1,16 +1,21 @@
 //! Reads one level of JSON at a time. Values stay text, so that numbers keep their digits and repeated keys are seen.
 
+use std::borrow::Cow;
+
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 /// One level of a JSON value.
 pub enum Level<'a> {
-    Object(Vec<(String, &'a RawValue)>),
+    Object(Vec<(Cow<'a, str>, &'a RawValue)>),
     Array(Vec<&'a RawValue>),
     Scalar,
 }
 
-struct Members<'a>(Vec<(String, &'a RawValue)>);
+#[derive(serde::Deserialize)]
+struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
+
+struct Members<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
 
 impl<'de> Deserialize<'de> for Members<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -26,8 +31,8 @@ impl<'de> Visitor<'de> for Members<'de> {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Members<'de>, A::Error> {
-        while let Some(member) = map.next_entry()? {
-            self.0.push(member);
+        while let Some((Name(name), value)) = map.next_entry()? {
+            self.0.push((name, value));
         }
         Ok(self)
     }
@@ -42,32 +47,22 @@ pub fn level(text: &str) -> Option<Level<'_>> {
     }
 }
 
-/// Returns whether JSON text equals what the user typed: a string without its quotes, or any other value as JSON.
-pub fn equals(json: &str, typed: &str) -> bool {
-    if json == typed {
-        return true;
-    }
-    match json.bytes().next() {
-        Some(b'"') if !json.contains('\\') => {
-            json.get(1..json.len() - 1).is_some_and(|text| text == typed || is_same_decimal(text, typed))
-        }
-        Some(b'"') => serde_json::from_str::<String>(json).is_ok_and(|text| text == typed),
-        Some(b'{' | b'[') if typed.starts_with(['{', '[']) => {
-            let parse = |text| serde_json::from_str::<serde_json::Value>(text).ok();
-            parse(json).is_some_and(|value| Some(value) == parse(typed))
-        }
-        // Two integers are compared as text, because long ones would be rounded to the same number.
-        _ if [json, typed].iter().any(|text| text.contains(['.', 'e', 'E'])) => {
-            json.parse::<f64>().is_ok_and(|number| typed.parse() == Ok(number))
-        }
-        _ => false,
-    }
+/// Removes a byte order mark and surrounding whitespace.
+pub fn trim(data: &[u8]) -> &[u8] {
+    data.strip_prefix(logbus_model::text::UTF8_MARK).unwrap_or(data).trim_ascii()
 }
 
-/// Decimals are decoded to strings, whose trailing zeros depend on the schema.
-fn is_same_decimal(text: &str, typed: &str) -> bool {
-    fn trimmed(number: &str) -> &str {
-        if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { number }
-    }
-    trimmed(text) == trimmed(typed) && text.parse::<f64>().is_ok()
+/// Returns the text, if it starts like JSON that can contain fields.
+pub fn document(data: &[u8]) -> Option<&str> {
+    str::from_utf8(trim(data)).ok().filter(|text| text.starts_with(['{', '[', '"']))
+}
+
+/// Returns whether an object with a quoted name starts anywhere in the data, even an escaped one.
+pub fn contains_object(data: &[u8]) -> bool {
+    data.split(|byte| *byte == b'{').skip(1).any(|rest| matches!(rest.trim_ascii_start(), [b'"' | b'\'' | b'\\', ..]))
+}
+
+/// Returns whether data is not text. Binary formats are often valid UTF-8, but have control characters.
+pub fn is_binary(data: &[u8]) -> bool {
+    data.iter().any(|byte| *byte < b' ' && !b"\t\n\r\x1b".contains(byte)) || str::from_utf8(data).is_err()
 }

@@ -5,14 +5,22 @@ mod decoder;
 mod encoder;
 pub mod framing;
 mod json;
+mod literal;
 mod mask;
+mod path;
 mod query;
 mod schemas;
+#[cfg(test)]
+mod tests;
+mod value;
 
 pub use decoder::{Content, Decoder, Encoding, LocalSchema, SchemaInfo};
 pub use encoder::Encoder;
+pub use literal::Literal;
 pub use mask::{MASK_CONFIG, Mask};
-pub use query::{Query, Search};
+pub use path::FieldPath;
+pub use query::{FieldCondition, Query, Search};
+pub use value::TypedValue;
 
 /// The key or the value of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,19 @@
-//! Hides named fields of JSON keys and values, and headers with such names.
+//! Hides named fields of keys, values and headers, and withholds data whose fields cannot be inspected.
 
-use logbus_client::{Properties, glob_matches};
-use logbus_schema::MAX_DEPTH;
+mod patterns;
+
+use std::borrow::Cow;
+
+use logbus_client::Properties;
+use logbus_model::base64_encode;
+use logbus_schema::{MAX_DEPTH, Tag, Tags};
 use serde_json::Value;
 
-use crate::json::{Level, level};
+use self::patterns::{Patterns, Progress};
+use crate::Part;
+use crate::framing::{Frame, header_name};
+use crate::json::{Level, contains_object, document, is_binary, level, trim};
+use crate::value::{MAX_EMBEDDING, TypedValue};
 
 /// The config with the fields to hide, separated by commas.
 pub const MASK_CONFIG: &str = "logbus.mask.fields";
@@ -13,18 +22,28 @@ const HIDDEN: &str = "[hidden]";
 /// The fields to hide. A pattern such as `card.number` or `*password*` matches the end of a field's path, in any case.
 #[derive(Clone, Debug, Default)]
 pub struct Mask {
-    patterns: Vec<Vec<String>>,
+    patterns: Patterns,
 }
 
 impl Mask {
     /// The text in place of data that may have a hidden field, but cannot be parsed.
     pub const WITHHELD: &str = "[hidden, because its fields cannot be masked]";
 
-    /// Reads [`MASK_CONFIG`].
+    /// Reads [`MASK_CONFIG`]. If it cannot be parsed, every field is hidden.
     pub fn from_properties(properties: &Properties) -> Mask {
-        let patterns = properties.get(MASK_CONFIG).unwrap_or_default().split(',').map(str::trim);
-        let split = |pattern: &str| pattern.to_lowercase().split('.').map(str::to_owned).collect();
-        Mask { patterns: patterns.filter(|pattern| !pattern.is_empty()).map(split).collect() }
+        Mask::try_from_properties(properties).unwrap_or_else(|_| Mask { patterns: Patterns::everything() })
+    }
+
+    /// Reads [`MASK_CONFIG`], and fails if it cannot be parsed.
+    #[doc(hidden)]
+    pub fn try_from_properties(properties: &Properties) -> Result<Mask, String> {
+        Mask::parse(MASK_CONFIG, properties.get(MASK_CONFIG).unwrap_or_default())
+    }
+
+    /// Parses patterns that are separated by commas. The error names `config`.
+    #[doc(hidden)]
+    pub fn parse(config: &str, list: &str) -> Result<Mask, String> {
+        Patterns::parse(list).map(|patterns| Mask { patterns }).map_err(|cause| format!("invalid {config}: {cause}"))
     }
 
     /// Returns whether nothing is hidden.
@@ -32,68 +51,172 @@ impl Mask {
         self.patterns.is_empty()
     }
 
-    /// Returns the value of a header, or a placeholder if its name is hidden.
+    /// Returns the value of a header, or a placeholder if its name or any part of it is hidden.
     pub fn header<'a>(&self, name: &[u8], value: &'a [u8]) -> &'a [u8] {
-        let is_hidden = !self.is_empty() && self.hides(&segments(&String::from_utf8_lossy(name)));
-        if is_hidden { HIDDEN.as_bytes() } else { value }
+        match self.apply_to_header(name, value) {
+            Cow::Borrowed(shown) => shown,
+            Cow::Owned(_) => HIDDEN.as_bytes(),
+        }
     }
 
-    fn hides(&self, path: &[String]) -> bool {
-        self.patterns.iter().any(|pattern| {
-            pattern.len() <= path.len()
-                && pattern.iter().rev().zip(path.iter().rev()).all(|(glob, name)| glob_matches(glob, name))
+    /// Returns the masked value of a header. Its name is the start of the path of any field in it.
+    #[doc(hidden)]
+    pub fn apply_to_header<'a>(&self, name: &[u8], value: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.is_empty() {
+            return value.into();
+        }
+        let Some(progress) = self.patterns.enter_field(&Progress::new(), &String::from_utf8_lossy(name)) else {
+            return HIDDEN.as_bytes().into();
+        };
+        let is_schema_id =
+            [Part::Key, Part::Value].map(header_name).contains(&name) && Frame::find(&[], Some(value)).is_some();
+        if is_binary(value) && !has_size_of_number(value) && !is_schema_id {
+            return Mask::WITHHELD.as_bytes().into();
+        }
+        self.apply_to_text(value, &progress, 0, 0).map_or(value.into(), |masked| masked.into_bytes().into())
+    }
+
+    /// Masks a key or value without a schema. Returns `None` if nothing in it is hidden.
+    pub(crate) fn apply_to_plain(&self, part: Part, data: &[u8]) -> Option<String> {
+        if is_binary(data) {
+            return (part == Part::Value || !has_size_of_number(data)).then(|| Mask::WITHHELD.to_owned());
+        }
+        if matches!(trim(data), [b'{' | b'[', ..]) {
+            return self
+                .rewrite(data, &mut Tags::default(), &Progress::new(), 0, 0)
+                .unwrap_or_else(|Unreadable| Some(Mask::WITHHELD.to_owned()));
+        }
+        self.apply_to_text(data, &Progress::new(), 0, 0)
+    }
+
+    /// Masks decoded JSON, and updates its tags. Returns `None` if nothing in it is hidden.
+    pub(crate) fn apply_to_decoded(&self, json: &[u8], tags: &mut Tags) -> Option<String> {
+        self.rewrite(json, tags, &Progress::new(), 0, 0).unwrap_or_else(|Unreadable| {
+            tags.truncate(0);
+            Some(Value::from(Mask::WITHHELD).to_string())
         })
     }
 
-    /// Returns the masked data, or `None` if nothing in it is hidden.
-    pub(crate) fn apply(&self, data: &[u8]) -> Option<Vec<u8>> {
-        let data = data.strip_prefix(logbus_model::text::UTF8_MARK).unwrap_or(data).trim_ascii();
-        if !data.starts_with(b"{") && !data.starts_with(b"[") {
-            return None;
-        }
-        let mut masked = String::new();
-        match str::from_utf8(data).ok().and_then(|text| self.write(text, 0, &mut Vec::new(), &mut masked)) {
-            Some(has_hidden) => has_hidden.then(|| masked.into_bytes()),
-            None => Some(Mask::WITHHELD.into()),
-        }
+    /// Returns whether JSON or text is what this mask puts in place of data.
+    pub(crate) fn is_placeholder(&self, json: &str) -> bool {
+        !self.is_empty() && [HIDDEN, Mask::WITHHELD].contains(&json.trim_matches('"'))
     }
 
-    /// Writes masked JSON, and returns whether it hid anything. Returns `None` if the JSON is invalid or too deep.
-    fn write(&self, json: &str, depth: usize, path: &mut Vec<String>, out: &mut String) -> Option<bool> {
-        let mut has_hidden = false;
-        match level(json).filter(|_| depth <= MAX_DEPTH)? {
-            Level::Scalar => out.push_str(json),
-            Level::Array(items) => {
-                out.push('[');
-                for (index, item) in items.into_iter().enumerate() {
-                    out.push_str(if index == 0 { "" } else { "," });
-                    has_hidden |= self.write(item.get(), depth + 1, path, out)?;
-                }
-                out.push(']');
+    /// Masks text that may be JSON, and withholds it if it contains JSON that cannot be parsed.
+    fn apply_to_text(&self, text: &[u8], progress: &Progress, depth: usize, embedding: usize) -> Option<String> {
+        let withheld = || Mask::WITHHELD.to_owned();
+        let rewritten = match document(text) {
+            Some(_) if embedding > MAX_EMBEDDING || depth > MAX_DEPTH => return Some(withheld()),
+            Some(json) if serde_json::from_str::<serde::de::IgnoredAny>(json).is_ok() => {
+                self.rewrite(text, &mut Tags::default(), progress, depth, embedding)
             }
-            Level::Object(members) => {
-                out.push('{');
-                for (index, (name, value)) in members.into_iter().enumerate() {
-                    let length = path.len();
-                    path.extend(segments(&name));
-                    out.push_str(&format!("{}{}:", if index == 0 { "" } else { "," }, Value::from(name)));
-                    if self.hides(path) {
-                        out.push_str(&Value::from(HIDDEN).to_string());
-                        has_hidden = true;
-                    } else {
-                        has_hidden |= self.write(value.get(), depth + 1, path, out)?;
-                    }
-                    path.truncate(length);
-                }
-                out.push('}');
-            }
+            _ => return contains_object(text).then(withheld),
+        };
+        rewritten.unwrap_or_else(|Unreadable| Some(withheld()))
+    }
+
+    fn rewrite(
+        &self,
+        json: &[u8],
+        tags: &mut Tags,
+        progress: &Progress,
+        depth: usize,
+        embedding: usize,
+    ) -> Result<Option<String>, Unreadable> {
+        let json = str::from_utf8(trim(json)).map_err(|_| Unreadable)?;
+        let mut writer =
+            Writer { mask: self, out: String::new(), tags: tags.empty_like(), embedding, has_hidden: false };
+        writer.write(TypedValue::new(json, tags), progress, depth)?;
+        if writer.has_hidden {
+            *tags = writer.tags;
         }
-        Some(has_hidden)
+        Ok(writer.has_hidden.then_some(writer.out))
     }
 }
 
-fn segments(name: &str) -> Vec<String> {
-    name.to_lowercase().split('.').map(str::to_owned).collect()
+/// Returns whether one of Kafka's serializers for booleans and numbers may have written the data.
+const fn has_size_of_number(data: &[u8]) -> bool {
+    matches!(data.len(), 1 | 2 | 4 | 8)
+}
+
+/// The JSON is invalid or too deep.
+struct Unreadable;
+
+/// Writes the masked copy of one JSON document.
+struct Writer<'a> {
+    mask: &'a Mask,
+    out: String,
+    tags: Tags,
+    /// The number of strings that the document is nested in.
+    embedding: usize,
+    has_hidden: bool,
+}
+
+impl Writer<'_> {
+    fn write(&mut self, value: TypedValue<'_>, progress: &Progress, depth: usize) -> Result<(), Unreadable> {
+        let level = level(value.json()).filter(|_| depth <= MAX_DEPTH).ok_or(Unreadable)?;
+        let tag = value.tag();
+        if let Some(tag) = tag {
+            self.tags.push(self.out.len(), tag);
+        }
+        match level {
+            Level::Scalar => match self.masked_scalar(value, progress, depth) {
+                Some(masked) => self.replace(&masked),
+                None => self.out.push_str(value.json()),
+            },
+            Level::Array(items) => {
+                self.out.push('[');
+                for (index, item) in items.into_iter().enumerate() {
+                    self.out.extend((index > 0).then_some(','));
+                    self.write(value.child(item), progress, depth + 1)?;
+                }
+                self.out.push(']');
+            }
+            Level::Object(members) => {
+                let enter = if tag == Some(Tag::Wrapper) { Patterns::enter_branch } else { Patterns::enter_field };
+                self.out.push('{');
+                for (index, (name, member)) in members.into_iter().enumerate() {
+                    self.out.extend((index > 0).then_some(','));
+                    // A map whose keys are records has JSON in its names.
+                    match self.mask.apply_to_text(name.as_bytes(), progress, depth, self.embedding + 1) {
+                        Some(masked) => self.replace(&masked),
+                        None => self.string(&name),
+                    }
+                    self.out.push(':');
+                    match enter(&self.mask.patterns, progress, &name) {
+                        Some(progress) => self.write(value.child(member), &progress, depth + 1)?,
+                        None => self.replace(HIDDEN),
+                    }
+                }
+                self.out.push('}');
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the string that replaces a scalar, if the scalar has hidden fields in it or may have.
+    fn masked_scalar(&self, value: TypedValue<'_>, progress: &Progress, depth: usize) -> Option<String> {
+        let content = match value.tag() {
+            Some(Tag::Opaque) => None,
+            Some(Tag::Bytes) => value.content(),
+            // An object in a string needs a brace, which may be escaped.
+            _ if value.json().contains(['{', '\\']) => value.content(),
+            _ => return None,
+        };
+        let Some(content) = content else { return Some(Mask::WITHHELD.to_owned()) };
+        let masked = self.mask.apply_to_text(&content, progress, depth, self.embedding + 1)?;
+        let is_bytes = value.tag() == Some(Tag::Bytes) && masked != Mask::WITHHELD;
+        Some(if is_bytes { base64_encode(masked.as_bytes()) } else { masked })
+    }
+
+    fn replace(&mut self, text: &str) {
+        self.has_hidden = true;
+        self.string(text);
+    }
+
+    fn string(&mut self, text: &str) {
+        self.out.push_str(&Value::from(text).to_string());
+    }
 }
 
 #[cfg(test)]
@@ -102,7 +225,7 @@ mod tests {
 
     fn masked(json: &str) -> Option<String> {
         let mask = Mask::from_properties(&Properties::parse(b"logbus.mask.fields=card.number, *password*").unwrap());
-        mask.apply(json.as_bytes()).map(|bytes| String::from_utf8(bytes).unwrap())
+        mask.apply_to_plain(Part::Value, json.as_bytes())
     }
 
     #[test]

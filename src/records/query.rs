@@ -1,23 +1,27 @@
 //! The conditions of a record search.
 
-use logbus_schema::MAX_DEPTH;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use logbus_schema::Tags;
 use logbus_wire::batch::Record;
 use regex::bytes::{Regex, RegexBuilder};
 
-use crate::json::{Level, equals, level};
-use crate::{Decoder, Encoding, Part};
+use crate::json::{contains_object, is_binary, trim};
+use crate::literal::Comparison;
+use crate::{Content, Decoder, Encoding, FieldPath, Literal, Part, TypedValue};
 
 /// Conditions that a record must all meet. They apply to what the user sees, so a search reveals no masked field.
 #[derive(Clone, Debug, Default)]
 pub struct Query {
     /// The key.
-    pub key: Option<String>,
+    pub key: Option<Literal>,
     /// Headers, as names and values.
     pub headers: Vec<(String, String)>,
     /// Patterns that must each match in the key, the value or a header value.
     pub patterns: Vec<Regex>,
-    /// Fields of a JSON value, as paths and values.
-    pub fields: Vec<(String, String)>,
+    /// Fields of a JSON value.
+    pub fields: Vec<FieldCondition>,
 }
 
 impl Query {
@@ -36,29 +40,37 @@ impl Query {
     }
 
     /// Parses `PATH=VALUE`.
-    pub fn field(text: &str) -> Result<(String, String), String> {
+    pub fn field(text: &str) -> Result<FieldCondition, String> {
         match text.split_once('=') {
             Some((path, _)) if path.ends_with(['!', '<', '>']) => {
                 Err(format!("`{text}`: a field can only be compared with ="))
             }
-            Some((path, value)) if !path.trim().is_empty() => Ok((path.trim().to_owned(), value.to_owned())),
+            Some((path, value)) if !path.trim().is_empty() => FieldCondition::new(path.trim(), value),
             _ => Err(format!("expected PATH=VALUE, got `{text}`")),
         }
     }
 
     /// Returns whether a record matches. It decodes only what it must.
     pub fn matches(&self, decoder: &Decoder, topic: &str, record: &Record<'_>, buffer: &mut Vec<u8>) -> bool {
-        let headers = || record.headers.map(|h| (h.key, decoder.mask().header(h.key, h.value.unwrap_or_default())));
-        if !self.headers.iter().all(|(name, value)| headers().any(|each| each == (name.as_bytes(), value.as_bytes()))) {
+        let headers = || record.headers.map(|header| (header.key, header.value.unwrap_or_default()));
+        let has_header = |(name, wanted): &(String, String)| {
+            headers().any(|(key, value)| {
+                key == name.as_bytes() && *decoder.mask().apply_to_header(key, value) == *wanted.as_bytes()
+            })
+        };
+        if !self.headers.iter().all(has_header) {
             return false;
         }
+        let mut tags = if self.key.is_some() || !self.fields.is_empty() { Tags::recording() } else { Tags::default() };
         let mut key_buffer = Vec::new();
         let key = record.key.filter(|_| self.key.is_some() || !self.patterns.is_empty());
-        let key = key.map(|key| decoder.decode(topic, Part::Key, key, record.headers, &mut key_buffer));
+        let key =
+            key.map(|key| decoder.decode_tagged(topic, Part::Key, key, record.headers, &mut key_buffer, &mut tags));
         if let Some(wanted) = &self.key {
             let is_equal = key.as_ref().is_some_and(|key| match key.encoding {
-                Encoding::Decoded(_) => str::from_utf8(key.bytes).is_ok_and(|json| equals(json, wanted)),
-                _ => key.bytes == wanted.as_bytes(),
+                Encoding::Decoded(_) => str::from_utf8(key.bytes)
+                    .is_ok_and(|json| wanted.compare(TypedValue::new(json, &tags)) == Comparison::Equal),
+                _ => key.bytes == wanted.text().as_bytes(),
             });
             if !is_equal {
                 return false;
@@ -67,36 +79,106 @@ impl Query {
         if self.patterns.is_empty() && self.fields.is_empty() {
             return true;
         }
-        let value = record.value.map(|value| decoder.decode(topic, Part::Value, value, record.headers, buffer).bytes);
-        let texts =
-            || value.into_iter().chain(key.as_ref().map(|key| key.bytes)).chain(headers().map(|(_, value)| value));
-        let json = || str::from_utf8(value?).ok();
-        self.patterns.iter().all(|pattern| texts().any(|text| pattern.is_match(text)))
-            && self.fields.iter().all(|(path, wanted)| json().is_some_and(|json| has_field(json, path, wanted, 0)))
+        let value = record
+            .value
+            .map(|value| decoder.decode_tagged(topic, Part::Value, value, record.headers, buffer, &mut tags));
+        let has_match = |pattern: &Regex| {
+            value.iter().chain(&key).any(|content| pattern.is_match(content.bytes))
+                || headers().any(|(name, value)| pattern.is_match(&decoder.mask().apply_to_header(name, value)))
+        };
+        self.patterns.iter().all(has_match)
+            && (self.fields.is_empty() || value.is_some_and(|value| self.has_fields(decoder, &value, &tags)))
+    }
+
+    /// Describes each field condition that could not be compared with any of the values so far.
+    pub fn unusable_fields(&self) -> Vec<String> {
+        self.fields.iter().filter_map(FieldCondition::problem).collect()
+    }
+
+    fn has_fields(&self, decoder: &Decoder, value: &Content<'_>, tags: &Tags) -> bool {
+        // The decoder has already reported an undecodable value.
+        !matches!(value.encoding, Encoding::Undecodable(..))
+            && self.compare_fields(decoder, value.bytes, tags).unwrap_or_else(|cause| {
+                decoder.report_unsearchable(cause);
+                false
+            })
+    }
+
+    /// Returns whether a value meets the field conditions, or the reason why that is unknown.
+    fn compare_fields(&self, decoder: &Decoder, data: &[u8], tags: &Tags) -> Result<bool, &'static str> {
+        const UNREADABLE: &str = "it is not JSON, and has no schema ID in Confluent's format";
+        const MASKED: &str = "a mask hides the field or the whole value";
+        let json = str::from_utf8(trim(data)).map_err(|_| UNREADABLE)?;
+        if decoder.mask().is_placeholder(json) {
+            return Err(MASKED);
+        }
+        let may_have_fields = || is_binary(data) || contains_object(data);
+        let mut result = Ok(true);
+        for field in &self.fields {
+            if result == Ok(false) && field.was_compared() {
+                continue;
+            }
+            let (mut best, mut is_masked) = (Comparison::Absent, false);
+            let selected = field.path.select(TypedValue::new(json, tags), &mut |value| {
+                is_masked |= decoder.mask().is_placeholder(value.json());
+                best = best.max(field.wanted.compare_any(value, 0));
+            });
+            let is_json = || {
+                selected.is_some()
+                    && (json.starts_with(['{', '[']) || serde_json::from_str::<serde::de::IgnoredAny>(json).is_ok())
+            };
+            if best != Comparison::Equal && !is_json() && may_have_fields() {
+                return Err(UNREADABLE);
+            }
+            field.record(best);
+            match best {
+                Comparison::Equal => {}
+                _ if is_masked && result != Ok(false) => result = Err(MASKED),
+                _ => result = Ok(false),
+            }
+        }
+        result
     }
 }
 
-/// Returns whether the field at a path such as `items[0].sku` has a value. Without an index, any item of an array counts.
-fn has_field(json: &str, path: &str, wanted: &str, depth: usize) -> bool {
-    let path = path.strip_prefix('.').unwrap_or(path);
-    if path.is_empty() && equals(json, wanted) {
-        return true;
+/// The condition that a field has a value.
+#[derive(Clone, Debug)]
+pub struct FieldCondition {
+    name: String,
+    path: FieldPath,
+    wanted: Literal,
+    /// The maximum [`Comparison`] so far, or 0 before the first value.
+    best: Arc<AtomicU8>,
+}
+
+impl FieldCondition {
+    fn new(name: &str, wanted: &str) -> Result<FieldCondition, String> {
+        let path = FieldPath::parse(name).map_err(|cause| format!("invalid path `{name}`: {cause}"))?;
+        Ok(FieldCondition { name: name.to_owned(), path, wanted: Literal::new(wanted), best: Arc::default() })
     }
-    match level(json).filter(|_| depth < MAX_DEPTH) {
-        Some(Level::Object(members)) => members.iter().any(|(name, value)| {
-            // A name may itself contain dots.
-            let rest = path.strip_prefix(name.as_str()).filter(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
-            rest.is_some_and(|rest| !path.is_empty() && has_field(value.get(), rest, wanted, depth + 1))
-        }),
-        Some(Level::Array(items)) => match path.strip_prefix('[').and_then(|path| path.split_once(']')) {
-            Some(("", rest)) => items.iter().any(|item| has_field(item.get(), rest, wanted, depth + 1)),
-            Some((index, rest)) => {
-                let item = index.parse().ok().and_then(|index: usize| items.get(index));
-                item.is_some_and(|item| has_field(item.get(), rest, wanted, depth + 1))
+
+    fn record(&self, comparison: Comparison) {
+        // A write for each record would make the threads of a search contend.
+        if self.best.load(Ordering::Relaxed) < comparison as u8 {
+            self.best.fetch_max(comparison as u8, Ordering::Relaxed);
+        }
+    }
+
+    fn was_compared(&self) -> bool {
+        self.best.load(Ordering::Relaxed) >= Comparison::Different as u8
+    }
+
+    fn problem(&self) -> Option<String> {
+        let (name, wanted) = (&self.name, self.wanted.text());
+        match self.best.load(Ordering::Relaxed) {
+            best if best == Comparison::Absent as u8 => {
+                Some(format!("none of the searched values has the field {name}"))
             }
-            None => items.iter().any(|item| has_field(item.get(), path, wanted, depth + 1)),
-        },
-        Some(Level::Scalar) | None => false,
+            best if best == Comparison::WrongType as u8 => {
+                Some(format!("`{wanted}` is not valid for the type of the field {name}"))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -124,7 +206,7 @@ impl Search {
             };
             match word.split_once(':') {
                 Some(("key", _)) if search.query.key.is_some() => return Err("a search has only one key".to_owned()),
-                Some(("key", key)) => search.query.key = Some(key.to_owned()),
+                Some(("key", key)) => search.query.key = Some(Literal::new(key)),
                 Some(("header", text)) => search.query.headers.push(pair(text)?),
                 Some(("field", text)) => search.query.fields.push(Query::field(text)?),
                 Some(("grep", text)) => search.query.patterns.push(Query::pattern(text)?),
@@ -186,7 +268,7 @@ mod tests {
     fn finds_keys_fields_and_text() {
         for line in [
             "key:order-1",
-            "field:id=9007199254740993 field:price=12 field:decimal=1.5",
+            "field:id=9007199254740993 field:price=12 field:decimal=1.50",
             "field:to='New York' \"new york\" ORDER",
             "field:a.b=null field:tags=y field:.tags[0]=x",
             "field:items.sku=B field:items[].sku=A\"1",
@@ -203,6 +285,7 @@ mod tests {
             "field:id=9007199254740992",
             "field:items[0].sku=B",
             "field:sku=B",
+            "field:decimal=1.5",
             "york boston",
             "header:a=b",
         ] {

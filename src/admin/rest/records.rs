@@ -153,7 +153,8 @@ pub(crate) fn check_limit(limit: Option<usize>) -> ApiResult<usize> {
     }
 }
 
-/// Decodes records on a thread that may block, because the decoder waits for schemas.
+/// Decodes records on a thread that may block, because the decoder waits for schemas. Stops after the record with
+/// which the response reaches [`MAX_BYTES`].
 async fn resources(
     state: &ClusterContext,
     partition: &ResourcePath,
@@ -161,8 +162,37 @@ async fn resources(
     records: Vec<ReadRecord>,
 ) -> ApiResult<Vec<Resource<RecordData>>> {
     let (decoder, partition, path) = (state.decoder()?, partition.clone(), path.clone());
-    let decode = move || records.into_iter().map(|record| resource(&decoder, &partition, &path, record)).collect();
-    tokio::task::spawn_blocking(decode).await.map_err(|_| Problem::internal("internal error: decoding failed"))
+    let decode = move || {
+        let (mut list, mut size) = (Vec::new(), ByteCount(0));
+        for record in records {
+            let resource = resource(&decoder, &partition, &path, record);
+            serde_json::to_writer(&mut size, &resource).ok()?;
+            list.push(resource);
+            if size.0 >= MAX_BYTES {
+                break;
+            }
+        }
+        Some(list)
+    };
+    tokio::task::spawn_blocking(decode)
+        .await
+        .ok()
+        .flatten()
+        .ok_or_else(|| Problem::internal("internal error: decoding failed"))
+}
+
+/// A writer that only counts.
+struct ByteCount(usize);
+
+impl std::io::Write for ByteCount {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0 += bytes.len();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
 }
 
 fn resource(
@@ -173,7 +203,7 @@ fn resource(
 ) -> Resource<RecordData> {
     let header = |(name, value): (Vec<u8>, Option<Vec<u8>>)| RecordHeader {
         name: String::from_utf8_lossy(&name).into_owned(),
-        value: value.map(|value| decoder.mask().header(&name, &value).to_vec().into()),
+        value: value.map(|value| decoder.mask().apply_to_header(&name, &value).into_owned().into()),
     };
     let data = RecordData {
         cluster_id: path.cluster_id.clone(),
@@ -219,10 +249,12 @@ pub(crate) async fn list_records(
     let limit = check_limit(query.limit)?;
     let (partition, read) = read(&state, &base, &path, from, limit).await?;
     let read = read?;
+    let offsets: Vec<i64> = read.records.iter().map(|record| record.offset).collect();
     let list = resources(&state, &partition, &path, read.records).await?;
+    let next = offsets.get(list.len()).copied().unwrap_or(read.next);
     let records = Collection::new("KafkaRecordList", &partition.join("records"), list);
-    let is_last_page = read.next >= read.end;
-    Ok(Json(if is_last_page { records } else { records.with_next_page(&format!("from={}&limit={limit}", read.next)) }))
+    let is_last_page = next >= read.end;
+    Ok(Json(if is_last_page { records } else { records.with_next_page(&format!("from={next}&limit={limit}")) }))
 }
 
 /// Returns the record at an offset.

@@ -105,7 +105,7 @@ impl ClusterArgs {
         let options = Connect::new(bootstrap, profile, self.command_config.clone());
         Ok(ClusterConfig {
             serves_registry: self.serve_schema_registry,
-            ..cluster_config(name, client, properties, &options, registry_url.is_some())
+            ..cluster_config(name, client, properties, &options, registry_url.is_some())?
         })
     }
 }
@@ -143,7 +143,7 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         Ok(ClusterConfig {
             probe,
             serves_registry: section.serve_schema_registry,
-            ..cluster_config(section.name, client, properties, &options, names_registry)
+            ..cluster_config(section.name, client, properties, &options, names_registry)?
         })
     };
     build().map_err(|error: CliError| error.about(&subject))
@@ -190,7 +190,8 @@ fn cluster_config(
     properties: Properties,
     options: &Connect,
     names_registry: bool,
-) -> ClusterConfig {
+) -> Result<ClusterConfig, CliError> {
+    logbus_records::Mask::try_from_properties(&properties).map_err(CliError::usage)?;
     let registry_url = properties.get(registry::URL_CONFIG).filter(|_| names_registry).map(str::to_owned);
     let mut config = ClusterConfig {
         properties,
@@ -201,7 +202,7 @@ fn cluster_config(
     if let Some(url) = registry_url {
         config.suggest_registry(&url);
     }
-    config
+    Ok(config)
 }
 
 fn is_name_char(c: char) -> bool {

@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use crate::configs::parse_pair;
 use logbus_cli_common::terminal;
 use logbus_client::{ClientError, PartitionRecords};
-use logbus_records::{Decoder, Query};
+use logbus_records::{Decoder, FieldCondition, Literal, Query};
 
 /// The size of a poll from which a second thread saves more time than it costs.
 const MIN_PARALLEL_BYTES: usize = 256 << 10;
@@ -27,13 +27,13 @@ pub struct Conditions {
     grep: Vec<regex::bytes::Regex>,
     /// Only records whose value has this field, such as customer.id=7 or items[0].sku=A1; may be repeated
     #[arg(long = "field", value_name = "PATH=VALUE", value_parser = Query::field, help_heading = "Search")]
-    fields: Vec<(String, String)>,
+    fields: Vec<FieldCondition>,
 }
 
 impl Conditions {
     pub fn query(&self) -> Query {
         Query {
-            key: self.key.clone(),
+            key: self.key.as_deref().map(Literal::new),
             headers: self.headers.clone(),
             patterns: self.grep.clone(),
             fields: self.fields.clone(),

@@ -74,6 +74,7 @@ impl SaveOptions {
         // Report an invalid configuration now, instead of when the profile is first used.
         ClientConfig::from_properties(None, &properties)?;
         ConnectClient::from_properties(None, &properties)?;
+        logbus_records::Mask::try_from_properties(&properties).map_err(CliError::usage)?;
         Profiles::of_user()?.save(name, &properties, self.force)?;
         print_out(&format!("saved profile {name}\n"))?;
         Ok(Exit::Done)

@@ -87,9 +87,10 @@ impl PageRecord {
             (record.key.map(|key| decode(Part::Key, key)), record.value.map(|value| decode(Part::Value, value)));
         let (mut headers, mut left) = (Vec::new(), limits.field_bytes);
         for header in record.headers {
-            let content =
-                |value| Content { bytes: decoder.mask().header(header.key, value), encoding: Encoding::Plain };
-            let value = header.value.map(|value| Field::new(content(value), value.len(), left));
+            let value = header.value.map(|value| {
+                let shown = decoder.mask().apply_to_header(header.key, value);
+                Field::new(Content { bytes: &shown, encoding: Encoding::Plain }, value.len(), left)
+            });
             left -= value.as_ref().map_or(0, |value| value.bytes.len());
             headers.push((String::from_utf8_lossy(header.key).into_owned(), value));
         }

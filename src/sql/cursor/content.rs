@@ -159,7 +159,8 @@ pub fn headers_json(headers: Headers<'_>, mask: &Mask, out: &mut Vec<u8>) {
         out.extend((index > 0).then_some(b','));
         Value::Text(String::from_utf8_lossy(header.key)).write_json(ColumnType::Text, out);
         out.push(b':');
-        let value = header.value.map_or(Value::Null, |value| Value::from_bytes(mask.header(header.key, value)));
+        let shown = header.value.map(|value| mask.apply_to_header(header.key, value));
+        let value = shown.as_deref().map_or(Value::Null, Value::from_bytes);
         value.write_json(ColumnType::Text, out);
     }
     out.push(b'}');

@@ -188,3 +188,63 @@ fn top_decodes_and_searches_records() {
     top.press("Escape");
     top.wait_for_text("order-8");
 }
+
+#[test]
+fn a_search_reports_what_it_could_not_compare() {
+    let sandbox = Sandbox::new();
+    sandbox.add_orders();
+    let search =
+        |code, field: &str| sandbox.exits(code, &format!("consume orders --schema-registry @R --field {field}"));
+    assert_eq!(search(0, "id=99 --field to=Rome").out, "");
+    assert!(search(4, "id=99 --field too=Rome").err.contains("none of the searched values has the field too"));
+    assert!(search(4, "id=seven").err.contains("`seven` is not valid for the type of the field id"));
+    sandbox.feed(0, "produce orders --input-format json", r#"{"value_hex":"0000000000000000010e0278"}"#);
+    let partial = search(4, "id=7");
+    assert!(partial.out.lines().count() == 1 && partial.err.contains("because 1 of"), "{}", partial.err);
+}
+
+#[test]
+fn keys_that_look_like_schema_ids_do_not_stop_values_from_being_decoded() {
+    let sandbox = Sandbox::new();
+    sandbox.out("topics create t -p 1");
+    sandbox.out("schemas register t-value -f v1.avsc");
+    let keys = (1000..1210_u64).map(|id| json!({"key_hex": format!("{:016x}", id << 24), "value": "text"}));
+    let values = ["00000000010e0278", "00000000630e0278"].map(|hex| json!({"value_hex": hex}));
+    let input: Vec<String> = keys.chain(values).map(|line| line.to_string()).collect();
+    sandbox.feed(0, "produce t --input-format json", &input.join("\n"));
+    let ran = sandbox.exits(0, "consume t --from-beginning --until end -f json --schema-registry @R");
+    assert_eq!(lines(&ran.out)[210]["value"], json!({"id": 7, "to": "x"}));
+    assert!(ran.err.contains("cannot decode a value (schema 99)"), "{}", ran.err);
+}
+
+#[test]
+fn a_replay_encodes_with_the_schema_of_the_topics_context() {
+    let sandbox = Sandbox::new();
+    for (subject, names) in [("other-value", ["lat", "lon"]), (":.eu:pos-value", ["lon", "lat"])] {
+        let fields = names.map(|name| json!({"name": name, "type": "int"}));
+        sandbox.write("t.avsc", &json!({"type": "record", "name": "T", "fields": fields}).to_string());
+        sandbox.out(&format!("schemas register {subject} -f t.avsc"));
+    }
+    let value = "{\"lon\":13,\"lat\":52}\n";
+    sandbox.feed(0, "produce pos --schema-registry @R --subject :.eu:pos-value", value);
+    let dump = sandbox.consume("pos", "--schema-registry @R -f json");
+    sandbox.feed(0, "produce pos --schema-registry @R --input-format json", &dump);
+    assert_eq!(sandbox.consume("pos", "--schema-registry @R"), value.repeat(2));
+}
+
+#[test]
+fn the_size_limit_of_a_rest_page_counts_decoded_records() {
+    let sandbox = Sandbox::new();
+    let item = json!({"type": "record", "name": "Item", "fields": [{"name": "n".repeat(1000), "type": "null"}]});
+    sandbox.write("wide.avsc", &json!({"type": "array", "items": item}).to_string());
+    sandbox.out("topics create t -p 1");
+    sandbox.out("schemas register t-value -f wide.avsc");
+    // Each record has 1,000 items in 8 bytes, and decodes to 1 MB.
+    sandbox.feed(0, "produce t --input-format json", &"{\"value_hex\":\"0000000001d00f00\"}\n".repeat(12));
+    let records = format!("{}/topics/t/partitions/0/records", cluster(&sandbox.broker));
+    let page = get(&sandbox.broker, &records).json();
+    assert_eq!(page["data"].as_array().unwrap().len(), 9);
+    let (_, next) = page["metadata"]["next"].as_str().unwrap().split_once('?').unwrap();
+    let rest = get(&sandbox.broker, &format!("{records}?{next}")).json();
+    assert_eq!((&rest["data"][0]["offset"], &rest["metadata"]["next"]), (&json!(9), &Value::Null));
+}

@@ -1,0 +1,141 @@
+//! Compares what the user typed with a value, in the type of that value.
+
+use jiff::Timestamp;
+use jiff::civil::{Date, DateTime, Time};
+use jiff::fmt::temporal::Pieces;
+use logbus_schema::{MAX_DEPTH, Tag};
+use serde_json::Value;
+
+use crate::json::{Level, level};
+use crate::value::TypedValue;
+
+/// The result of a comparison. The result for several values is their maximum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Comparison {
+    /// There is no value.
+    Absent = 1,
+    /// The value is null or an empty array, so its type is unknown.
+    Empty,
+    /// The literal is not valid for the value's type.
+    WrongType,
+    Different,
+    Equal,
+}
+
+/// The text of a condition, parsed once as each type for which it is valid.
+#[derive(Clone, Debug)]
+pub struct Literal {
+    text: String,
+    number: Option<Number>,
+    json: Option<Value>,
+    timestamp: Option<Timestamp>,
+    local: Option<DateTime>,
+    date: Option<Date>,
+    time: Option<Time>,
+}
+
+impl Literal {
+    /// Parses a string without its quotes, or any other value as JSON.
+    pub fn new(text: &str) -> Literal {
+        // jiff's civil types would drop an offset, a date or a time that they do not need.
+        let civil = Pieces::parse(text).ok().filter(|pieces| pieces.offset().is_none());
+        let is_time = text.contains(':') && text.bytes().all(|byte| matches!(byte, b'0'..=b':' | b'.'));
+        Literal {
+            text: text.to_owned(),
+            number: Number::parse(text),
+            json: serde_json::from_str(text).ok(),
+            timestamp: text.parse().ok(),
+            local: civil.as_ref().and_then(|pieces| Some(pieces.date().to_datetime(pieces.time()?))),
+            date: civil.filter(|pieces| pieces.time().is_none()).map(|pieces| pieces.date()),
+            time: text.parse().ok().filter(|_| is_time),
+        }
+    }
+
+    /// Returns the text as it was typed.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Compares with a value and, if it is an array, with its items.
+    pub(crate) fn compare_any(&self, value: TypedValue<'_>, depth: usize) -> Comparison {
+        let inner = value.wrapped().unwrap_or(value);
+        let whole = self.compare(value);
+        let is_array = inner.json().starts_with('[') && depth < MAX_DEPTH;
+        let Some(Level::Array(items)) = is_array.then(|| level(inner.json())).flatten() else { return whole };
+        let whole = if whole == Comparison::WrongType { Comparison::Empty } else { whole };
+        items.iter().map(|item| self.compare_any(inner.child(item), depth + 1)).fold(whole, Ord::max)
+    }
+
+    /// Compares with a whole value.
+    pub(crate) fn compare(&self, value: TypedValue<'_>) -> Comparison {
+        let own = match value.json() {
+            json if json == self.text => return Comparison::Equal,
+            "null" => Comparison::Empty,
+            _ => match self.equals(value) {
+                Some(true) => Comparison::Equal,
+                None if self.text != "null" => Comparison::WrongType,
+                _ => Comparison::Different,
+            },
+        };
+        value.wrapped().map_or(own, |inner| own.max(self.compare(inner)))
+    }
+
+    /// Returns `None` if the literal is not valid for the value's type.
+    fn equals(&self, value: TypedValue<'_>) -> Option<bool> {
+        let json = value.json();
+        Some(match json.bytes().next()? {
+            b'"' if json.contains('\\') => serde_json::from_str::<String>(json).is_ok_and(|text| text == self.text),
+            b'"' => match (json.get(1..json.len() - 1)?, value.tag()) {
+                (text, _) if text == self.text => true,
+                (text, Some(Tag::Decimal)) => self.number.as_ref()?.equals(text),
+                (text, Some(Tag::Timestamp)) => Some(self.timestamp?) == text.parse().ok(),
+                (text, Some(Tag::LocalTimestamp)) => Some(self.local?) == text.parse().ok(),
+                (text, Some(Tag::Date)) => Some(self.date?) == text.parse().ok(),
+                (text, Some(Tag::Time)) => Some(self.time?) == text.parse().ok(),
+                _ => false,
+            },
+            b'{' | b'[' => {
+                let wanted = self.json.as_ref().filter(|wanted| wanted.is_object() || wanted.is_array())?;
+                serde_json::from_str::<Value>(json).is_ok_and(|found| found == *wanted)
+            }
+            _ if matches!(json, "true" | "false") => self.json.as_ref()?.as_bool()? == (json == "true"),
+            b'-' | b'0'..=b'9' if !matches!(self.text.as_str(), "NaN" | "Infinity" | "-Infinity") => {
+                self.number.as_ref()?.equals(json)
+            }
+            _ => false,
+        })
+    }
+}
+
+/// An exact number of any size: 0.`digits` times ten to the power of `exponent`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Number {
+    is_negative: bool,
+    /// Without leading or trailing zeros.
+    digits: String,
+    exponent: i64,
+}
+
+impl Number {
+    fn parse(text: &str) -> Option<Number> {
+        let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+        let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let all = [whole, fraction].concat();
+        if all.is_empty() || !all.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+        let digits = all.trim_start_matches('0');
+        let exponent = i64::from(exponent.parse::<i32>().ok()?) + digits.len() as i64 - fraction.len() as i64;
+        Some(match digits.trim_end_matches('0') {
+            "" => Number::default(),
+            digits => Number { is_negative: text.starts_with('-'), digits: digits.to_owned(), exponent },
+        })
+    }
+
+    fn equals(&self, text: &str) -> bool {
+        // Most numbers differ in their digits, which can be checked without allocating.
+        let digits = text.bytes().filter(u8::is_ascii_digit).skip_while(|digit| *digit == b'0');
+        digits.take(self.digits.len()).eq(self.digits.bytes()) && Number::parse(text).as_ref() == Some(self)
+    }
+}
