@@ -56,6 +56,12 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// Returns the key that sorts the most urgent finding first. A disk with space left has not broken anything yet.
+    pub fn urgency(&self) -> (Severity, bool) {
+        let full = f64::from(logbus_ops::log_dirs::FULL_PERCENT);
+        (self.severity, matches!(self.evidence, Evidence::Disk { used_percent, .. } if used_percent < full))
+    }
+
     /// Creates a finding without effects or evidence.
     pub fn new(kind: Kind, subject: Subject, severity: Severity, cause: String, next: impl Into<String>) -> Finding {
         let id = FindingId { kind, subject };

@@ -72,12 +72,6 @@ pub const fn is_stalled(condition: Condition) -> Option<bool> {
 }
 
 impl Finding {
-    /// Returns the key that sorts the most urgent finding first. A disk with space left has not broken anything yet.
-    pub fn urgency(&self) -> (Severity, bool) {
-        let full = f64::from(logbus_ops::log_dirs::FULL_PERCENT);
-        (self.severity, matches!(self.evidence, Evidence::Disk { used_percent, .. } if used_percent < full))
-    }
-
     /// Returns the time until the forecast event, if this finding is a forecast.
     pub const fn forecast_ms(&self) -> Option<i64> {
         match &self.evidence {
