@@ -15,7 +15,7 @@ use crate::actions::ActionRunner;
 use crate::clusters::ManagedCluster;
 use crate::http::server::{self, Limits};
 use crate::metrics::MetricsSource;
-use crate::queries::QueryRunner;
+use crate::queries::{QueryLimits, QueryRunner};
 use crate::{AllowedHosts, ClusterConfig, PublicUrl, TlsProvider, router};
 
 /// The configuration of a daemon.
@@ -43,6 +43,8 @@ pub struct DaemonConfig {
     pub offers_actions: bool,
     /// Replaces the console's built-in actions.
     pub actions: Option<Arc<dyn ActionRunner>>,
+    /// The limits of SQL queries.
+    pub queries: QueryLimits,
 }
 
 impl DaemonConfig {
@@ -75,7 +77,7 @@ impl Daemon {
     pub fn new(config: DaemonConfig) -> Daemon {
         let clusters = config.clusters.iter().cloned().map(ManagedCluster::new).collect();
         let sessions = Sessions::new(config.session_lifetime);
-        let (denial_limiter, queries) = (DenialLimiter::default(), QueryRunner::new());
+        let (denial_limiter, queries) = (DenialLimiter::default(), QueryRunner::new(config.queries));
         Daemon(Arc::new(Shared {
             config,
             clusters,

@@ -27,4 +27,6 @@ pub use http::allowed_hosts::AllowedHosts;
 pub use http::listen::{ConnectionInfo, TlsProvider};
 pub use http::public_url::PublicUrl;
 pub use http::tls_files::{KeySource, TlsFiles};
+#[doc(hidden)]
+pub use queries::QueryLimits;
 pub use rest::openapi::document;

@@ -18,11 +18,6 @@ use logbus_sql::{Control, Engine, Limits, SqlError, Summary};
 
 /// Maximum running time. Even with the waits below, it ends before the request timeout, so the error names the cause.
 pub(crate) const MAX_TIME: Duration = Duration::from_secs(25);
-const MAX_SCANNED_BYTES: u64 = 1 << 30;
-/// Maximum size of SQLite's heap, which all statements share.
-const MAX_MEMORY_BYTES: u64 = 256 << 20;
-/// Maximum number of running statements. Each can keep a core busy.
-const MAX_RUNNING: usize = 4;
 /// Maximum time that a statement waits for another one to end.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Extra time that a statement gets to notice its time limit. SQLite cannot interrupt a function call.
@@ -31,6 +26,34 @@ const GRACE_PERIOD: Duration = Duration::from_secs(1);
 const MAX_STATEMENT_BYTES: usize = 32 << 10;
 /// SQLite compiles nested queries by recursion, and a stack overflow would end the process.
 const STACK_BYTES: usize = 16 << 20;
+
+/// The limits of a daemon's SQL queries.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct QueryLimits {
+    /// Whether the daemon runs queries at all.
+    pub is_enabled: bool,
+    /// Maximum running time. The default is also the highest value that has an effect.
+    pub timeout: Duration,
+    /// Maximum size of the batches that a statement scans, after decompression.
+    pub max_scanned_bytes: u64,
+    /// Maximum size of SQLite's heap, which all statements share.
+    pub max_memory_bytes: u64,
+    /// Maximum number of running statements. Each can keep a core busy.
+    pub max_running: u16,
+}
+
+impl Default for QueryLimits {
+    fn default() -> QueryLimits {
+        QueryLimits {
+            is_enabled: true,
+            timeout: MAX_TIME,
+            max_scanned_bytes: 1 << 30,
+            max_memory_bytes: 256 << 20,
+            max_running: 4,
+        }
+    }
+}
 
 /// A statement, with the options of its caller.
 pub(crate) struct Query {
@@ -42,6 +65,7 @@ pub(crate) struct Query {
 
 /// Runs the statements of one daemon.
 pub(crate) struct QueryRunner {
+    limits: QueryLimits,
     slots: Arc<Semaphore>,
     is_stopping: watch::Sender<bool>,
 }
@@ -57,8 +81,12 @@ impl Drop for CancelOnDrop {
 }
 
 impl QueryRunner {
-    pub(crate) fn new() -> QueryRunner {
-        QueryRunner { slots: Arc::new(Semaphore::new(MAX_RUNNING)), is_stopping: watch::Sender::new(false) }
+    pub(crate) fn new(limits: QueryLimits) -> QueryRunner {
+        QueryRunner {
+            limits,
+            slots: Arc::new(Semaphore::new(limits.max_running.into())),
+            is_stopping: watch::Sender::new(false),
+        }
     }
 
     /// Cancels all statements, so that they do not delay a shutdown.
@@ -68,11 +96,18 @@ impl QueryRunner {
 
     /// Runs a statement with the caller's Kafka client and field masks.
     pub(crate) async fn run(&self, caller: &ClusterContext, query: Query) -> ApiResult<(JsonRows, Summary)> {
+        if !self.limits.is_enabled {
+            return Err(Problem::forbidden("SQL queries are turned off on this daemon").with_hint("use `logbus sql`"));
+        }
         if query.statement.len() > MAX_STATEMENT_BYTES {
             let message = format!("the statement is longer than {} KiB", MAX_STATEMENT_BYTES >> 10);
             return Err(Problem::bad_request(message).with_hint("run it with `logbus sql -f FILE`"));
         }
-        let limits = Limits { time: query.timeout, scanned_bytes: MAX_SCANNED_BYTES, memory_bytes: MAX_MEMORY_BYTES };
+        let limits = Limits {
+            time: query.timeout.min(self.limits.timeout),
+            scanned_bytes: self.limits.max_scanned_bytes,
+            memory_bytes: self.limits.max_memory_bytes,
+        };
         let engine = Engine {
             cluster: caller.cluster.clone(),
             decoder: caller.decoder()?,
@@ -106,7 +141,8 @@ impl QueryRunner {
     async fn acquire_slot(&self) -> ApiResult<OwnedSemaphorePermit> {
         let acquired = tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(&self.slots).acquire_owned()).await;
         acquired.ok().and_then(Result::ok).ok_or_else(|| {
-            let message = format!("the daemon is already running {MAX_RUNNING} queries, which is its limit");
+            let message =
+                format!("the daemon is already running as many queries as it allows ({})", self.limits.max_running);
             Problem::new(StatusCode::TOO_MANY_REQUESTS, 429, message).with_hint("retry later, or use `logbus sql`")
         })
     }

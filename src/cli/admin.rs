@@ -3,6 +3,7 @@
 mod access;
 mod clusters;
 mod config;
+mod queries;
 mod secret;
 
 use std::io::Write as _;
@@ -17,6 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use self::access::{AccessArgs, Exposure};
 use self::clusters::ClusterArgs;
 use self::config::{Config, TlsSection};
+use self::queries::QueryArgs;
 use super::broker::{LogFormat, admin_url, bind_registry, log, notify_service_manager};
 use super::error::{CliError, Exit};
 use logbus_admin::access::{AuditFile, AuditSink};
@@ -74,6 +76,8 @@ pub struct Args {
     /// Append a JSON line for every change, denial and sign-in to this file [default: the log]
     #[arg(long, value_name = "FILE", help_heading = "Access")]
     audit_file: Option<PathBuf>,
+    #[command(flatten)]
+    queries: QueryArgs,
 }
 
 impl Args {
@@ -96,6 +100,7 @@ impl Args {
         let (external_url, prefix) = (self.external_url.or(file.external_url), self.path_prefix.or(file.path_prefix));
         let public_url = PublicUrl::new(external_url.as_deref(), prefix.as_deref()).map_err(CliError::usage)?;
         let exporters = exporters(self.exporters.or(file.exporters))?;
+        let queries = self.queries.resolve(file.queries)?;
         let tls = self.tls_certificate.map(|certificate| TlsSection {
             certificate: Some(certificate),
             key: self.tls_key,
@@ -131,6 +136,7 @@ impl Args {
             offers_actions: true,
             actions: None,
             node_metrics: None,
+            queries,
         };
         Ok((listen, registry, config))
     }

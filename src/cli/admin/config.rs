@@ -34,6 +34,17 @@ pub(super) struct Config {
     pub(super) exporters: Option<Vec<String>>,
     pub(super) clusters: Vec<ClusterSection>,
     pub(super) access: AccessSection,
+    pub(super) queries: QuerySection,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct QuerySection {
+    pub(super) enabled: Option<bool>,
+    pub(super) timeout: Option<String>,
+    pub(super) max_scan: Option<String>,
+    pub(super) max_memory: Option<String>,
+    pub(super) max_running: Option<u16>,
 }
 
 #[derive(Default, Deserialize)]
