@@ -162,6 +162,22 @@ impl Decoder {
         Some((schema, message.unwrap_or(vec![0])))
     }
 
+    /// Returns the error with which schema lookups currently fail. While there is one, undecodable data may be valid.
+    #[doc(hidden)]
+    pub fn registry_error(&self) -> Option<RegistryError> {
+        self.schemas.as_ref()?.outage()
+    }
+
+    /// Forgets that error and its warning, so that the next lookup goes to the registry.
+    #[doc(hidden)]
+    pub fn retry_registry(&self) {
+        if let Some(error) = self.schemas.as_ref().and_then(Schemas::take_outage) {
+            let (reason, mut warnings) = (error.to_string(), self.warnings.lock());
+            warnings.causes.remove(&reason);
+            warnings.unread.retain(|warning| !warning.ends_with(&reason));
+        }
+    }
+
     /// Returns how often decoding has failed.
     pub fn failures(&self) -> u64 {
         self.warnings.lock().count

@@ -34,7 +34,7 @@ struct Failures {
     /// For keys and for values. Many integer keys look like schema IDs, and must not use up the lookups of values.
     by_id: [HashMap<SchemaId, String>; 2],
     /// The error that any lookup would have.
-    outage: Option<String>,
+    outage: Option<RegistryError>,
 }
 
 impl Schemas {
@@ -55,8 +55,9 @@ impl Schemas {
         if failures.since.is_some_and(|since| since.elapsed() >= RETRY_AFTER) {
             *failures = Failures::default();
         }
-        if let Some(reason) = failures.by_id[part as usize].get(&id).or(failures.outage.as_ref()) {
-            return Err(reason.clone());
+        let of_id = failures.by_id[part as usize].get(&id).cloned();
+        if let Some(reason) = of_id.or_else(|| Some(failures.outage.as_ref()?.to_string())) {
+            return Err(reason);
         }
         if failures.by_id[part as usize].len() >= MAX_FAILURES {
             return Err(format!("{MAX_FAILURES} schema IDs were not found, so no more are looked up for now"));
@@ -68,12 +69,24 @@ impl Schemas {
         failures.since.get_or_insert_with(Instant::now);
         let reason = error.to_string();
         match error {
+            // A timeout or a rate limit says nothing about the ID.
+            RegistryError::Refused { status: 408 | 429, .. } => failures.outage = Some(error),
             RegistryError::Invalid(_) | RegistryError::Refused { status: ..500, .. } => {
                 failures.by_id[part as usize].insert(id, reason.clone());
             }
-            _ => failures.outage = Some(reason.clone()),
+            _ => failures.outage = Some(error),
         }
         Err(reason)
+    }
+
+    /// Returns the error with which all lookups currently fail.
+    pub fn outage(&self) -> Option<RegistryError> {
+        self.failures.lock().outage.clone()
+    }
+
+    /// Takes that error, so that the next lookup goes to the registry.
+    pub fn take_outage(&self) -> Option<RegistryError> {
+        self.failures.lock().outage.take()
     }
 
     fn insert(&self, topic: &str, id: SchemaId, schema: Schema) -> Arc<Schema> {

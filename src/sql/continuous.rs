@@ -49,7 +49,7 @@ pub struct FollowOptions {
 
 impl Engine {
     /// Runs a `SELECT` or `INSERT` over records as they arrive, until it is cancelled. It waits for an unavailable
-    /// cluster.
+    /// cluster or Schema Registry.
     ///
     /// # Errors
     /// [`SqlError`] if the statement cannot run continuously, or a newer instance with the same name has fenced it.
@@ -84,6 +84,7 @@ impl Engine {
         let columns = database.prepare(&query.sql)?.columns();
         let job = target.map(|(name, target)| Job::new(table, name, &target, &columns, options)).transpose()?;
         let is_from_start = job.is_some() || options.from_beginning || bounds.has_start();
+        execution.warning_sink.get_or_init(|| sink.warning_sink());
         let mut pipeline = Pipeline {
             execution: &execution,
             poller: Poller::new(table, bounds, is_from_start, options.idle_timeout)?,

@@ -175,19 +175,21 @@ impl<'a> Copy<'a> {
     /// Inserts the records within `bounds`. For `latest`, it skips those without a key.
     fn load(&mut self, bounds: &Bounds) -> Result<()> {
         let key_hash = self.table.columns.iter().position(|column| column.source == columns::Source::KeyHash);
-        self.load_if(bounds, &mut |cursor| key_hash.is_none_or(|index| cursor.column(index) != Value::Null))
+        self.load_if(bounds, &mut |cursor| key_hash.map_or(Ok(true), |index| Ok(cursor.column(index)? != Value::Null)))
     }
 
     /// Inserts the records for which `keep` returns true.
-    pub fn load_if(&mut self, bounds: &Bounds, keep: &mut dyn FnMut(&mut Cursor<'_>) -> bool) -> Result<()> {
+    pub fn load_if(&mut self, bounds: &Bounds, keep: &mut dyn FnMut(&mut Cursor<'_>) -> Result<bool>) -> Result<()> {
         let mut cursor = Cursor::open(self.table, bounds, self.used)?;
         let indexes: Vec<usize> = self.table.columns_in(self.used).map(|(index, _)| index).collect();
         self.database.trusted(|connection| {
             let mut insert = connection.prepare(&self.insert)?;
-            while cursor.advance().map_err(|error| self.table.execution.abort(error))? {
-                if keep(&mut cursor) {
+            let abort = |error| self.table.execution.abort(error);
+            while cursor.advance().map_err(abort)? {
+                if keep(&mut cursor).map_err(abort)? {
                     for (parameter, index) in (1..).zip(&indexes) {
-                        insert.raw_bind_parameter::<usize, _>(parameter, ValueRef::from(&cursor.column(*index)))?;
+                        let value = cursor.column(*index).map_err(abort)?;
+                        insert.raw_bind_parameter::<usize, _>(parameter, ValueRef::from(&value))?;
                     }
                     insert.raw_execute()?;
                 }

@@ -161,33 +161,33 @@ impl<'a> Cursor<'a> {
     }
 
     /// Returns the event time of the current record.
-    pub fn event_time(&mut self) -> Option<i64> {
-        self.column(self.table.time_column).as_time()
+    pub fn event_time(&mut self) -> Result<Option<i64>> {
+        Ok(self.column(self.table.time_column)?.as_time())
     }
 
     /// Returns a column of the current record.
-    pub fn column(&mut self, index: usize) -> Value<'_> {
-        let Some(column) = self.table.columns.get(index) else { return Value::Null };
+    pub fn column(&mut self, index: usize) -> Result<Value<'_>> {
+        let Some(column) = self.table.columns.get(index) else { return Ok(Value::Null) };
         if let (Source::WindowStart | Source::WindowEnd, Some(tumble)) = (&column.source, self.table.tumble()) {
             let shift = if column.source == Source::WindowEnd { tumble.size_ms } else { 0 };
-            return self
-                .event_time()
-                .map_or(Value::Null, |time| Value::Integer(tumble.window_start(time).saturating_add(shift)));
+            return Ok(self
+                .event_time()?
+                .map_or(Value::Null, |time| Value::Integer(tumble.window_start(time).saturating_add(shift))));
         }
         let Some((partition, record)) = self.batch.as_ref().and_then(|batch| Some((batch.partition, batch.record()?)))
         else {
-            return Value::Null;
+            return Ok(Value::Null);
         };
-        match &column.source {
+        Ok(match &column.source {
             Source::Partition => Value::Integer(partition.into()),
             Source::Offset => Value::Integer(record.offset.0),
             // Records of magic 0 have no timestamp.
             Source::Timestamp if record.timestamp.0 == -1 => Value::Null,
             Source::Timestamp => Value::Integer(record.timestamp.0),
             Source::IsTombstone => Value::Integer(record.value.is_none().into()),
-            Source::Key => self.contents.key(partition, &record),
-            Source::Value => self.contents.value(partition, &record),
-            Source::Field(_) => self.contents.field(partition, &record, index),
+            Source::Key => self.contents.key(partition, &record)?,
+            Source::Value => self.contents.value(partition, &record)?,
+            Source::Field(_) => self.contents.field(partition, &record, index)?,
             Source::Headers => {
                 headers_json(record.headers, self.table.execution.engine.decoder.mask(), &mut self.scratch);
                 Value::from_bytes(&self.scratch)
@@ -199,7 +199,7 @@ impl<'a> Cursor<'a> {
                 Value::Blob(&self.scratch)
             }
             Source::KeyHash | Source::WindowStart | Source::WindowEnd => Value::Null,
-        }
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, Statement, params_from_iter};
 
+use crate::columns::Source;
 use crate::error::sqlite_message;
 use crate::execution::{Execution, MAX_VALUE_BYTES};
 use crate::snapshot::{Snapshot, find_topic, require_topic};
@@ -17,7 +18,10 @@ use crate::statement::Query;
 use crate::table::{Input, TopicTable};
 use crate::table_ref::{ClusterTable, TableRef, View};
 use crate::tokens::{Kind, quote_name, tokenize};
-use crate::{ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, slow_functions, vtab};
+use crate::{
+    ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, hidden_fields, registry_outage,
+    slow_functions, vtab,
+};
 
 /// Size of each page cache and sort buffer, in KiB. More data goes to temporary files.
 const CACHE_KIB: u32 = 32_000;
@@ -58,7 +62,24 @@ impl Database {
                 _ => return Err(database.explain_error(&query.sql, error)),
             }
         }
+        database.check_columns(&query.sql)?;
         Ok(database)
+    }
+
+    /// Reports the columns of a prepared statement that may not be what the user means.
+    fn check_columns(&self, sql: &str) -> Result<()> {
+        let (tokens, mut warnings) = (tokenize(sql), BTreeSet::new());
+        for table in &self.tables {
+            let used = table.used();
+            let reads_values =
+                table.columns_in(used).any(|(_, column)| matches!(column.source, Source::Value | Source::Field(_)));
+            if let Some(error) = table.schema.registry_error.clone().filter(|_| reads_values) {
+                registry_outage::report(&self.execution, error)?;
+            }
+            warnings.extend(hidden_fields::warnings(&table.snapshot.topic, &table.columns, used, &tokens));
+        }
+        self.execution.update(|tally| tally.notes.extend(warnings));
+        Ok(())
     }
 
     fn add_topic(&mut self, name: &str, topic: &str, view: View) -> Result<()> {
@@ -94,6 +115,10 @@ impl Database {
             SqlError::Failed { message, .. } => message,
             other => return other,
         };
+        let registry_error = self.tables.iter().find_map(|table| table.schema.registry_error.clone());
+        if let Some(error) = registry_error.filter(|_| message.starts_with("no such column")) {
+            return registry_outage::failure(&self.execution, error);
+        }
         let tokens = tokenize(sql);
         let has = |word| tokens.iter().any(|token| token.is(word));
         let hint = if let Some(topic) = message.strip_prefix("no such table: ") {
@@ -167,7 +192,9 @@ fn connect(execution: &Arc<Execution>, is_trusted: Arc<AtomicBool>) -> rusqlite:
 fn is_read_only(action: &AuthAction<'_>) -> bool {
     match action {
         // These exist only if SQLite was built without the flags in .cargo/config.toml.
-        AuthAction::Function { function_name } => !matches!(*function_name, "load_extension" | "fts3_tokenizer"),
+        AuthAction::Function { function_name } => {
+            !["load_extension", "fts", "rtree"].iter().any(|prefix| function_name.starts_with(prefix))
+        }
         action => matches!(action, AuthAction::Select | AuthAction::Read { .. } | AuthAction::Recursive),
     }
 }

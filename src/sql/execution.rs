@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::runtime::Handle;
 
-use crate::{Result, SqlError};
+use crate::{Result, SqlError, WarningSink};
 use logbus_client::Cluster;
 use logbus_model::{format, plural};
 use logbus_records::Decoder;
@@ -46,7 +46,8 @@ pub struct Limits {
     pub time: Duration,
     /// Maximum size of the scanned batches, after decompression.
     pub scanned_bytes: u64,
-    /// Maximum size of SQLite's heap. All statements of the process share it, and it cannot be raised again.
+    /// Maximum size of SQLite's heap. All statements of the process share it, and it cannot be raised again. They
+    /// also share a quarter as much for patterns and percentiles.
     pub memory_bytes: u64,
 }
 
@@ -104,7 +105,7 @@ pub struct Summary {
     pub scanned_bytes: u64,
     /// Number of records whose key or value was needed and could not be decoded.
     pub undecodable_records: u64,
-    /// Number of records that a continuous query dropped, because their window was closed or they had no event time.
+    /// Number of records that a continuous query dropped, because of a closed window or an unusable event time.
     pub late_records: u64,
     /// The parts of the cluster that the result lacks, each with the reason.
     pub missing: Vec<String>,
@@ -125,6 +126,10 @@ pub(crate) struct Tally {
     /// Number of offsets that retention deleted before they were read.
     pub deleted: u64,
     pub late: u64,
+    /// Number of records that were dropped, because their event time was too far in the future.
+    pub future: u64,
+    /// The position and event time of the first of them.
+    pub first_future: Option<String>,
     pub notes: Vec<String>,
     missing: BTreeMap<String, String>,
 }
@@ -154,6 +159,12 @@ impl Tally {
                 count(self.late, "late record")
             ));
         }
+        if let Some(first) = &self.first_future {
+            warnings.push(format!(
+                "dropped {} with an event time further in the future than tumble's max_ahead; the first is {first}",
+                count(self.future, "record")
+            ));
+        }
         warnings
     }
 }
@@ -162,6 +173,8 @@ impl Tally {
 pub(crate) struct Execution {
     pub engine: Engine,
     pub control: Arc<Control>,
+    /// Set once a continuous query has started.
+    pub warning_sink: OnceLock<WarningSink>,
     started: Instant,
     tally: Mutex<Tally>,
     /// The error behind a failed callback, because SQLite passes on only text.
@@ -171,9 +184,12 @@ pub(crate) struct Execution {
 impl Execution {
     pub fn new(engine: &Engine, control: &Arc<Control>) -> Arc<Execution> {
         let (engine, control) = (engine.clone(), Arc::clone(control));
+        // An earlier statement of the same shell may have seen an outage.
+        engine.decoder.retry_registry();
         Arc::new(Execution {
             engine,
             control,
+            warning_sink: OnceLock::new(),
             started: Instant::now(),
             tally: Mutex::default(),
             failure: Mutex::default(),
@@ -266,7 +282,7 @@ impl Execution {
             scanned_records: self.control.records.load(Relaxed),
             scanned_bytes: self.control.bytes.load(Relaxed),
             undecodable_records: tally.undecodable,
-            late_records: tally.late,
+            late_records: tally.late + tally.future,
             missing: tally.missing.iter().map(|(subject, reason)| format!("{subject}: {reason}")).collect(),
             warnings: tally.warnings(),
             took_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),

@@ -1,8 +1,11 @@
 //! The SQL functions that logbus adds to SQLite, or replaces.
 
+mod math;
+mod percentile;
+mod regexp;
+
 use std::sync::Arc;
 
-use regex::bytes::Regex;
 use rusqlite::Connection;
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value as SqliteValue, ValueRef};
@@ -27,12 +30,16 @@ pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite
             Ok((value.into(), is_json.then_some(JSON_SUBTYPE)))
         })?;
     }
-    connection.create_scalar_function("regexp", 2, flags, |context| {
-        let (ValueRef::Text(text) | ValueRef::Blob(text)) = context.get_raw(1) else { return Ok(None) };
-        let compile =
-            |pattern: ValueRef<'_>| Regex::new(pattern.as_str().map_err(|e| e.to_string())?).map_err(|e| e.to_string());
-        Ok(Some(context.get_or_create_aux(0, compile)?.is_match(text)))
-    })?;
+    regexp::register(connection, flags, Arc::clone(execution))?;
+    // SQLite has these only with build flags, which `cargo install --git` and dependent crates do not set.
+    math::register(connection, flags)?;
+    let for_errors = Arc::clone(execution);
+    percentile::register(
+        connection,
+        flags,
+        execution.engine.limits,
+        &(Arc::new(move |error| for_errors.abort(error)) as _),
+    )?;
     connection.create_scalar_function("epoch_ms", 1, flags, |context| Ok(Value::from(context.get_raw(0)).as_time()))?;
     connection.create_scalar_function("iso_time", 1, flags, |context| {
         Ok(Value::from(context.get_raw(0)).as_time().map(rfc3339))
@@ -56,4 +63,84 @@ fn extract<'a>(context: &'a Context<'_>, execution: &Execution) -> rusqlite::Res
         execution.update(|tally| tally.not_json += 1);
         None
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks that our functions and SQLite's give the same rows, or that both fail. Returns the number of rows.
+    fn compare(statements: &[String]) -> usize {
+        let [ours, sqlites] = [(); 2].map(|()| Connection::open_in_memory().unwrap());
+        let abort: percentile::Abort = Arc::new(|error| rusqlite::Error::ModuleError(error.to_string()));
+        math::register(&ours, FunctionFlags::default()).unwrap();
+        percentile::register(&ours, FunctionFlags::default(), None, &abort).unwrap();
+        let run = |connection: &Connection, sql: &str| {
+            let mut statement = connection.prepare(sql).unwrap();
+            let rows = statement.query_map([], |row| {
+                Ok(match row.get_ref(0)? {
+                    ValueRef::Real(number) => format!("{number:.12e}"),
+                    other => format!("{other:?}"),
+                })
+            });
+            rows.unwrap().collect::<Result<Vec<_>, _>>().ok()
+        };
+        let check = |sql: &String| {
+            let rows = run(&ours, sql);
+            assert_eq!(rows, run(&sqlites, sql), "{sql}");
+            rows.map_or(0, |rows| rows.len())
+        };
+        statements.iter().map(check).sum()
+    }
+
+    #[test]
+    fn math_functions_agree_with_sqlites() {
+        let inputs = [
+            "NULL",
+            "0",
+            "1",
+            "-1",
+            "0.5",
+            "-2.5",
+            "100",
+            "9007199254740993",
+            "1e999",
+            "' 7 '",
+            "'2.5'",
+            "'inf'",
+            "'3x'",
+            "x'31'",
+        ];
+        let mut statements = vec!["SELECT pi()".to_owned()];
+        for x in inputs {
+            statements.extend(math::ROUNDING.iter().chain(math::UNARY).map(|(name, _)| format!("SELECT {name}({x})")));
+            for (name, _) in math::BINARY {
+                statements.extend(inputs.map(|y| format!("SELECT {name}({x}, {y})")));
+            }
+        }
+        assert_eq!(compare(&statements), statements.len());
+    }
+
+    #[test]
+    fn percentiles_agree_with_sqlites_as_aggregates_and_over_windows() {
+        let mut statements = Vec::new();
+        for call in [
+            "median(x)",
+            "percentile(x, 95)",
+            "percentile(x, 101)",
+            "percentile(x, x)",
+            "percentile_cont(x, 0.3)",
+            "percentile_cont(x, 1)",
+            "percentile_disc(x, 0.6)",
+        ] {
+            for rows in ["(5), (NULL), (1.5), (9), (5), (-3), (2)", "(NULL)", "(1), ('2')", "(1e999)"] {
+                for window in
+                    ["", "OVER ()", "OVER (ROWS 2 PRECEDING)", "OVER (ROWS BETWEEN 1 FOLLOWING AND 3 FOLLOWING)"]
+                {
+                    statements.push(format!("WITH t(x) AS (VALUES {rows}) SELECT {call} {window} FROM t"));
+                }
+            }
+        }
+        assert!(compare(&statements) > 100, "the valid calls return rows");
+    }
 }

@@ -50,7 +50,15 @@ pub trait RowSink {
 
     /// Receives a warning from a continuous query. Other statements return theirs at the end.
     fn warn(&mut self, _message: &str) {}
+
+    /// Returns the receiver of the warnings that a continuous query has while it computes a row.
+    fn warning_sink(&self) -> WarningSink {
+        Box::new(|_| ())
+    }
 }
+
+/// A receiver of warnings.
+pub type WarningSink = Box<dyn Fn(&str) + Send + Sync>;
 
 impl<'a> Value<'a> {
     /// Returns text if the bytes are UTF-8, and a blob otherwise.

@@ -13,7 +13,7 @@ use crate::SqlError;
 use crate::execution::Execution;
 
 /// Maximum product of the sizes of the first two arguments.
-const MAX_WORK: usize = 100_000_000;
+pub const MAX_WORK: usize = 100_000_000;
 /// The functions, with their numbers of arguments.
 const FUNCTIONS: &[(&str, usize)] = &[
     ("glob", 2),

@@ -9,6 +9,8 @@ use logbus_ops::times::{parse_duration, parse_time};
 const MAX_BYTES: usize = 1 << 20;
 /// Maximum size and grace period of a window: ten years.
 const MAX_WINDOW_MS: i64 = 10 * 365 * 86_400_000;
+/// The default of `max_ahead`: a year. It catches times in the wrong unit, and allows those of planned events.
+const DEFAULT_MAX_AHEAD_MS: i64 = 365 * 86_400_000;
 /// The keywords that can follow a table that has no alias.
 const AFTER_TABLE: &[&str] = &[
     "WHERE",
@@ -220,12 +222,18 @@ fn parse_tumble(arguments: &[Argument]) -> Result<Tumble> {
         )
     };
     let [(None, size), options @ ..] = arguments else { return Err(invalid("needs a window size")) };
-    let mut tumble = Tumble { size_ms: milliseconds(size)?, grace_ms: 0, time: "timestamp".to_owned() };
+    let mut tumble = Tumble {
+        size_ms: milliseconds(size)?,
+        grace_ms: 0,
+        max_ahead_ms: DEFAULT_MAX_AHEAD_MS,
+        time: "timestamp".to_owned(),
+    };
     for (name, value) in options {
         match name.as_deref() {
             Some("grace") => tumble.grace_ms = milliseconds(value)?,
+            Some("max_ahead") => tumble.max_ahead_ms = milliseconds(value)?,
             Some("time") => tumble.time.clone_from(value),
-            _ => return Err(invalid("has only the options grace and time")),
+            _ => return Err(invalid("has only the options grace, max_ahead and time")),
         }
     }
     if !(1..=MAX_WINDOW_MS).contains(&tumble.size_ms) || tumble.grace_ms > MAX_WINDOW_MS {

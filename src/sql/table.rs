@@ -12,7 +12,7 @@ use crate::execution::Execution;
 use crate::snapshot::Snapshot;
 use crate::table_ref::{Tumble, View};
 use crate::tokens::quote_name;
-use crate::{Result, SqlError, TopicSchema};
+use crate::{Result, SqlError, TopicSchema, registry_outage};
 use logbus_client::At;
 use logbus_ops::fetch::Chunk;
 
@@ -70,6 +70,9 @@ impl TopicTable {
                 .iter()
                 .position(|column| column.name.eq_ignore_ascii_case(time) && !column.name.starts_with("window_"))
                 .ok_or_else(|| {
+                    if let Some(error) = schema.registry_error.clone() {
+                        return registry_outage::failure(execution, error);
+                    }
                     let topic = &snapshot.topic;
                     SqlError::invalid(
                         format!("topic {topic} has no column {time}"),

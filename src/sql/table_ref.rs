@@ -23,6 +23,8 @@ pub enum View {
 pub struct Tumble {
     pub size_ms: i64,
     pub grace_ms: i64,
+    /// The time by which an event time may be ahead of the clock in a continuous query.
+    pub max_ahead_ms: i64,
     /// The column with the event time.
     pub time: String,
 }

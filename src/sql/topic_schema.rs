@@ -9,6 +9,7 @@ use crate::snapshot::Snapshot;
 use crate::{Result, json};
 use logbus_ops::fetch::{Chunk, Fetcher, batch_error};
 use logbus_records::{Decoder, Encoding, Part, SchemaInfo};
+use logbus_registry::RegistryError;
 use logbus_schema::{DataType, Field, Schema};
 use logbus_wire::batch::{Record, RecordsIter};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
@@ -52,6 +53,8 @@ pub struct TopicSchema {
     pub fields: Vec<Field>,
     /// Whether the sample has values with a schema that could not be decoded.
     pub has_undecodable: bool,
+    /// The failure of the registry, if fields may be missing because of it.
+    pub(crate) registry_error: Option<RegistryError>,
 }
 
 impl TopicSchema {
@@ -83,7 +86,14 @@ impl TopicSchema {
         });
         let fields = merge_fields(types.chain([common_type(&values.objects.iter().collect::<Vec<_>>())]));
         let key = keys.format(keys.schemas(decoder, topic));
-        Ok(TopicSchema { key, value: values.format(schemas), fields, has_undecodable: values.has_undecodable })
+        let registry_error = decoder.registry_error().filter(|_| values.has_undecodable);
+        Ok(TopicSchema {
+            key,
+            value: values.format(schemas),
+            fields,
+            has_undecodable: values.has_undecodable,
+            registry_error,
+        })
     }
 }
 

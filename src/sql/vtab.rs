@@ -167,7 +167,8 @@ unsafe impl VTabCursor for VirtualCursor<'_> {
 
     fn column(&self, context: &mut Context, index: c_int) -> Result<()> {
         let mut cursor = self.cursor.borrow_mut();
-        let value = cursor.as_mut().map_or(Value::Null, |cursor| cursor.column(index as usize));
+        let value = cursor.as_mut().map_or(Ok(Value::Null), |cursor| cursor.column(index as usize));
+        let value = value.map_err(|error| self.table.execution.abort(error))?;
         context.set_result(ValueRef::from(&value))
     }
 

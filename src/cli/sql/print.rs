@@ -252,7 +252,14 @@ impl RowSink for Printer {
     }
 
     fn warn(&mut self, message: &str) {
-        let print = || note::warn(&[message.to_owned()]);
-        self.progress.as_ref().map_or_else(print, |bar| bar.suspend(print));
+        self.warning_sink()(message);
+    }
+
+    fn warning_sink(&self) -> logbus_sql::WarningSink {
+        let progress = self.progress.clone();
+        Box::new(move |message| {
+            let print = || note::warn(&[message.to_owned()]);
+            progress.as_ref().map_or_else(print, |bar| bar.suspend(print));
+        })
     }
 }

@@ -11,7 +11,12 @@ use crate::copies::{Copy, rows_table};
 use crate::database::{Database, Prepared};
 use crate::table::{Input, TopicTable};
 use crate::{Result, Value};
+use logbus_model::TimestampMs;
 use logbus_ops::fetch::Chunk;
+use logbus_ops::times::rfc3339;
+
+/// The time by which an event time may be ahead of the clock without a warning: an hour.
+const WARN_AHEAD_MS: i64 = 3_600_000;
 
 pub type Emit<'a> = &'a mut dyn FnMut(&[Value<'_>]) -> Result<ControlFlow<()>>;
 
@@ -23,6 +28,7 @@ pub struct Operator<'a> {
     windows: Option<(Windows, Copy<'a>)>,
     /// The offsets up to which an earlier run has read. It has already counted the late records below them.
     read_before: BTreeMap<i32, i64>,
+    has_warned_of_future: bool,
 }
 
 impl<'a> Operator<'a> {
@@ -37,7 +43,14 @@ impl<'a> Operator<'a> {
             let index = format!("CREATE INDEX \"window index\" ON {rows} (window_start)");
             database.trusted(|connection| connection.execute_batch(&index))?;
         }
-        Ok(Operator { database, table, statement: database.prepare(sql)?, windows, read_before: BTreeMap::new() })
+        Ok(Operator {
+            database,
+            table,
+            statement: database.prepare(sql)?,
+            windows,
+            read_before: BTreeMap::new(),
+            has_warned_of_future: false,
+        })
     }
 
     /// Discards the open windows, and continues from a checkpoint.
@@ -46,6 +59,13 @@ impl<'a> Operator<'a> {
             checkpoint.positions.iter().map(|(partition, position)| (*partition, position.read_to)).collect();
         if let (Some((windows, _)), Some(tumble)) = (&mut self.windows, self.table.tumble()) {
             *windows = Windows::new(tumble.clone(), checkpoint.closed_until.unwrap_or(i64::MIN));
+            if windows.reopen_future(TimestampMs::now().0) {
+                let note = format!(
+                    "an event time far in the future had closed all windows; reopened those from {}",
+                    rfc3339(windows.closed_until())
+                );
+                self.database.execution.update(|tally| tally.notes.push(note));
+            }
             self.delete_rows_until(i64::MAX)?;
         }
         Ok(())
@@ -70,14 +90,34 @@ impl<'a> Operator<'a> {
         let Some((windows, copy)) = &mut self.windows else {
             return if has_records { self.statement.for_each_row(emit) } else { Ok(ControlFlow::Continue(())) };
         };
-        let mut late = 0;
+        let (execution, topic) = (&self.database.execution, &self.table.snapshot.topic);
+        let (mut late, now) = (0, TimestampMs::now().0);
         copy.load_if(&Bounds::ALL, &mut |cursor| {
             let (partition, offset) = cursor.position().unwrap_or_default();
-            let is_on_time = cursor.event_time().is_some_and(|time| windows.add(partition, offset, time));
-            late += u64::from(!is_on_time && self.read_before.get(&partition).is_none_or(|before| offset >= *before));
-            is_on_time
+            let is_new = self.read_before.get(&partition).is_none_or(|before| offset >= *before);
+            let describe = |time| format!("{topic}-{partition} at offset {offset} ({})", rfc3339(time));
+            let time = cursor.event_time()?;
+            match time {
+                Some(time) if windows.is_too_far_ahead(time, now) => {
+                    execution.update(|tally| {
+                        tally.future += 1;
+                        tally.first_future.get_or_insert_with(|| describe(time));
+                    });
+                    return Ok(false);
+                }
+                Some(time) if time > now + WARN_AHEAD_MS && !self.has_warned_of_future => {
+                    self.has_warned_of_future = true;
+                    let advice = "to drop such records, add max_ahead => '1h' to tumble";
+                    let note = format!("{} is in the future and can close windows early; {advice}", describe(time));
+                    execution.update(|tally| tally.notes.push(note));
+                }
+                _ => {}
+            }
+            let is_on_time = time.is_some_and(|time| windows.add(partition, offset, time));
+            late += u64::from(!is_on_time && is_new);
+            Ok(is_on_time)
         })?;
-        self.database.execution.update(|tally| tally.late += late);
+        execution.update(|tally| tally.late += late);
         for start in windows.close(active) {
             if self.statement.for_each_row(emit)?.is_break() {
                 return Ok(ControlFlow::Break(()));

@@ -25,6 +25,22 @@ impl Windows {
         self.closed_until
     }
 
+    /// Returns whether an event time is too far in the future to count.
+    pub fn is_too_far_ahead(&self, time: i64, now: i64) -> bool {
+        time > now.saturating_add(self.tumble.max_ahead_ms)
+    }
+
+    /// Reopens the windows after the current one if such a time has closed them, and returns whether it did. The
+    /// earlier windows stay closed, because their rows may have been written.
+    pub fn reopen_future(&mut self, now: i64) -> bool {
+        let next = self.tumble.window_start(now).saturating_add(self.tumble.size_ms);
+        let reopens = self.closed_until > next && self.is_too_far_ahead(self.closed_until, now);
+        if reopens {
+            self.closed_until = next;
+        }
+        reopens
+    }
+
     /// Adds a record to its window, and returns whether that window is still open.
     pub fn add(&mut self, partition: i32, offset: i64, time: i64) -> bool {
         let highest = self.times.entry(partition).or_insert(time);
@@ -65,7 +81,7 @@ mod tests {
     use super::*;
 
     fn windows(closed_until: i64) -> Windows {
-        Windows::new(Tumble { size_ms: 10, grace_ms: 5, time: String::new() }, closed_until)
+        Windows::new(Tumble { size_ms: 10, grace_ms: 5, max_ahead_ms: 100, time: String::new() }, closed_until)
     }
 
     #[test]
@@ -79,6 +95,14 @@ mod tests {
         assert_eq!(windows.close(&[0, 1]), [0]);
         assert!(!windows.add(1, 2, 9));
         assert_eq!((windows.close(&[]), windows.first_open_offsets()), (vec![10], BTreeMap::from([(0, 1)])));
+    }
+
+    #[test]
+    fn only_future_windows_that_an_absurd_time_has_closed_are_reopened() {
+        for (saved, resumed) in [(i64::MIN, i64::MIN), (20, 20), (150, 150), (160, 60), (55_000, 60)] {
+            let mut windows = windows(saved);
+            assert_eq!((windows.reopen_future(55), windows.closed_until()), (saved != resumed, resumed));
+        }
     }
 
     proptest! {

@@ -6,7 +6,7 @@ use foldhash::HashMap;
 
 use crate::columns::{ColumnSet, Source};
 use crate::table::TopicTable;
-use crate::{ColumnType, Value, json};
+use crate::{ColumnType, Result, Value, json, registry_outage};
 use logbus_records::{Encoding, Mask, Part};
 use logbus_wire::batch::{Headers, Record};
 
@@ -62,33 +62,33 @@ impl<'a> Contents<'a> {
         (self.key.state, self.value.state, self.is_split, self.is_counted) = (None, None, false, false);
     }
 
-    pub fn key<'r>(&'r mut self, partition: i32, record: &Record<'r>) -> Value<'r> {
-        self.decode(Part::Key, partition, record);
-        self.key.to_value(record.key)
+    pub fn key<'r>(&'r mut self, partition: i32, record: &Record<'r>) -> Result<Value<'r>> {
+        self.decode(Part::Key, partition, record)?;
+        Ok(self.key.to_value(record.key))
     }
 
-    pub fn value<'r>(&'r mut self, partition: i32, record: &Record<'r>) -> Value<'r> {
-        self.decode(Part::Value, partition, record);
-        self.value.to_value(record.value)
+    pub fn value<'r>(&'r mut self, partition: i32, record: &Record<'r>) -> Result<Value<'r>> {
+        self.decode(Part::Value, partition, record)?;
+        Ok(self.value.to_value(record.value))
     }
 
-    pub fn field<'r>(&'r mut self, partition: i32, record: &Record<'r>, column: usize) -> Value<'r> {
-        let Some(data) = record.value else { return Value::Null };
+    pub fn field<'r>(&'r mut self, partition: i32, record: &Record<'r>, column: usize) -> Result<Value<'r>> {
+        let Some(data) = record.value else { return Ok(Value::Null) };
         if !self.is_split {
-            self.decode(Part::Value, partition, record);
+            self.decode(Part::Value, partition, record)?;
             if self.split(data).is_err() {
                 self.fields.fill(0..0);
                 self.count_undecodable(partition, record, "the value is not a JSON object");
             }
         }
         let text = str::from_utf8(&self.value.bytes(data)[self.fields[column].clone()]).unwrap_or_default();
-        match (self.table.columns[column].kind, json::to_value(text)) {
+        Ok(match (self.table.columns[column].kind, json::to_value(text)) {
             (ColumnType::Real, Value::Integer(number)) => Value::Real(number as f64),
             // Decimals and infinities are decoded to strings.
             (ColumnType::Real, Value::Text(text)) => text.parse().map_or(Value::Text(text), Value::Real),
             (ColumnType::Timestamp, value @ Value::Text(_)) => value.as_time().map_or(value, Value::Integer),
             (_, value) => value,
-        }
+        })
     }
 
     /// Finds the wanted fields in the value.
@@ -106,20 +106,25 @@ impl<'a> Contents<'a> {
         )
     }
 
-    fn decode(&mut self, part: Part, partition: i32, record: &Record<'_>) {
+    fn decode(&mut self, part: Part, partition: i32, record: &Record<'_>) -> Result<()> {
         let (decoded, data) =
             if part == Part::Key { (&mut self.key, record.key) } else { (&mut self.value, record.value) };
-        let (None, Some(data)) = (decoded.state, data) else { return };
+        let (None, Some(data)) = (decoded.state, data) else { return Ok(()) };
         let (decoder, topic) = (&self.table.execution.engine.decoder, &self.table.snapshot.topic);
-        let content = decoder.decode(topic, part, data, record.headers, &mut decoded.buffer);
-        decoded.state = Some(match content.encoding {
-            Encoding::Decoded(_) => State::Json,
-            _ if std::ptr::eq(content.bytes, data) => State::Unchanged,
-            _ => State::Masked,
-        });
-        if let Encoding::Undecodable(_, reason) = content.encoding {
-            self.count_undecodable(partition, record, &reason);
+        for attempt in 0.. {
+            let content = decoder.decode(topic, part, data, record.headers, &mut decoded.buffer);
+            decoded.state = Some(match content.encoding {
+                Encoding::Decoded(_) => State::Json,
+                _ if std::ptr::eq(content.bytes, data) => State::Unchanged,
+                _ => State::Masked,
+            });
+            let Encoding::Undecodable(_, reason) = content.encoding else { break };
+            if !registry_outage::wait_for_retry(&self.table.execution, attempt)? {
+                self.count_undecodable(partition, record, &reason);
+                break;
+            }
         }
+        Ok(())
     }
 
     fn count_undecodable(&mut self, partition: i32, record: &Record<'_>, reason: &str) {

@@ -212,3 +212,36 @@ fn an_offline_partition_fails_the_query_or_marks_it_as_partial() {
     assert!(partial.err.contains("partial; it lacks t-1"), "{}", partial.err);
     assert_eq!(site.rows("SELECT key FROM t WHERE partition = 0"), json!([["a"]]));
 }
+
+#[test]
+fn regexp_matches_the_text_of_a_number() {
+    let (_broker, site) = shop();
+    let statement =
+        r"SELECT 503 REGEXP '^5', 404 NOT REGEXP '^5', 2.0 REGEXP '^2\.0$', NULL REGEXP 'a', 'É' REGEXP '(?i)^(é)\b'";
+    assert_eq!(site.rows(statement), json!([[1, 1, 1, null, 1]]));
+    assert_eq!(site.rows("SELECT amount FROM orders WHERE amount REGEXP '^3'"), json!([[30.0]]));
+}
+
+#[test]
+fn a_name_that_hides_a_field_gets_a_warning() {
+    let (_broker, site) = shop();
+    site.produce("out", &[(0, 1, "a", Some(r#"{"ID":1,"id":2,"value":10}"#))]);
+    let warning = |columns| site.sql(&format!("SELECT {columns} FROM out")).err;
+    assert!(warning("\"id\"").contains("id selects the field ID; for the field id, write value_id"));
+    assert!(warning("avg(value)").contains("the record's value; for the field value, write value_value"));
+    for columns in ["*", "ID AS id", "value ->> 'value'", "value, value_value"] {
+        assert_eq!(warning(columns), "", "{columns}");
+    }
+}
+
+#[test]
+fn an_event_time_far_in_the_future_is_dropped_and_closes_no_window() {
+    let (_broker, site) = shop();
+    site.done("topics create events", "");
+    site.done("produce events", "{\"t\":1000}\n{\"t\":1700000000000000}\n");
+    let insert = "INSERT INTO out SELECT window_start AS start, count(*) AS n FROM tumble('events', '1s', time => 't') GROUP BY 1";
+    let running = site.start("counts", insert);
+    assert!(wait_until(|| running.err.lock().unwrap().contains("max_ahead; the first is events-0 at offset 1")));
+    site.done("produce events", "{\"t\":1500}\n{\"t\":2000}\n{\"t\":3000}\n");
+    site.wait_for_rows("SELECT value ->> 'start', value ->> 'n' FROM out", &json!([[1000, 2], [2000, 1]]));
+}

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use serde_json::{Value, json};
 
 use super::{Client, ROLES, Reply, Setup, basic};
-use crate::support::harness::{Broker, logbus, wait_until};
+use crate::support::harness::{Broker, logbus, run_with_stdin, wait_until};
 use crate::support::test_client::TestClient;
 
 const PATH: &str = "/v3/clusters/prod/query";
@@ -126,4 +126,48 @@ fn queries_beyond_the_limit_are_refused_until_clients_disconnect() {
     assert!(wait_until(|| run(&reader, "SELECT 1").status == 429));
     drop(connections);
     assert_eq!(rows(&reader, "SELECT count(*) FROM orders"), json!([[1]]));
+}
+
+#[test]
+fn the_limits_are_settings_and_count_patterns_and_percentiles() {
+    let broker = Broker::start();
+    let daemon = |queries: &str| {
+        let setup = Setup::start(&broker.bootstrap(), &format!("queries: {queries}\n{ROLES}"));
+        let reader = setup.client(&basic("reader"));
+        reader.wait_for_cluster();
+        (setup, reader)
+    };
+    let assert_fails = |reader: &Client, statement: &str, status, text: &str| {
+        let reply = run(reader, statement);
+        assert!(reply.status == status && reply.body.contains(text), "{statement}: {}", reply.body);
+    };
+    assert_fails(&daemon("{enabled: false}").1, "SELECT 1", 403, "turned off");
+    assert_fails(&daemon("{timeout: 50ms}").1, &format!("{ENDLESS} SELECT count(*) FROM numbers"), 422, "of 50");
+
+    let (_setup, reader) = daemon("{max_memory: 8MiB, max_scan: 1000, max_running: 1}");
+    TestClient::connect(&broker.bootstrap()).create("orders", 1, &[]);
+    assert_eq!(
+        run_with_stdin(&mut logbus(["produce", "orders", "-b", &broker.bootstrap()]), &"x".repeat(2000)).code,
+        0
+    );
+    let patterns: Vec<_> = (0..100).map(|n| format!(r"'a' REGEXP '\w{{10}}{n}'")).collect();
+    for (statement, limit) in [
+        ("SELECT count(*) FROM orders", "scan limit"),
+        (&format!("SELECT {}", patterns.join(", ")), "memory limit"),
+        (&format!("{ENDLESS} SELECT median(n) FROM numbers"), "memory limit"),
+        ("SELECT 'a' REGEXP hex(zeroblob(3000))", "longer than"),
+        ("SELECT hex(zeroblob(1e5)) REGEXP '[01]{2000}x'", "too large"),
+    ] {
+        assert_fails(&reader, statement, 422, limit);
+    }
+    assert_eq!(
+        rows(&reader, &format!("SELECT {}, median(3)", patterns[0])),
+        json!([[0, 3.0]]),
+        "the memory is free again"
+    );
+
+    for option in ["--query-timeout=26s", "--query-max-memory=0", "--query-max-scan=x", "--query-max-running=0"] {
+        let ran = run_with_stdin(&mut logbus(["admin", option, "--listen=127.0.0.1:0", "-b", &broker.bootstrap()]), "");
+        assert!(ran.code == 2 && ran.err.contains("invalid --query-"), "{option}: {}", ran.err);
+    }
 }
