@@ -68,6 +68,11 @@ impl ColumnType {
         format!("{} {}", quote_name(name), self.declaration())
     }
 
+    /// Returns whether SQLite compares the values of such a column as numbers.
+    pub(crate) const fn is_numeric(self) -> bool {
+        !matches!(self, ColumnType::Text | ColumnType::Json | ColumnType::Any)
+    }
+
     fn of(data_type: &DataType) -> ColumnType {
         match data_type {
             DataType::Boolean => ColumnType::Boolean,

@@ -2,12 +2,19 @@
 //!
 //! SQLite builds no index over a virtual table, and would scan the inner topic of a join again for every outer row. A
 //! copy has the columns and ranges that the query needs, and hides the virtual table behind a view of the same name.
+//! If the view would change a value or miss an index, `reader` takes its place.
+
+pub mod layout;
+mod reader;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use rusqlite::types::ValueRef;
 
+use self::layout::{Layout, is_converted};
+use self::reader::Reader;
 use crate::bounds::Bounds;
 use crate::columns::{self, ColumnSet, IS_TOMBSTONE, KEY_HASH};
 use crate::cursor::Cursor;
@@ -68,6 +75,30 @@ fn tables_to_copy(plan: &[PlanNode]) -> BTreeSet<usize> {
     tables
 }
 
+/// Returns whether a plan reads a copy's view for each outer row without an index on a text column that it joins on.
+/// SQLite does that if the other side is a number.
+fn misses_index(table: &TopicTable, plan: &[PlanNode]) -> bool {
+    let scans = table.scans.lock();
+    let joined = scans.iter().flat_map(|scan| &scan.join_columns).filter_map(|index| table.columns.get(*index));
+    let lookups: BTreeSet<String> =
+        joined.filter(|column| !column.kind.is_numeric()).map(|column| format!("{}=?", column.name)).collect();
+    // The loop over a materialized view has only its alias, so any loop may be the one.
+    let is_materialized = plan.iter().any(|node| node.detail.strip_prefix("MATERIALIZE ") == Some(&table.name));
+    let rows = format!("rows of {} ", table.name);
+    let parent = |node: &PlanNode| plan.iter().find(|other| other.id == node.parent);
+    let is_repeated = |position: usize, node: &PlanNode| {
+        plan[..position].iter().any(|other| other.parent == node.parent && other.is_loop())
+            || std::iter::successors(parent(node), |node| parent(node)).any(PlanNode::repeats_children)
+    };
+    !lookups.is_empty()
+        && plan.iter().enumerate().any(|(position, node)| {
+            node.is_loop()
+                && (is_materialized || format!("{} ", node.detail).contains(&rows))
+                && !lookups.iter().any(|lookup| node.detail.contains(lookup))
+                && is_repeated(position, node)
+        })
+}
+
 /// Returns whether each row of the result comes from a single record, as far as joins and subqueries go.
 pub fn has_only_outer_scans(plan: &[PlanNode]) -> bool {
     let is_subquery = |id: i64| plan.iter().any(|node| node.id == id && node.detail.contains("SUBQUERY"));
@@ -78,24 +109,37 @@ pub fn has_only_outer_scans(plan: &[PlanNode]) -> bool {
 
 /// Copies tables until the query scans no topic twice, and returns their IDs.
 pub fn copy_tables(database: &Database, sql: &str) -> Result<BTreeSet<usize>> {
-    let mut copied = BTreeSet::new();
+    let mut copied: BTreeMap<usize, Copy<'_>> = BTreeMap::new();
     loop {
         let plan = query_plan(database, sql)?;
+        if let Some(copy) = copied.values_mut().find(|copy| copy.has_view && misses_index(copy.table, &plan)) {
+            copy.replace_view()?;
+            continue;
+        }
         let latest = (0..database.tables.len()).filter(|id| database.tables[*id].view == View::Latest);
-        let candidates = latest.chain(tables_to_copy(&plan)).filter(|id| !copied.contains(id));
+        let candidates = latest.chain(tables_to_copy(&plan)).filter(|id| !copied.contains_key(id));
         // With the smaller side of a join copied, the planner usually makes the larger one the outer loop.
         let smallest = candidates
             .filter_map(|id| Some((database.tables.get(id)?, id)))
             .min_by_key(|(table, _)| table.snapshot.size());
-        let Some((table, id)) = smallest else { return Ok(copied) };
-        if table.view == View::Latest {
-            copy_latest(database, table)?;
+        let Some((table, id)) = smallest else {
+            for copy in copied.values() {
+                let mut indexes = plan.iter().filter_map(|node| copy.reader.index_for(&node.detail));
+                database.trusted(|connection| indexes.try_for_each(|sql| connection.execute_batch(&sql)))?;
+            }
+            return Ok(copied.into_keys().collect());
+        };
+        let copy = if table.view == View::Latest {
+            copy_latest(database, table)?
         } else {
-            let mut copy = Copy::create(database, table, table.used(), "", "")?;
+            let mut copy = Copy::create(database, table, table.used(), "", "1")?;
             copy.load(&literal_bounds(table, id, &plan))?;
+            copy
+        };
+        if copy.has_view {
+            index_join_columns(database, table)?;
         }
-        index_join_columns(database, table)?;
-        copied.insert(id);
+        copied.insert(id, copy);
     }
 }
 
@@ -107,18 +151,20 @@ pub fn literal_bounds(table: &TopicTable, id: usize, plan: &[PlanNode]) -> Bound
 }
 
 /// Keeps the last record of each key. If a key is in several partitions, the highest timestamp wins.
-fn copy_latest(database: &Database, table: &TopicTable) -> Result<()> {
+fn copy_latest<'a>(database: &'a Database, table: &'a TopicTable) -> Result<Copy<'a>> {
     let hidden = table.columns.iter().enumerate().filter(|(_, column)| column.is_hidden()).map(|(index, _)| index);
     let used = hidden.chain([columns::PARTITION, columns::TIMESTAMP]).fold(table.used(), ColumnSet::with);
     let (rows, key, is_tombstone) = (rows_table(table), quote_name(KEY_HASH), quote_name(IS_TOMBSTONE));
     let constraints = format!(", UNIQUE ({key}, partition) ON CONFLICT REPLACE");
-    Copy::create(database, table, used, &constraints, &format!("WHERE NOT {is_tombstone}"))?.load(&Bounds::ALL)?;
+    let mut copy = Copy::create(database, table, used, &constraints, &format!("NOT {is_tombstone}"))?;
+    copy.load(&Bounds::ALL)?;
     database.trusted(|connection| {
         connection.execute_batch(&format!(
             "DELETE FROM {rows} AS old WHERE EXISTS (SELECT 1 FROM {rows} new
              WHERE new.{key} = old.{key} AND (new.timestamp, new.partition) > (old.timestamp, old.partition))"
         ))
-    })
+    })?;
+    Ok(copy)
 }
 
 fn index_join_columns(database: &Database, table: &TopicTable) -> Result<()> {
@@ -145,10 +191,13 @@ pub struct Copy<'a> {
     table: &'a TopicTable,
     used: ColumnSet,
     insert: String,
+    reader: Arc<Reader>,
+    /// Whether the statement reads the view, and not the reader.
+    has_view: bool,
 }
 
 impl<'a> Copy<'a> {
-    /// Creates the table, and the view that takes the topic's place. `filter` is the view's `WHERE` clause.
+    /// Creates the table, and the view that takes the topic's place. `filter` is the view's condition.
     pub fn create(
         database: &'a Database,
         table: &'a TopicTable,
@@ -158,9 +207,17 @@ impl<'a> Copy<'a> {
     ) -> Result<Copy<'a>> {
         let definitions: Vec<String> = table.columns.iter().map(|column| column.kind.define(&column.name)).collect();
         let (rows, view, visible) = (rows_table(table), quote_name(&table.name), table.visible_columns());
+        let layout = Layout {
+            rows: rows.clone(),
+            columns: table.columns.clone(),
+            filter: filter.to_owned(),
+            with_originals: Default::default(),
+        };
+        let id = layout.row_id();
         database.trusted(|connection| {
             connection.execute_batch(&format!(
-                "CREATE TEMP TABLE {rows} ({}{constraints}); CREATE TEMP VIEW {view} AS SELECT {visible} FROM {rows} {filter}",
+                "CREATE TEMP TABLE {rows} ({}, {id} INTEGER PRIMARY KEY{constraints});
+                 CREATE TEMP VIEW {view} AS SELECT {visible} FROM {rows} WHERE {filter}",
                 definitions.join(", ")
             ))
         })?;
@@ -169,7 +226,16 @@ impl<'a> Copy<'a> {
         let names: Vec<String> = table.columns_in(used).map(|(_, column)| quote_name(&column.name)).collect();
         let insert =
             format!("INSERT INTO {rows} ({}) VALUES ({})", names.join(", "), vec!["?"; names.len()].join(", "));
-        Ok(Copy { database, table, used, insert })
+        Ok(Copy { database, table, used, insert, reader: Reader::new(layout), has_view: true })
+    }
+
+    /// Puts the reader in the view's place.
+    fn replace_view(&mut self) -> Result<()> {
+        self.has_view = false;
+        self.database.trusted(|connection| {
+            connection.execute_batch(&format!("DROP VIEW {}", quote_name(&self.table.name)))?;
+            self.reader.register(connection, &self.table.name)
+        })
     }
 
     /// Inserts the records within `bounds`. For `latest`, it skips those without a key.
@@ -187,14 +253,25 @@ impl<'a> Copy<'a> {
             let abort = |error| self.table.execution.abort(error);
             while cursor.advance().map_err(abort)? {
                 if keep(&mut cursor).map_err(abort)? {
+                    let mut converted = Vec::new();
                     for (parameter, index) in (1..).zip(&indexes) {
                         let value = cursor.column(*index).map_err(abort)?;
+                        if is_converted(&value, self.table.columns[*index].kind) {
+                            converted.push(*index);
+                        }
                         insert.raw_bind_parameter::<usize, _>(parameter, ValueRef::from(&value))?;
                     }
                     insert.raw_execute()?;
+                    for index in converted {
+                        self.reader.layout.keep_original(connection, index, &cursor.column(index).map_err(abort)?)?;
+                    }
                 }
             }
             Ok(())
-        })
+        })?;
+        if self.has_view && !self.reader.layout.with_originals.lock().is_empty() {
+            self.replace_view()?;
+        }
+        Ok(())
     }
 }

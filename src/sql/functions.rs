@@ -1,6 +1,6 @@
 //! The SQL functions that logbus adds to SQLite, or replaces.
 
-mod math;
+pub mod math;
 mod percentile;
 mod regexp;
 
@@ -11,6 +11,7 @@ use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value as SqliteValue, ValueRef};
 
 use crate::Value;
+use crate::copies::layout::{LOOKUP_KEY, lookup_key};
 use crate::execution::Execution;
 use crate::json::{self, NotJson, Step};
 use logbus_ops::times::rfc3339;
@@ -40,6 +41,7 @@ pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite
         execution.engine.limits,
         &(Arc::new(move |error| for_errors.abort(error)) as _),
     )?;
+    connection.create_scalar_function(LOOKUP_KEY, 1, flags, |context| Ok(lookup_key(context.get_raw(0))))?;
     connection.create_scalar_function("epoch_ms", 1, flags, |context| Ok(Value::from(context.get_raw(0)).as_time()))?;
     connection.create_scalar_function("iso_time", 1, flags, |context| {
         Ok(Value::from(context.get_raw(0)).as_time().map(rfc3339))

@@ -18,7 +18,7 @@ use rusqlite::vtab::{
 use rusqlite::{Connection, Result};
 
 use crate::bounds::{Bounds, Comparison};
-use crate::columns::{ColumnSet, TIMESTAMP};
+use crate::columns::{Column, ColumnSet, TIMESTAMP};
 use crate::cursor::Cursor;
 use crate::table::{Scan, TopicTable};
 use crate::{SqlError, Value};
@@ -36,6 +36,12 @@ pub fn register(connection: &Connection, table: &Arc<TopicTable>, id: usize) -> 
 pub fn parse_plan_line(line: &str) -> Option<(usize, usize)> {
     let (scan, rest) = line.rsplit_once("VIRTUAL TABLE INDEX ")?.1.split_once(":topic ")?;
     Some((rest.split(' ').next()?.parse().ok()?, scan.parse().ok()?))
+}
+
+/// Returns the statement that declares a virtual table's columns.
+pub fn declaration(columns: &[Column]) -> String {
+    let define = |column: &Column| column.kind.define(&column.name) + if column.is_hidden() { " HIDDEN" } else { "" };
+    format!("CREATE TABLE x({})", columns.iter().map(define).collect::<Vec<_>>().join(", "))
 }
 
 #[repr(C)]
@@ -62,11 +68,7 @@ unsafe impl VTab for VirtualTable {
         _: &[&str],
     ) -> Result<(Cow<'static, CStr>, VirtualTable)> {
         let (table, id) = aux.ok_or(rusqlite::Error::InvalidQuery)?.0.clone();
-        let columns = table
-            .columns
-            .iter()
-            .map(|column| column.kind.define(&column.name) + if column.is_hidden() { " HIDDEN" } else { "" });
-        let declaration = CString::new(format!("CREATE TABLE x({})", columns.collect::<Vec<_>>().join(", ")))?;
+        let declaration = CString::new(declaration(&table.columns))?;
         Ok((declaration.into(), VirtualTable { base: sqlite3_vtab::default(), table, id }))
     }
 

@@ -245,3 +245,41 @@ fn an_event_time_far_in_the_future_is_dropped_and_closes_no_window() {
     site.done("produce events", "{\"t\":1500}\n{\"t\":2000}\n{\"t\":3000}\n");
     site.wait_for_rows("SELECT value ->> 'start', value ->> 'n' FROM out", &json!([[1000, 2], [2000, 1]]));
 }
+
+#[test]
+fn a_value_of_another_type_than_the_sample_is_the_same_in_every_table() {
+    let (_broker, site) = shop();
+    let mut records = vec![(0, 1, "usual", Some(r#"{"zip":5,"name":"a"}"#)); 300];
+    records[150] = (0, 1, "odd", Some(r#"{"zip":"01234","name":7}"#));
+    records[299].1 = 5_000;
+    site.produce("out", &records[..200]);
+    site.produce("out", &records[200..]);
+    assert_eq!(site.rows("DESCRIBE out")[6], json!(["zip", "INTEGER", "field zip"]));
+    for tables in ["out a", "latest('out') a", "out b JOIN out a USING (zip)"] {
+        let statement = format!("SELECT a.zip, a.name, a.zip < 2000 FROM {tables} WHERE a.key = 'odd'");
+        assert_eq!(site.rows(&statement), json!([["01234", 7, 1]]), "{statement}");
+    }
+    assert_eq!(site.rows("SELECT count(*) FROM latest('out') a JOIN out b USING (zip)"), json!([[300]]));
+    let windowed = "SELECT max(zip) z, count(*) n FROM tumble('out', '1s') GROUP BY window_start LIMIT 1";
+    assert_eq!(site.run(&["sql", "--follow", "--from-beginning", windowed, "-o", "csv"], "").out, "z,n\n01234,299\n");
+}
+
+#[test]
+fn a_lookup_of_a_key_by_a_number_does_not_compare_every_pair() {
+    let (_broker, site) = shop();
+    site.done("topics create customers", "");
+    site.done("produce customers -k :", &(0..50).map(|id| format!("{id:02}:plain\n")).collect::<String>());
+    site.done("produce out", &(0..60).map(|id| format!("{{\"id\":{id}}}\n")).collect::<String>());
+    // A warning counts the paths that are applied to plain text, and thus the pairs that are compared.
+    let on = "c.value ->> o.id IS NULL AND c.key = o.id";
+    for (statement, expected) in [
+        (format!("SELECT count(c.key) FROM out o LEFT JOIN latest('customers') c ON {on}"), "50\n"),
+        (format!("SELECT DISTINCT min(c.key) FROM out o LEFT JOIN latest('customers') c ON {on}"), "00\n"),
+        (format!("SELECT count(*) FROM out o JOIN customers c ON {on}"), "50\n"),
+        (format!("SELECT count(*) FROM out o FULL JOIN customers c ON {on}"), "60\n"),
+        (format!("SELECT count(*) FROM out o WHERE NOT EXISTS (SELECT 1 FROM customers c WHERE {on})"), "10\n"),
+    ] {
+        let ran = site.run(&["sql", &statement, "-o", "name"], "");
+        assert!(ran.out == expected && ran.err.contains(" 50 path lookups"), "{statement}\n{}{}", ran.out, ran.err);
+    }
+}
