@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::undo_files::ON_DAEMON_HOST;
 use super::{Action, ActionContext, Column, NewRecord, Outcome, Plan, Preview, Table, input};
 use crate::ApiResult;
 use crate::clusters::ClusterContext;
@@ -9,9 +10,6 @@ use crate::error::one_line;
 use logbus_actions::{ActionError, Confirm, Context, Risk, Undo};
 use logbus_model::{SuggestedCommand, shell_word};
 use logbus_text::table::{self, Side};
-
-/// The place of the files that a message names. The reader would otherwise look for them on their own machine.
-pub(super) const ON_DAEMON_HOST: &str = "on the admin daemon's host";
 
 /// Previews the action of a request.
 pub(crate) async fn preview(caller: &ClusterContext, request: &Action) -> ApiResult<Preview> {

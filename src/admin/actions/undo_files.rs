@@ -5,9 +5,11 @@ use std::path::PathBuf;
 
 use parking_lot::Mutex;
 
-use super::render::ON_DAEMON_HOST;
 use logbus_actions::ActionError;
 use logbus_model::{ErrorCode, Uuid};
+
+/// The place of the files that a message names. The reader would otherwise look for them on their own machine.
+pub(super) const ON_DAEMON_HOST: &str = "on the admin daemon's host";
 
 /// Maximum number of IDs per cluster. The files themselves are kept.
 const MAX_IDS: usize = 1_000;
