@@ -49,9 +49,9 @@ fn the_command_previews_unless_it_gets_execute() {
 fn a_script_passes_values_and_names_on_unchanged() {
     let (broker, operator) = lagging_group();
     operator.expect("offset-reset", &["billing", "--to-offset", "3", "--to-offset", "9", "-C", ""], 0, "mended");
-    let words = ["--shift-by", "-2", "--start-with", "", "-b", &broker.bootstrap(), "--backup", "--dry-run", "billing"];
+    let words = ["--shift-by", "-2", "--start-with", "", "-b", &broker.bootstrap(), "--backup", "--execute", "billing"];
     operator.expect("offset-reset", &words, 0, "mended");
-    assert_eq!((committed(&operator), operator.dir.path().join("--dry-run").is_file()), (7, true));
+    assert_eq!((committed(&operator), operator.dir.path().join("--execute").is_file()), (7, true));
     // An unset variable must not select all topics.
     operator.expect("offset-reset", &["billing", "--to-latest", "--topic", ""], 1, "broken");
     for invalid in [&["--timeout", "soon"][..], &["--timeout"], &["other"]] {
