@@ -113,6 +113,23 @@ pub struct Column {
 }
 
 impl Column {
+    pub fn untyped(name: String, source: Source) -> Column {
+        Column { name, kind: ColumnType::Any, source }
+    }
+
+    /// Returns the name under which a named query stores the type. Such a name must keep its meaning.
+    pub fn type_name(&self) -> &'static str {
+        self.kind.name()
+    }
+
+    /// Takes the type with this [`Column::type_name`], and returns whether there is one.
+    pub fn set_type_name(&mut self, name: &str) -> bool {
+        use ColumnType::{Any, Boolean, Integer, Json, Real, Text, Timestamp};
+        let known = [Integer, Real, Text, Boolean, Timestamp, Json, Any].into_iter().find(|kind| kind.name() == name);
+        self.kind = known.unwrap_or(self.kind);
+        known.is_some()
+    }
+
     pub fn is_hidden(&self) -> bool {
         matches!(self.source, Source::KeyHash | Source::IsTombstone)
     }

@@ -5,6 +5,7 @@ mod content;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::BuildHasher as _;
 use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 
@@ -51,9 +52,9 @@ impl OpenBatch {
 }
 
 impl<'a> Cursor<'a> {
-    /// Creates a cursor before the first record. It can return only the `used` columns.
-    pub fn open(table: &'a TopicTable, bounds: &Bounds, used: ColumnSet) -> Result<Cursor<'a>> {
-        let mut cursor = Cursor {
+    /// Creates a cursor without records, for [`Cursor::replay`].
+    pub fn empty(table: &'a TopicTable, used: ColumnSet) -> Cursor<'a> {
+        Cursor {
             table,
             fetcher: None,
             unfinished: BTreeMap::new(),
@@ -61,7 +62,12 @@ impl<'a> Cursor<'a> {
             batch: None,
             contents: Contents::new(table, used.with(table.time_column)),
             scratch: Vec::new(),
-        };
+        }
+    }
+
+    /// Creates a cursor before the first record. It can return only the `used` columns.
+    pub fn open(table: &'a TopicTable, bounds: &Bounds, used: ColumnSet) -> Result<Cursor<'a>> {
+        let mut cursor = Cursor::empty(table, used);
         let execution = &table.execution;
         match &mut *table.input.lock() {
             Input::Chunks(chunks) => cursor.enqueue(chunks.clone()),
@@ -89,6 +95,7 @@ impl<'a> Cursor<'a> {
                 if let Some(record) = record.filter(|record| record.offset.0 < batch.end_offset) {
                     batch.current = start..start + record.size_in_bytes;
                     batch.remaining -= 1;
+                    self.table.is_at_tombstone.store(record.value.is_none(), Relaxed);
                     return Ok(true);
                 }
             }
@@ -96,6 +103,7 @@ impl<'a> Cursor<'a> {
             if let Some((partition, end_offset, batch)) = self.queue.pop_front() {
                 self.batch = Some(self.open_batch(partition, end_offset, &batch)?);
             } else if !self.fetch()? {
+                self.table.is_at_tombstone.store(false, Relaxed);
                 return Ok(false);
             }
         }
@@ -154,6 +162,18 @@ impl<'a> Cursor<'a> {
     pub fn position(&self) -> Option<(i32, i64)> {
         let batch = self.batch.as_ref()?;
         Some((batch.partition, batch.record()?.offset.0))
+    }
+
+    /// Returns the partition, the batch header and the bytes of the current record.
+    pub fn raw(&self) -> Option<(i32, &BatchHeader, &[u8])> {
+        self.batch.as_ref().map(|batch| (batch.partition, &batch.header, &batch.body[batch.current.clone()]))
+    }
+
+    /// Makes a record from [`Cursor::raw`] the current one.
+    pub fn replay(&mut self, partition: i32, header: BatchHeader, body: Bytes) {
+        self.contents.reset();
+        let current = 0..body.len();
+        self.batch = Some(OpenBatch { partition, end_offset: i64::MAX, header, body, current, remaining: 0 });
     }
 
     pub fn is_at_end(&self) -> bool {

@@ -47,7 +47,7 @@ impl Database {
             Database { connection, execution: Arc::clone(execution), tables: Vec::new(), is_trusted, is_dry_run };
         for (name, table) in &query.tables {
             match table {
-                TableRef::Topic(topic, view) => database.add_topic(name, topic, view.clone())?,
+                TableRef::Topic(topic, view) => database.add_topic(name, topic, view.clone(), query)?,
                 TableRef::Cluster(table) => database.add_cluster_table(name, *table)?,
             }
         }
@@ -57,7 +57,7 @@ impl Database {
             match message.strip_prefix("no such table: ") {
                 Some(topic) if database.tables.iter().all(|table| table.name != topic) => {
                     check_other_spellings(execution, &query.sql, topic)?;
-                    database.add_topic(topic, topic, View::Records)?;
+                    database.add_topic(topic, topic, View::Records, query)?;
                 }
                 _ => return Err(database.explain_error(&query.sql, error)),
             }
@@ -82,7 +82,7 @@ impl Database {
         Ok(())
     }
 
-    fn add_topic(&mut self, name: &str, topic: &str, view: View) -> Result<()> {
+    fn add_topic(&mut self, name: &str, topic: &str, view: View, query: &Query) -> Result<()> {
         let source = match self.tables.iter().find(|table| table.snapshot.topic == topic) {
             Some(table) => (Arc::clone(&table.snapshot), Arc::clone(&table.schema)),
             None => {
@@ -92,7 +92,7 @@ impl Database {
             }
         };
         let input = if self.is_dry_run { Input::DryRun(Vec::new()) } else { Input::Fetch };
-        let table = Arc::new(TopicTable::new(name, view, source, &self.execution, input)?);
+        let table = Arc::new(TopicTable::new(name, view, source, &query.stored, &self.execution, input)?);
         vtab::register(&self.connection, &table, self.tables.len())?;
         self.tables.push(table);
         Ok(())

@@ -32,6 +32,7 @@ mod rows;
 mod slow_functions;
 mod snapshot;
 mod statement;
+mod stored_columns;
 mod table;
 mod table_ref;
 pub mod tokens;

@@ -1,5 +1,8 @@
 //! Classifies a statement, and rewrites the parts of it that SQLite does not know.
 
+use std::collections::BTreeMap;
+
+use crate::stored_columns::StoredColumns;
 use crate::table_ref::{ClusterTable, TableRef, Tumble, View};
 use crate::tokens::{Kind, Token, quote_name, tokenize};
 use crate::{Result, SqlError};
@@ -52,7 +55,14 @@ pub struct Query {
     pub sql: String,
     /// The tables that replace table functions, by their names in `sql`.
     pub tables: Vec<(String, TableRef)>,
+    /// The calls in the statement that depend on the clock.
+    pub times: Times,
+    /// The columns that replace those of the sample.
+    pub stored: StoredColumns,
 }
+
+/// The results of calls such as `ago('1h')`, by their text.
+pub type Times = BTreeMap<String, i64>;
 
 /// Returns whether a statement is an `INSERT`, which only [`crate::Engine::follow`] runs.
 pub fn is_insert(statement: &str) -> bool {
@@ -62,6 +72,11 @@ pub fn is_insert(statement: &str) -> bool {
 impl Statement {
     /// Parses one statement. `now_ms` is the time that `ago` refers to.
     pub fn parse(text: &str, now_ms: i64) -> Result<Statement> {
+        Statement::parse_with_times(text, now_ms, &Times::new())
+    }
+
+    /// Parses one statement, in which the calls in `times` keep their results.
+    pub fn parse_with_times(text: &str, now_ms: i64, times: &Times) -> Result<Statement> {
         if text.len() > MAX_BYTES {
             return Err(SqlError::invalid("the statement is longer than 1 MiB", "split it into several statements"));
         }
@@ -73,10 +88,10 @@ impl Statement {
                 "for example: SELECT * FROM orders LIMIT 10",
             ));
         };
-        let query = |tokens| Query::rewrite(text, tokens, now_ms);
+        let query = |tokens| Query::rewrite(text, tokens, now_ms, times);
         let select_all = |table: &str| {
             let sql = format!("SELECT * FROM {table}");
-            Query::rewrite(&sql, &tokenize(&sql), now_ms)
+            Query::rewrite(&sql, &tokenize(&sql), now_ms, times)
         };
         match (first.text.to_ascii_uppercase().as_str(), rest) {
             ("EXPLAIN", _) => query(rest).map(Statement::Explain),
@@ -117,7 +132,7 @@ fn topic_name(text: &str, tokens: &[Token<'_>]) -> Result<String> {
 }
 
 impl Query {
-    fn rewrite(text: &str, tokens: &[Token<'_>], now_ms: i64) -> Result<Query> {
+    fn rewrite(text: &str, tokens: &[Token<'_>], now_ms: i64, times: &Times) -> Result<Query> {
         let Some(first) = tokens.first().filter(|first| first.is_any(&["SELECT", "WITH", "VALUES"])) else {
             let found = tokens.first().map_or("nothing", |first| first.text);
             let hint = "the statements are SELECT, EXPLAIN, DESCRIBE, SHOW TOPICS and INSERT INTO … SELECT";
@@ -132,7 +147,7 @@ impl Query {
             };
             let replacement = match Call::parse(&name.text.to_ascii_lowercase(), &arguments, now_ms)? {
                 None => continue,
-                Some(Call::Time(ms)) => format!("({ms})"),
+                Some(Call::Time(ms)) => format!("({})", query.resolve_time(name.text, &arguments, ms, times)),
                 Some(Call::Table(table)) => query.add_table(table, has_alias(after_call)),
             };
             query.sql.extend([&text[copied_to..name.span.start], &replacement]);
@@ -141,6 +156,17 @@ impl Query {
         }
         query.sql.push_str(&text[copied_to..tokens[tokens.len() - 1].span.end]);
         Ok(query)
+    }
+
+    /// Returns the result of a time function: `ms`, unless the call depends on the clock and is in `times`.
+    fn resolve_time(&mut self, name: &str, arguments: &[Argument], ms: i64, times: &Times) -> i64 {
+        let name = name.to_ascii_lowercase();
+        let is_absolute = matches!(Call::parse(&name, arguments, 0), Ok(Some(Call::Time(in_1970))) if in_1970 == ms);
+        let ([(_, argument)], false) = (arguments, is_absolute) else { return ms };
+        let call = format!("{name}('{argument}')");
+        let ms = times.get(&call).copied().unwrap_or(ms);
+        self.times.insert(call, ms);
+        ms
     }
 
     /// Returns the text that refers to a table.
@@ -273,7 +299,7 @@ mod tests {
     #[test]
     fn a_common_table_expression_may_have_the_name_of_a_table_function() {
         let sql = "WITH latest(a) AS (SELECT 1) SELECT * FROM latest";
-        assert_eq!(select(sql), Query { sql: sql.into(), tables: Vec::new() });
+        assert_eq!(select(sql), Query { sql: sql.into(), ..Query::default() });
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::hash::RandomState;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 
@@ -10,6 +11,7 @@ use crate::bounds::{Bounds, Comparison};
 use crate::columns::{self, Column, ColumnSet};
 use crate::execution::Execution;
 use crate::snapshot::Snapshot;
+use crate::stored_columns::StoredColumns;
 use crate::table_ref::{Tumble, View};
 use crate::tokens::quote_name;
 use crate::{Result, SqlError, TopicSchema, registry_outage};
@@ -32,6 +34,8 @@ pub struct TopicTable {
     /// The candidate scans. SQLite refers to them by index.
     pub scans: Mutex<Vec<Scan>>,
     pub input: Mutex<Input>,
+    /// Whether the cursor that moved last is at a record without a value.
+    pub is_at_tombstone: AtomicBool,
 }
 
 /// A way to scan a table.
@@ -61,10 +65,11 @@ impl TopicTable {
         name: &str,
         view: View,
         (snapshot, schema): (Arc<Snapshot>, Arc<TopicSchema>),
+        stored: &StoredColumns,
         execution: &Arc<Execution>,
         input: Input,
     ) -> Result<TopicTable> {
-        let columns = columns::of(&schema, &view);
+        let columns = stored.apply(columns::of(&schema, &view));
         let time_column = match &view {
             View::Tumble(Tumble { time, .. }) => columns
                 .iter()
@@ -92,6 +97,7 @@ impl TopicTable {
             key_hashers: Default::default(),
             scans: Mutex::default(),
             input: Mutex::new(input),
+            is_at_tombstone: AtomicBool::new(false),
         })
     }
 

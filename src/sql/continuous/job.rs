@@ -1,5 +1,6 @@
 //! Writes the rows of a named query and its checkpoint in one transaction.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::FollowOptions;
@@ -193,7 +194,7 @@ impl<'a> Job<'a> {
 
     /// Adds a row to the transaction.
     pub fn write(&mut self, row: &[Value<'_>]) -> Result<()> {
-        let record = self.mapper.map(row).map_err(|reason| {
+        let record = self.mapper.map(row, self.table.is_at_tombstone.load(Relaxed)).map_err(|reason| {
             let hint = "change the statement, and start it again with the same name";
             SqlError::failed(format!("cannot write a row to {}: {reason}", self.identity.target), hint)
         })?;

@@ -87,11 +87,14 @@ impl RecordMapper {
         }
     }
 
-    /// Returns the record for a row, or the reason why there is none.
-    pub fn map(&self, row: &[Value<'_>]) -> Result<OutputRecord, String> {
+    /// Returns the record for a row, or the reason why there is none. A tombstone stays one if the row has its key
+    /// and no field.
+    pub fn map(&self, row: &[Value<'_>], is_from_tombstone: bool) -> Result<OutputRecord, String> {
         let part = |index: Option<usize>| index.and_then(|index| bytes(&row[index]));
         let mut value = part(self.value);
-        if self.value.is_none() {
+        let is_tombstone =
+            is_from_tombstone && self.key.is_some() && self.fields.iter().all(|index| row[*index] == Value::Null);
+        if self.value.is_none() && !is_tombstone {
             // The encoder would take a number in the field's own unit, which may not be milliseconds.
             let mut row = Cow::Borrowed(row);
             for &(index, is_local) in &self.times {
@@ -170,7 +173,7 @@ mod tests {
     fn other_columns_form_a_json_value_and_headers_keep_their_bytes() {
         let headers = Value::Text(r#"{"a":"x","a":{"base64":"/w=="},"b":null,"__value_schema_id":"1"}"#.into());
         let row = [Value::Integer(7), Value::Real(1.5), Value::Text("[1]".into()), headers];
-        let record = mapper(&["key", "sum", "list", "headers"]).unwrap().map(&row).unwrap();
+        let record = mapper(&["key", "sum", "list", "headers"]).unwrap().map(&row, false).unwrap();
         assert_eq!(
             (record.key.unwrap(), record.value.unwrap()),
             (b"7".to_vec(), br#"{"sum":1.5,"list":[1]}"#.to_vec())
