@@ -29,7 +29,8 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    pub const ALL: Bounds = Bounds { partitions: 0..=i64::MAX, listed: None, offsets: 0..=i64::MAX, since: i64::MIN };
+    pub const ALL: Bounds =
+        Bounds { partitions: 0..=i64::MAX, listed: None, offsets: i64::MIN..=i64::MAX, since: i64::MIN };
 
     /// Returns whether a condition on this column can narrow the bounds.
     pub fn applies_to(column: usize) -> bool {
@@ -78,9 +79,9 @@ impl Bounds {
         Some(self.since).filter(|since| *since > 0)
     }
 
-    /// Returns whether a condition excludes the oldest records.
+    /// Returns whether a condition says where to start, even if that is at the oldest record.
     pub fn has_start(&self) -> bool {
-        self.since > i64::MIN || *self.offsets.start() > 0
+        self.since > i64::MIN || *self.offsets.start() > i64::MIN
     }
 
     /// Returns the part of a partition's offsets that is within the bounds.
@@ -133,6 +134,15 @@ mod tests {
         bounds.narrow(TIMESTAMP, Less, &[Value::Integer(99)]);
         assert_eq!((bounds.clamp(&(0..100)), bounds.clamp(&(0..2)), bounds.since()), (5..8, 2..2, None));
         assert_eq!((0..5).filter(|partition| bounds.has_partition(*partition)).collect::<Vec<_>>(), [1, 3]);
+    }
+
+    #[test]
+    fn a_lower_bound_of_zero_is_a_start_and_an_upper_bound_is_none() {
+        for (comparison, has_start) in [(GreaterOrEqual, true), (Equal, true), (LessOrEqual, false)] {
+            let mut bounds = Bounds::ALL;
+            bounds.narrow(OFFSET, comparison, &[Value::Integer(0)]);
+            assert_eq!((bounds.has_start(), bounds.clamp(&(0..1))), (has_start, 0..1), "{comparison:?}");
+        }
     }
 
     proptest! {

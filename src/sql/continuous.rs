@@ -2,27 +2,33 @@
 //! once for each closed window.
 //!
 //! Open windows are the only state, and they can be read from the topic again. A named query therefore commits only
-//! offsets, in the same transaction as its results.
+//! offsets, in the same transaction as its results. Their metadata has the query's `definition`.
 
 mod checkpoint;
+mod definition;
+mod group;
 mod job;
 mod operator;
+mod partial_rows;
 mod poller;
 mod record;
 mod shape;
+mod start;
 mod windows;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use self::group::Group;
 use self::job::Job;
 use self::operator::Operator;
 use self::poller::Poller;
+use self::start::NamedQuery;
 use crate::copies::{literal_bounds, query_plan};
 use crate::database::Database;
 use crate::execution::Execution;
-use crate::statement::Statement;
+use crate::statement::{Query, Statement};
 use crate::{Control, Engine, Result, RowSink, SqlError, Summary, Value};
 use logbus_client::ProducerConfig;
 use logbus_model::TimestampMs;
@@ -60,47 +66,97 @@ impl Engine {
         control: &Arc<Control>,
         sink: &mut dyn RowSink,
     ) -> Result<Summary> {
-        let execution = Execution::new(self, control);
-        let (mut query, target) = match (Statement::parse(statement, TimestampMs::now().0)?, &options.name) {
-            (Statement::Select(query), None) => (query, None),
-            (Statement::Insert { target, query }, Some(name)) => (query, Some((name, target))),
+        match (Statement::parse(statement, TimestampMs::now().0)?, &options.name) {
+            (Statement::Select(mut query), None) => {
+                let (execution, limit) = (Execution::new(self, control), shape::take_limit(&mut query.sql));
+                let rows = run(&execution, &query, None, limit, options, sink)?.rows;
+                Ok(execution.summary(rows))
+            }
+            (Statement::Insert { target, .. }, Some(name)) => {
+                let named =
+                    NamedQuery { statement, group: Group::of(name), target, stored: None, has_connected: false };
+                self.run_named(named, options, control, sink)
+            }
             (Statement::Insert { .. }, None) => {
-                return Err(SqlError::invalid(
-                    "INSERT needs a name",
-                    "add --name NAME; the name lets it resume after a crash",
-                ));
+                Err(SqlError::invalid("INSERT needs a name", "add --name NAME; the name lets it resume after a crash"))
             }
-            (_, Some(_)) => {
-                return Err(SqlError::invalid("only an INSERT can have a name", "use --follow for a SELECT"));
-            }
-            (_, None) => {
-                return Err(SqlError::invalid("only SELECT and INSERT can run continuously", "remove --follow"));
-            }
-        };
-        let limit = if target.is_none() { shape::take_limit(&mut query.sql) } else { None };
-        let database = Database::open(&execution, &query, false)?;
-        let table = shape::check(&database, &query)?;
-        let bounds = literal_bounds(table, 0, &query_plan(&database, &query.sql)?);
-        let columns = database.prepare(&query.sql)?.columns();
-        let job = target.map(|(name, target)| Job::new(table, name, &target, &columns, options)).transpose()?;
-        let is_from_start = job.is_some() || options.from_beginning || bounds.has_start();
-        execution.warning_sink.get_or_init(|| sink.warning_sink());
-        let mut pipeline = Pipeline {
-            execution: &execution,
-            poller: Poller::new(table, bounds, is_from_start, options.idle_timeout)?,
-            operator: Operator::new(&database, table, &query.sql)?,
-            output: Output { job, sink, rows: 0, limit },
-            warned: (Vec::new(), None),
-        };
-        if limit != Some(0) && (pipeline.output.job.is_some() || pipeline.output.sink.start(&columns).is_continue()) {
-            let result = pipeline.run();
-            if let Some(job) = &mut pipeline.output.job {
-                job.abort();
-            }
-            result?;
+            (_, Some(_)) => Err(SqlError::invalid("only an INSERT can have a name", "use --follow for a SELECT")),
+            (_, None) => Err(SqlError::invalid("only SELECT and INSERT can run continuously", "remove --follow")),
         }
-        Ok(execution.summary(pipeline.output.job.map_or(pipeline.output.rows, |job| job.committed_rows())))
     }
+
+    /// Runs a named query, and prepares it again as long as it cannot start.
+    fn run_named(
+        &self,
+        mut named: NamedQuery<'_>,
+        options: &FollowOptions,
+        control: &Arc<Control>,
+        sink: &mut dyn RowSink,
+    ) -> Result<Summary> {
+        let mut warned_at: Option<Instant> = None;
+        loop {
+            let execution = Execution::new(self, control);
+            match named.load(&execution).and_then(|query| run(&execution, &query, Some(&named), None, options, sink)) {
+                Ok(Outcome { is_outdated: true, .. }) => {}
+                Ok(Outcome { rows, .. }) => return Ok(execution.summary(rows)),
+                Err(SqlError::Cancelled) => return Ok(execution.summary(0)),
+                // Once it has started, the query waits by itself, and its errors are final.
+                Err(error) if execution.warning_sink.get().is_none() && named.waits_after(&error) => {
+                    if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                        sink.warn(&format!("{error}; retrying"));
+                        warned_at = Some(Instant::now());
+                    }
+                    if execution.wait(async { tokio::time::sleep(RETRY_INTERVAL).await }).is_err() {
+                        return Ok(execution.summary(0));
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+/// The end of a run.
+struct Outcome {
+    rows: u64,
+    /// Whether it ended before its first record, because another instance had just stored another definition.
+    is_outdated: bool,
+}
+
+fn run(
+    execution: &Arc<Execution>,
+    query: &Query,
+    named: Option<&NamedQuery<'_>>,
+    limit: Option<u64>,
+    options: &FollowOptions,
+    sink: &mut dyn RowSink,
+) -> Result<Outcome> {
+    let database = Database::open(execution, query, false)?;
+    let table = shape::check(&database, query)?;
+    let bounds = literal_bounds(table, 0, &query_plan(&database, &query.sql)?);
+    let columns = database.prepare(&query.sql)?.columns();
+    let job = named.map(|named| named.job(table, query, &columns, options)).transpose()?;
+    let is_from_start = job.is_some() || options.from_beginning || bounds.has_start();
+    let poller = Poller::new(table, bounds, is_from_start, options.idle_timeout)?;
+    execution.warning_sink.get_or_init(|| sink.warning_sink());
+    let mut pipeline = Pipeline {
+        execution,
+        poller,
+        operator: Operator::new(&database, table, &query.sql)?,
+        output: Output { job, sink, rows: 0, limit },
+        warned: (Vec::new(), None),
+    };
+    if limit != Some(0) && (pipeline.output.job.is_some() || pipeline.output.sink.start(&columns).is_continue()) {
+        let result = pipeline.run();
+        if let Some(job) = &mut pipeline.output.job {
+            job.abort();
+        }
+        result?;
+    }
+    Ok(match &pipeline.output.job {
+        Some(job) => Outcome { rows: job.committed_rows(), is_outdated: job.is_outdated() },
+        None => Outcome { rows: pipeline.output.rows, is_outdated: false },
+    })
 }
 
 /// The destination of the rows.
@@ -155,6 +211,9 @@ impl Pipeline<'_, '_> {
     fn step(&mut self) -> Result<ControlFlow<(), Duration>> {
         if let Some(job) = self.output.job.as_mut().filter(|job| !job.is_restored()) {
             let checkpoint = job.restore()?;
+            if job.is_outdated() {
+                return Ok(ControlFlow::Break(()));
+            }
             self.poller.seek(&checkpoint);
             self.operator.restore(&checkpoint)?;
         }

@@ -4,7 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::definition::Definition;
 use logbus_client::CommittedOffset;
+
+/// Number of partitions whose offsets carry the definition. With all of them, a commit could exceed the size of a
+/// batch; with one, a reset of its offset would lose the definition.
+const DEFINITION_COPIES: usize = 8;
 
 /// The state from which a query can resume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,17 +41,33 @@ struct Metadata {
     query: Identity,
     read_to: i64,
     closed_until: Option<i64>,
+    /// A [`Definition`]. Release 70414f0 stored none, and ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    definition: Option<serde_json::Value>,
+}
+
+/// Returns the newest definition in committed offsets, which is empty if they have none.
+pub fn stored_definition(offsets: &[(i32, CommittedOffset)]) -> Result<Definition, &'static str> {
+    let stored =
+        offsets.iter().filter_map(|(_, offset)| serde_json::from_str::<Metadata>(&offset.metadata).ok()?.definition);
+    let definitions: Result<Vec<Definition>, _> = stored.map(serde_json::from_value).collect();
+    let definitions = definitions.map_err(|_| "stored its columns in a form that this release cannot read")?;
+    Ok(definitions.into_iter().max_by_key(|definition| definition.revision).unwrap_or_default())
 }
 
 impl Checkpoint {
-    pub fn to_offsets(&self, identity: &Identity) -> Vec<(i32, CommittedOffset)> {
-        let offset = |(partition, position): (&i32, &Position)| {
-            let metadata =
-                Metadata { query: identity.clone(), read_to: position.read_to, closed_until: self.closed_until };
+    pub fn to_offsets(&self, identity: &Identity, definition: &Definition) -> Vec<(i32, CommittedOffset)> {
+        let offset = |(index, (partition, position)): (usize, (&i32, &Position))| {
+            let metadata = Metadata {
+                query: identity.clone(),
+                read_to: position.read_to,
+                closed_until: self.closed_until,
+                definition: (index < DEFINITION_COPIES).then(|| serde_json::to_value(definition).unwrap_or_default()),
+            };
             let metadata = serde_json::to_string(&metadata).unwrap_or_default();
             (*partition, CommittedOffset { offset: position.resume_at, leader_epoch: -1, metadata })
         };
-        self.positions.iter().map(offset).collect()
+        self.positions.iter().enumerate().map(offset).collect()
     }
 
     /// Reads committed offsets, or returns what has changed about the query. An offset without our metadata was reset
@@ -55,7 +76,7 @@ impl Checkpoint {
         let mut checkpoint = Checkpoint::default();
         for (partition, committed) in offsets.iter().filter(|(_, committed)| committed.offset >= 0) {
             let mut position = Position { resume_at: committed.offset, read_to: committed.offset };
-            if let Ok(Metadata { query, read_to, closed_until }) = serde_json::from_str(&committed.metadata) {
+            if let Ok(Metadata { query, read_to, closed_until, .. }) = serde_json::from_str(&committed.metadata) {
                 match query {
                     _ if query.topic_id != identity.topic_id => return Err("read an earlier topic of the same name"),
                     _ if query.target != identity.target => return Err("wrote to another topic"),
@@ -74,20 +95,35 @@ impl Checkpoint {
 mod tests {
     use super::*;
 
+    const RELEASED: &str = r#"{"query":{"topic_id":"id","target":"out","window_ms":10},"read_to":7,"closed_until":20}"#;
+    const WITH_DEFINITION: &str = r#"{"query":{"topic_id":"id","target":"out","window_ms":10},"read_to":7,"closed_until":20,"definition":{"revision":2,"statement":"hash","columns":{"REAL":["p"]}}}"#;
+
+    fn stored(metadata: &[&str]) -> Vec<(i32, CommittedOffset)> {
+        let offset = |metadata: &&str| CommittedOffset { offset: 3, leader_epoch: -1, metadata: (*metadata).into() };
+        (0..).zip(metadata.iter().map(offset)).collect()
+    }
+
     #[test]
     fn the_stored_form_is_stable_and_belongs_to_one_query() {
         let identity = Identity { topic_id: "id".into(), target: "out".into(), window_ms: Some(10) };
-        let checkpoint =
-            Checkpoint { positions: [(0, Position { resume_at: 3, read_to: 7 })].into(), closed_until: Some(20) };
-        let offsets = checkpoint.to_offsets(&identity);
-        assert_eq!(
-            (offsets[0].1.offset, offsets[0].1.metadata.as_str()),
-            (3, r#"{"query":{"topic_id":"id","target":"out","window_ms":10},"read_to":7,"closed_until":20}"#)
-        );
+        let positions = (0..9).map(|partition| (partition, Position { resume_at: 3, read_to: 7 })).collect();
+        let checkpoint = Checkpoint { positions, closed_until: Some(20) };
+        let offsets = stored(&[&[WITH_DEFINITION; 8][..], &[RELEASED]].concat());
+        assert_eq!(checkpoint.to_offsets(&identity, &stored_definition(&offsets).unwrap()), offsets);
+        assert_eq!(Checkpoint::from_offsets(&stored(&[RELEASED; 9]), &identity).as_ref(), Ok(&checkpoint));
         assert_eq!(Checkpoint::from_offsets(&offsets, &identity), Ok(checkpoint));
         assert_eq!(
             Checkpoint::from_offsets(&offsets, &Identity { window_ms: None, ..identity }),
             Err("had other windows")
         );
+    }
+
+    #[test]
+    fn the_newest_definition_counts_and_an_unreadable_one_is_an_error() {
+        let revision = |metadata: &[&str]| stored_definition(&stored(metadata)).map(|definition| definition.revision);
+        let [newer, broken] = ["3", "[]"].map(|to| WITH_DEFINITION.replace("n\":2,", &format!("n\":{to},")));
+        assert_eq!(revision(&["", RELEASED]), Ok(0));
+        assert_eq!(revision(&[WITH_DEFINITION, &newer, "", WITH_DEFINITION]), Ok(3));
+        assert!(revision(&[&broken]).is_err());
     }
 }

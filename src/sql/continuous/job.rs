@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use super::FollowOptions;
 use super::checkpoint::{Checkpoint, Identity};
+use super::definition::Definition;
+use super::group::Group;
 use super::record::{OutputRecord, RecordMapper};
 use crate::execution::Execution;
-use crate::snapshot::{find_topic, require_topic};
+use crate::snapshot::find_topic;
 use crate::table::TopicTable;
 use crate::{Result, ResultColumn, SqlError, Value};
-use logbus_client::{ClientError, Producer, ProducerConfig, ProducerRecord};
+use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 use logbus_records::{Encoder, Part};
@@ -37,9 +39,13 @@ enum Phase {
 
 pub struct Job<'a> {
     table: &'a TopicTable,
-    /// The group ID and transactional ID.
-    id: String,
+    group: Group,
     identity: Identity,
+    definition: Definition,
+    /// The definition in the group, as of the last read or commit.
+    stored: Definition,
+    has_restored: bool,
+    is_outdated: bool,
     mapper: RecordMapper,
     producer: Producer,
     phase: Phase,
@@ -72,12 +78,21 @@ pub fn is_recoverable(error: &OpsError) -> bool {
     )
 }
 
+/// Fails if the topic for the results does not exist.
+pub fn require_target(execution: &Execution, target: &str) -> Result<()> {
+    let missing =
+        || SqlError::invalid(format!("topic {target} does not exist"), format!("logbus topics create {target}"));
+    find_topic(execution, target)?.map(drop).ok_or_else(missing)
+}
+
 impl<'a> Job<'a> {
+    /// Creates the job of a statement that was prepared with the definition `stored`.
     pub fn new(
         table: &'a TopicTable,
-        name: &str,
+        group: &Group,
         target: &str,
         columns: &[ResultColumn],
+        [stored, definition]: [Definition; 2],
         options: &FollowOptions,
     ) -> Result<Job<'a>> {
         let execution = &*table.execution;
@@ -93,9 +108,8 @@ impl<'a> Job<'a> {
         if let Some(DataType::Record(fields)) = value_type {
             mapper.adapt_to(&fields);
         }
-        let id = format!("logbus-sql-{name}");
         let config = ProducerConfig {
-            transactional_id: Some(id.clone()),
+            transactional_id: Some(group.id.clone()),
             idempotent: true,
             acks: -1,
             goes_on: false,
@@ -103,7 +117,11 @@ impl<'a> Job<'a> {
         };
         Ok(Job {
             table,
-            id,
+            group: group.clone(),
+            definition,
+            stored,
+            has_restored: false,
+            is_outdated: false,
             identity: Identity {
                 topic_id: table.snapshot.topic_id.to_string(),
                 target: target.to_owned(),
@@ -124,6 +142,11 @@ impl<'a> Job<'a> {
         self.committed_rows
     }
 
+    /// Returns whether [`Job::restore`] has found a definition that the statement was not prepared with.
+    pub fn is_outdated(&self) -> bool {
+        self.is_outdated
+    }
+
     pub fn is_restored(&self) -> bool {
         matches!(self.phase, Phase::Ready | Phase::InTransaction)
     }
@@ -139,57 +162,26 @@ impl<'a> Job<'a> {
 
     /// Ends any open transaction of this name, and returns the last committed checkpoint.
     pub fn restore(&mut self) -> Result<Checkpoint> {
-        let (execution, target) = (&*self.table.execution, &self.identity.target);
-        if find_topic(execution, target)?.is_none() {
-            return Err(SqlError::invalid(
-                format!("topic {target} does not exist"),
-                format!("logbus topics create {target}"),
-            ));
-        }
+        let (execution, topic) = (&*self.table.execution, &self.table.snapshot.topic);
+        require_target(execution, &self.identity.target)?;
         if self.phase == Phase::New {
             // A statement that cannot resume must not fence the instance that is running.
-            self.read_checkpoint(false)?;
+            self.group.read_checkpoint(execution, topic, &self.identity, false)?;
             execution.wait(self.producer.init_transactions())??;
             self.phase = Phase::Failed;
         } else {
             execution.wait(self.producer.recover_transactions())?.map_err(|error| match error.code() {
                 Some(ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch) => SqlError::failed(
-                    format!("another instance has taken over {}", self.id),
+                    format!("another instance has taken over {}", self.group.id),
                     "one instance runs for each name; if there is no other, start this one again",
                 ),
                 _ => error.into(),
             })?;
         }
-        self.committed = self.read_checkpoint(true)?;
-        self.phase = Phase::Ready;
+        let (checkpoint, stored) = self.group.read_checkpoint(execution, topic, &self.identity, true)?;
+        self.is_outdated = !self.has_restored && stored != self.stored;
+        (self.committed, self.stored, self.has_restored, self.phase) = (checkpoint, stored, true, Phase::Ready);
         Ok(self.committed.clone())
-    }
-
-    fn read_checkpoint(&self, is_stable: bool) -> Result<Checkpoint> {
-        let (execution, topic) = (&*self.table.execution, &self.table.snapshot.topic);
-        let cluster = &execution.engine.cluster;
-        let changed = |change: &str| {
-            let hint = format!(
-                "use another name, or start over after `logbus groups delete {}`",
-                logbus_model::shell_word(&self.id)
-            );
-            SqlError::invalid(format!("the last query of group {} {change}", self.id), hint)
-        };
-        let mut committed = execution.wait(cluster.committed(&self.id, None))??;
-        if committed.keys().any(|(other, _)| other != topic) {
-            return Err(changed("read another topic"));
-        }
-        if is_stable {
-            let partitions = require_topic(execution, topic)?.partitions;
-            let wanted: Vec<_> = partitions.iter().map(|partition| (topic.clone(), partition.index)).collect();
-            committed = execution.wait(cluster.stable_committed(&self.id, &wanted))??;
-        }
-        let offsets = committed.into_iter().map(|((_, partition), result)| {
-            let failed =
-                |code| ClientError::refused(format!("cannot read the offsets of group {}", self.id), code, None);
-            result.map(|committed| (partition, committed)).map_err(failed)
-        });
-        Checkpoint::from_offsets(&offsets.collect::<Result<Vec<_>, _>>()?, &self.identity).map_err(changed)
     }
 
     /// Adds a row to the transaction.
@@ -234,16 +226,24 @@ impl<'a> Job<'a> {
         }
         let checkpoint = checkpoint();
         let interval = if checkpoint == self.committed { KEEPALIVE_INTERVAL } else { COMMIT_INTERVAL };
-        if self.uncommitted_rows == 0 && elapsed < interval {
+        if self.uncommitted_rows == 0 && elapsed < interval && self.stored == self.definition {
             return Ok(());
         }
         self.send()?;
-        let (topic, offsets) = (&self.table.snapshot.topic, checkpoint.to_offsets(&self.identity));
-        self.table.execution.wait(async {
+        let (topic, offsets) = (&self.table.snapshot.topic, checkpoint.to_offsets(&self.identity, &self.definition));
+        let committed = self.table.execution.wait(async {
             self.producer.flush().await?;
-            self.producer.send_offsets_to_transaction(&self.id, topic, &offsets).await?;
+            self.producer.send_offsets_to_transaction(&self.group.id, topic, &offsets).await?;
             self.producer.commit_transaction().await
-        })??;
+        })?;
+        committed.map_err(|error| match error.code() {
+            Some(ErrorCode::OffsetMetadataTooLarge) => SqlError::failed(
+                format!("group {} cannot store the query's columns with its offsets", self.group.id),
+                "raise the brokers' offset.metadata.max.bytes to its default of 4096",
+            ),
+            _ => error.into(),
+        })?;
+        self.stored.clone_from(&self.definition);
         self.committed_rows += std::mem::take(&mut self.uncommitted_rows);
         (self.phase, self.committed, self.committed_at) = (Phase::Ready, checkpoint, Instant::now());
         Ok(())

@@ -3,6 +3,7 @@
 
 use std::ops::ControlFlow;
 
+use super::partial_rows::combines_windows;
 use crate::copies::{PlanNode, has_only_outer_scans, query_plan};
 use crate::database::Database;
 use crate::statement::Query;
@@ -14,6 +15,7 @@ use crate::{Result, SqlError, Value};
 const USE_FLINK: &str = "run it without --follow or --name, or continuously on Flink with --flink URL";
 const USE_WINDOWS: &str =
     "select FROM tumble('topic', '1m') and GROUP BY window_start, or use --flink URL for sessions and running totals";
+const USE_LONGER: &str = "give tumble the size that you want, and GROUP BY window_start itself in each SELECT";
 
 /// Removes a final `LIMIT n` from a query without `ORDER BY`, and returns the number.
 pub fn take_limit(sql: &mut String) -> Option<u64> {
@@ -45,6 +47,7 @@ pub fn check<'a>(database: &'a Database, query: &Query) -> Result<&'a TopicTable
     })?;
     match obstacle(&tokenize(&query.sql), is_aggregate, table.tumble().is_some()) {
         Some((what, hint)) => refuse(what, hint),
+        None if combines_windows(database, table, &query.sql) => refuse("combine rows of several windows", USE_LONGER),
         None => Ok(table),
     }
 }
