@@ -4,7 +4,9 @@
 //! copy has the columns and ranges that the query needs, and hides the virtual table behind a view of the same name.
 //! If the view would change a value or miss an index, `reader` takes its place.
 
+mod latest;
 pub mod layout;
+mod newest;
 mod reader;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,10 +15,11 @@ use std::sync::Arc;
 
 use rusqlite::types::ValueRef;
 
+use self::latest::copy_latest;
 use self::layout::{Layout, is_converted};
 use self::reader::Reader;
 use crate::bounds::Bounds;
-use crate::columns::{self, ColumnSet, IS_TOMBSTONE, KEY_HASH};
+use crate::columns::{self, ColumnSet};
 use crate::cursor::Cursor;
 use crate::database::Database;
 use crate::table::TopicTable;
@@ -132,8 +135,8 @@ pub fn copy_tables(database: &Database, sql: &str) -> Result<BTreeSet<usize>> {
         let copy = if table.view == View::Latest {
             copy_latest(database, table)?
         } else {
-            let mut copy = Copy::create(database, table, table.used(), "", "1")?;
-            copy.load(&literal_bounds(table, id, &plan))?;
+            let mut copy = Copy::create(database, table, table.used(), "1")?;
+            copy.load_if(&literal_bounds(table, id, &plan), &mut |_| Ok(true))?;
             copy
         };
         if copy.has_view {
@@ -148,23 +151,6 @@ pub fn literal_bounds(table: &TopicTable, id: usize, plan: &[PlanNode]) -> Bound
     let scans = table.scans.lock();
     let chosen = plan.iter().filter_map(PlanNode::scan).filter(|(table, _)| *table == id);
     chosen.filter_map(|(_, scan)| Some(scans.get(scan)?.bounds.clone())).reduce(Bounds::union).unwrap_or(Bounds::ALL)
-}
-
-/// Keeps the last record of each key. If a key is in several partitions, the highest timestamp wins.
-fn copy_latest<'a>(database: &'a Database, table: &'a TopicTable) -> Result<Copy<'a>> {
-    let hidden = table.columns.iter().enumerate().filter(|(_, column)| column.is_hidden()).map(|(index, _)| index);
-    let used = hidden.chain([columns::PARTITION, columns::TIMESTAMP]).fold(table.used(), ColumnSet::with);
-    let (rows, key, is_tombstone) = (rows_table(table), quote_name(KEY_HASH), quote_name(IS_TOMBSTONE));
-    let constraints = format!(", UNIQUE ({key}, partition) ON CONFLICT REPLACE");
-    let mut copy = Copy::create(database, table, used, &constraints, &format!("NOT {is_tombstone}"))?;
-    copy.load(&Bounds::ALL)?;
-    database.trusted(|connection| {
-        connection.execute_batch(&format!(
-            "DELETE FROM {rows} AS old WHERE EXISTS (SELECT 1 FROM {rows} new
-             WHERE new.{key} = old.{key} AND (new.timestamp, new.partition) > (old.timestamp, old.partition))"
-        ))
-    })?;
-    Ok(copy)
 }
 
 fn index_join_columns(database: &Database, table: &TopicTable) -> Result<()> {
@@ -198,13 +184,7 @@ pub struct Copy<'a> {
 
 impl<'a> Copy<'a> {
     /// Creates the table, and the view that takes the topic's place. `filter` is the view's condition.
-    pub fn create(
-        database: &'a Database,
-        table: &'a TopicTable,
-        used: ColumnSet,
-        constraints: &str,
-        filter: &str,
-    ) -> Result<Copy<'a>> {
+    pub fn create(database: &'a Database, table: &'a TopicTable, used: ColumnSet, filter: &str) -> Result<Copy<'a>> {
         let definitions: Vec<String> = table.columns.iter().map(|column| column.kind.define(&column.name)).collect();
         let (rows, view, visible) = (rows_table(table), quote_name(&table.name), table.visible_columns());
         let layout = Layout {
@@ -216,7 +196,7 @@ impl<'a> Copy<'a> {
         let id = layout.row_id();
         database.trusted(|connection| {
             connection.execute_batch(&format!(
-                "CREATE TEMP TABLE {rows} ({}, {id} INTEGER PRIMARY KEY{constraints});
+                "CREATE TEMP TABLE {rows} ({}, {id} INTEGER PRIMARY KEY);
                  CREATE TEMP VIEW {view} AS SELECT {visible} FROM {rows} WHERE {filter}",
                 definitions.join(", ")
             ))
@@ -238,37 +218,49 @@ impl<'a> Copy<'a> {
         })
     }
 
-    /// Inserts the records within `bounds`. For `latest`, it skips those without a key.
-    fn load(&mut self, bounds: &Bounds) -> Result<()> {
-        let key_hash = self.table.columns.iter().position(|column| column.source == columns::Source::KeyHash);
-        self.load_if(bounds, &mut |cursor| key_hash.map_or(Ok(true), |index| Ok(cursor.column(index)? != Value::Null)))
-    }
-
     /// Inserts the records for which `keep` returns true.
     pub fn load_if(&mut self, bounds: &Bounds, keep: &mut dyn FnMut(&mut Cursor<'_>) -> Result<bool>) -> Result<()> {
-        let mut cursor = Cursor::open(self.table, bounds, self.used)?;
+        self.insert_each(&mut Cursor::open(self.table, bounds, self.used)?, &mut |cursor| {
+            while cursor.advance()? {
+                if keep(cursor)? {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })?;
+        self.finish_loading()
+    }
+
+    /// Inserts the cursor's record each time that `advance` has moved it to one.
+    fn insert_each(
+        &self,
+        cursor: &mut Cursor<'_>,
+        advance: &mut dyn FnMut(&mut Cursor<'_>) -> Result<bool>,
+    ) -> Result<()> {
         let indexes: Vec<usize> = self.table.columns_in(self.used).map(|(index, _)| index).collect();
         self.database.trusted(|connection| {
             let mut insert = connection.prepare(&self.insert)?;
             let abort = |error| self.table.execution.abort(error);
-            while cursor.advance().map_err(abort)? {
-                if keep(&mut cursor).map_err(abort)? {
-                    let mut converted = Vec::new();
-                    for (parameter, index) in (1..).zip(&indexes) {
-                        let value = cursor.column(*index).map_err(abort)?;
-                        if is_converted(&value, self.table.columns[*index].kind) {
-                            converted.push(*index);
-                        }
-                        insert.raw_bind_parameter::<usize, _>(parameter, ValueRef::from(&value))?;
+            while advance(cursor).map_err(abort)? {
+                let mut converted = Vec::new();
+                for (parameter, index) in (1..).zip(&indexes) {
+                    let value = cursor.column(*index).map_err(abort)?;
+                    if is_converted(&value, self.table.columns[*index].kind) {
+                        converted.push(*index);
                     }
-                    insert.raw_execute()?;
-                    for index in converted {
-                        self.reader.layout.keep_original(connection, index, &cursor.column(index).map_err(abort)?)?;
-                    }
+                    insert.raw_bind_parameter::<usize, _>(parameter, ValueRef::from(&value))?;
+                }
+                insert.raw_execute()?;
+                for index in converted {
+                    self.reader.layout.keep_original(connection, index, &cursor.column(index).map_err(abort)?)?;
                 }
             }
             Ok(())
-        })?;
+        })
+    }
+
+    /// Replaces the view if it would change a value.
+    fn finish_loading(&mut self) -> Result<()> {
         if self.has_view && !self.reader.layout.with_originals.lock().is_empty() {
             self.replace_view()?;
         }

@@ -39,7 +39,7 @@ impl<'a> Operator<'a> {
             let (used, rows) = (table.used().with(start.unwrap_or_default()), rows_table(table));
             // The statement sees only the oldest window.
             let oldest = format!("window_start = (SELECT min(window_start) FROM {rows})");
-            windows = Some((Windows::new(tumble.clone(), i64::MIN), Copy::create(database, table, used, "", &oldest)?));
+            windows = Some((Windows::new(tumble.clone(), i64::MIN), Copy::create(database, table, used, &oldest)?));
             let index = format!("CREATE INDEX \"window index\" ON {rows} (window_start)");
             database.trusted(|connection| connection.execute_batch(&index))?;
         }
