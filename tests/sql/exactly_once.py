@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""Kills two named INSERT queries ten times each and their broker twice, then checks that they wrote each row once.
+"""Kills two named INSERT queries, their broker and their Schema Registry, then checks that they wrote each row once.
 
-    .cache/venv/bin/python tests/sql/exactly_once.py [--kafka] [--seed N]
+    .cache/venv/bin/python tests/sql/exactly_once.py [--kafka] [--seed N] [--kills N]
 
-One query sums orders by window, and the other filters them. Orders arrive throughout, in transactions of which some
-abort. The committed output of each query must equal the batch query's result and the rows that this script computes.
-The queries must survive the broker's restarts, a second instance must fence the first, and a late record must be
-dropped and counted.
+One query sums orders by window, and the other filters them. Avro orders arrive throughout, in transactions of which
+some abort. The committed output of each query must equal the batch query's result and the rows that this script
+computes. The queries must survive the broker's restarts, a second instance must fence the first, and a late record must
+be dropped and counted. While the registry responds with 503 or refuses connections, the orders get a new schema
+version, and the queries must wait for it, also if they are killed and started again meanwhile.
 """
 
 import json
@@ -20,10 +21,15 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
+from functools import partial
 from typing import NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from registry_proxy import RegistryProxy
 from testbed import Row, Testbed, argument_parser, start_testbed
+
+# isort: split
+from failover import Daemon, request, until_ok
 
 JOB_KILLS, BROKER_KILLS = 10, 2
 SOURCE_PARTITIONS, TARGET_PARTITIONS = 4, 2
@@ -43,6 +49,42 @@ class Order(NamedTuple):
     customer: str
     created: int
     amount: int
+
+
+class Version(NamedTuple):
+    """A schema of the orders. Each version has one more field in front, and from the second on, `amount` is a long."""
+
+    id: int
+    added_fields: int
+
+    @staticmethod
+    def register(registry: str, added_fields: int) -> "Version":
+        added = [{"name": f"added{number}", "type": "long", "default": 0} for number in range(added_fields)]
+        types = {"id": "long", "customer": "string", "created": "long", "amount": "long" if added else "int"}
+        fields = [*added, *({"name": name, "type": kind} for name, kind in types.items())]
+        body = {"schema": json.dumps({"type": "record", "name": "Order", "fields": fields})}
+        response = until_ok(partial(request, body=body), registry, "/subjects/orders-value/versions")
+        return Version(response["id"], added_fields)
+
+    def encode(self, order: Order) -> bytes:
+        customer = varint(len(order.customer)) + order.customer.encode()
+        fields = [
+            varint(7) * self.added_fields,
+            varint(order.id),
+            customer,
+            varint(order.created),
+            varint(order.amount),
+        ]
+        return b"\0" + self.id.to_bytes(4) + b"".join(fields)
+
+
+def varint(number: int) -> bytes:
+    """Encodes an Avro int or long that is not negative."""
+    encoded, rest = bytearray(), number << 1
+    while rest > 0x7F:
+        encoded.append(rest & 0x7F | 0x80)
+        rest >>= 7
+    return bytes([*encoded, rest])
 
 
 def expected_totals(orders: list[Order]) -> list[Row]:
@@ -72,7 +114,8 @@ def retry(call: Callable[[float], object]) -> None:
 class Feed:
     """Produces the orders, and keeps those that were committed."""
 
-    def __init__(self, bootstrap: str, seed: int) -> None:
+    def __init__(self, bootstrap: str, registry: str, seed: int) -> None:
+        self.registry, self.versions = registry, [Version.register(registry, 0)]
         transactions = {"transactional.id": "feed", "transaction.timeout.ms": 300_000}
         self.producer = Producer({"bootstrap.servers": bootstrap, **transactions, **CLIENT_CONFIG})
         retry(self.producer.init_transactions)
@@ -81,6 +124,9 @@ class Feed:
         self.clock = START_MS
         self.committed: list[Order] = []
         self.aborted = 0
+
+    def add_version(self) -> None:
+        self.versions.append(Version.register(self.registry, len(self.versions)))
 
     def next_orders(self) -> list[Order]:
         orders = []
@@ -96,7 +142,8 @@ class Feed:
         self.producer.begin_transaction()
         try:
             for number, order in enumerate(orders):
-                value = json.dumps(order._asdict())
+                # Some producers are still on an earlier version.
+                value = self.versions[-1 if number % 3 else number % len(self.versions)].encode(order)
                 self.producer.produce("orders", value, order.customer, partition=number % SOURCE_PARTITIONS)
             # Without this, an abort would discard the records before they reach the log.
             self.producer.flush(TIMEOUT_SECONDS)
@@ -152,14 +199,17 @@ def next_row(consumer: Consumer, at_end: set[int | None]) -> Row | None:
 class Job:
     """A named query, which writes to the topic of the same name."""
 
-    def __init__(self, testbed: Testbed, name: str, select: str) -> None:
-        self.testbed, self.name, self.select = testbed, name, select
+    def __init__(self, testbed: Testbed, proxy: RegistryProxy, name: str, select: str) -> None:
+        self.testbed, self.proxy, self.name, self.select = testbed, proxy, name, select
+        self.options = ["--schema-registry", proxy.url]
         testbed.create(name, TARGET_PARTITIONS)
         self.watcher = open_consumer(testbed.cluster.address, name, "read_uncommitted")
         self.instances: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
-        command = self.testbed.command("sql", "--name", self.name, f"INSERT INTO {self.name} {self.select}")
+        command = self.testbed.command(
+            "sql", *self.options, "--name", self.name, f"INSERT INTO {self.name} {self.select}"
+        )
         with open(self.testbed.directory / f"{self.name}-{len(self.instances)}.log", "wb") as log:
             self.instances.append(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
 
@@ -188,6 +238,21 @@ class Job:
             self.require_running()
             if time.monotonic() > deadline:
                 raise RuntimeError(f"{self.name} wrote no new row in {TIMEOUT_SECONDS} s:\n{self.log()}")
+
+    def wait_until(self, condition: Callable[[], bool], what: str) -> None:
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while not condition():
+            self.require_running()
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"{self.name} did not {what} in {TIMEOUT_SECONDS} s:\n{self.log()}")
+            time.sleep(0.1)
+
+    def wait_for_registry_warning(self, after: int) -> None:
+        """Returns when the log names the registry after this position."""
+        self.wait_until(lambda: "Schema Registry" in self.log()[after:], "warn")
+
+    def wait_for_commit(self) -> None:
+        self.wait_until(lambda: bool(self.output()), "commit")
 
     def output(self, isolation: str = "read_committed") -> list[Row]:
         rows, at_end, deadline = [], set[int | None](), time.monotonic() + TIMEOUT_SECONDS
@@ -247,13 +312,39 @@ def fence_jobs(jobs: list[Job], feed: Feed, _chance: random.Random) -> str:
     return "a second instance of each query fenced the first"
 
 
-def run_faults(jobs: list[Job], feed: Feed, seed: int) -> None:
+def fail_registry(jobs: list[Job], feed: Feed, chance: random.Random, refuses: bool, kills: bool) -> str:
+    for job in jobs:
+        job.wait_for_output(feed.clock)
+    proxy, positions = jobs[0].proxy, [len(job.log()) for job in jobs]
+    with proxy.refusing_connections() if refuses else proxy.responding_with_503():
+        feed.add_version()
+        for job, position in zip(jobs, positions):
+            job.wait_for_registry_warning(position)
+            if kills:
+                job.kill()
+                job.start()
+                job.wait_for_registry_warning(0)
+        time.sleep(chance.uniform(0, 3))
+    for job in jobs:
+        job.wait_for_output(feed.clock)
+    failure = "refused connections" if refuses else "responded with 503"
+    return f"the registry {failure} for version {len(feed.versions)}{', and each query was killed' if kills else ''}"
+
+
+def run_faults(jobs: list[Job], feed: Feed, seed: int, job_kills: int) -> None:
     chance, stop, started = random.Random(seed), threading.Event(), time.monotonic()
-    faults = [kill_jobs] * JOB_KILLS + [kill_broker] * BROKER_KILLS + [fence_jobs]
+    faults: list[Callable[[list[Job], Feed, random.Random], str]] = [fence_jobs]
+    faults += [kill_jobs] * job_kills + [kill_broker] * BROKER_KILLS
+    faults += [
+        partial(fail_registry, refuses=refuses, kills=kills) for refuses in (False, True) for kills in (False, True)
+    ]
     chance.shuffle(faults)
     with ThreadPoolExecutor(1) as pool:
         feeding = pool.submit(feed.run, stop)
         try:
+            # Only a query with offsets waits for the registry at its start.
+            for job in jobs:
+                job.wait_for_commit()
             for fault in faults:
                 outcome = fault(jobs, feed, chance)
                 print(f"{time.monotonic() - started:5.1f} s  {outcome}", flush=True)
@@ -277,7 +368,7 @@ def finish(totals: Job, large: Job, feed: Feed) -> Iterator[str]:
     feed.commit(feed.closing_orders())
     expected = {totals: expected_totals(feed.committed), large: expected_large(feed.committed)}
     for job, rows in expected.items():
-        yield from differences(f"the batch query of {job.name}", job.testbed.query(job.select), rows)
+        yield from differences(f"the batch query of {job.name}", job.testbed.query(job.select, *job.options), rows)
     # These close the window of the previous closing orders. Their own window stays open.
     feed.commit([feed.committed[0]._replace(amount=1), *feed.closing_orders()])
     for job, rows in expected.items():
@@ -298,20 +389,25 @@ def finish(totals: Job, large: Job, feed: Feed) -> Iterator[str]:
 def main() -> int:
     parser = argument_parser(__doc__)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32), metavar="N", help="[default: random]")
+    parser.add_argument(
+        "--kills", type=int, default=JOB_KILLS, metavar="N", help="rounds in which the queries are killed"
+    )
     given = parser.parse_args()
     print(f"seed {given.seed}", flush=True)
     # The feed's thread must not delay a kill until the query has committed.
     sys.setswitchinterval(0.0002)
     with start_testbed(given) as testbed, ExitStack() as stack:
         testbed.create("orders", SOURCE_PARTITIONS)
-        feed = Feed(testbed.cluster.address, given.seed)
+        registry = stack.enter_context(Daemon(testbed.cluster, f"{testbed.directory}/registry")).admin
+        proxy = stack.enter_context(closing(RegistryProxy(registry)))
+        feed = Feed(testbed.cluster.address, registry, given.seed)
         # The queries take their columns from a sample of the records.
         feed.commit(feed.next_orders())
-        totals = stack.enter_context(closing(Job(testbed, "totals", TOTALS)))
-        large = stack.enter_context(closing(Job(testbed, "large", LARGE)))
+        totals = stack.enter_context(closing(Job(testbed, proxy, "totals", TOTALS)))
+        large = stack.enter_context(closing(Job(testbed, proxy, "large", LARGE)))
         totals.start()
         large.start()
-        run_faults([totals, large], feed, given.seed)
+        run_faults([totals, large], feed, given.seed, given.kills)
         problems = list(finish(totals, large, feed))
     for problem in problems:
         print(f"FAIL {problem}")
