@@ -101,6 +101,7 @@ test-sql: setup release ## Compare SQL results with DuckDB's, kill continuous qu
 	tests/sql/setup
 	tests/sql/flights.py --logbus $(RELEASE)
 	tests/sql/flights.py --logbus $(RELEASE) --kafka
+	tests/sql/messy.py --logbus $(RELEASE)
 	.cache/venv/bin/python tests/sql/exactly_once.py --logbus $(RELEASE)
 	.cache/venv/bin/python tests/sql/exactly_once.py --logbus $(RELEASE) --kafka
 	tests/sql/flink-setup
