@@ -4,11 +4,15 @@
     bench/sql.py --logbus target/release/logbus                          about four minutes, and 12 GB in TMPDIR
     bench/sql.py --sections speed                                        one section
     bench/sql.py --records 20000 --memory-records 5000 --gigabytes 0.1   a rehearsal
+    bench/sql.py --baseline OLD --directory DIR --rows latest join       compare two binaries, and keep the data
 
 speed    Records per CPU-second of the process, to find a key and to filter on a field. The same filter runs through
          `kcat | jq` and `kcat | duckdb`, where the CPU time is that of both programs. The broker's is not counted.
 memory   Peak RSS of a filter, a GROUP BY, a join and latest(), at a base size and with ten times the records and keys.
 recent   Time to sum a field over the last minute of a large topic, first with a cold page cache.
+compare  CPU time of --logbus and --baseline in turns, on the same broker. Filters and decoding must be as fast as the
+         baseline's, and latest() four times as fast as 70414f0's. With ten times the records, joins must grow linearly.
+         --baseline selects only this section.
 
 Every result is verified. Times are from process start to exit, and medians of the rounds. The figures are JSON on
 stdout, and the exit code is 1 if one misses its goal. It needs `make setup` and tests/sql/setup.
@@ -25,7 +29,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import NamedTuple
 
@@ -34,12 +39,16 @@ import brokers
 import machine
 
 DUCKDB = Path(__file__).resolve().parent.parent / ".cache/sql/duckdb"
-SECTIONS = ("speed", "memory", "recent")
+SECTIONS = ("speed", "memory", "recent", "compare")
 MIN_KEY_RATE, MIN_FILTER_RATE = 1_000_000, 500_000
 MIN_RATIOS = {"kcat | jq": 5, "kcat | duckdb": 1}
 MAX_RECENT_SECONDS, MAX_RSS_MB = 1, 200
 PARTITIONS, RECORDS_PER_KEY, FAILED_EVERY = 8, 10, 100
 OLD_RECORD_BYTES, RECENT_RECORDS = 1000, 100_000
+# Measurements of the same binary differ by up to a tenth. Larger sorts and indexes add a logarithm to linear growth.
+AS_FAST, MAX_GROWTH = 0.9, 15
+AVRO_TYPES = dict.fromkeys(("id", "amount"), "long") | {"gift": "boolean"}
+AVRO_FIELDS = ("id", "customer", "product", "amount", "currency", "created", "status", "gift")
 
 Rows = list[dict[str, int]]
 
@@ -54,6 +63,43 @@ class Figure(NamedTuple):
     name: str
     value: float
     meets_goal: bool = True
+
+
+class Comparison(NamedTuple):
+    """A count over {large}, over {small}, which has a tenth of the records, or over the same in {avro}."""
+
+    statement: str
+    # The result for a number of records in {large}.
+    count: Callable[[int], int]
+    # The lowest speed as a multiple of the baseline's. With None, the baseline is not run, as it may be quadratic.
+    min_speedup: float | None = AS_FAST
+    checks_growth: bool = False
+
+
+def failed_orders(records: int) -> int:
+    return len(range(0, records, FAILED_EVERY))
+
+
+def keys_of(records: int) -> int:
+    return records // RECORDS_PER_KEY
+
+
+COMPARISONS = {
+    "key": Comparison("SELECT count(id) AS n FROM {large} WHERE key = 'user-7'", lambda _: RECORDS_PER_KEY),
+    "filter": Comparison("SELECT count(id) AS n FROM {large} WHERE status = 'failed'", failed_orders),
+    "number": Comparison("SELECT count(*) AS n FROM {large} WHERE amount >= 990", failed_orders),
+    "path": Comparison("SELECT count(*) AS n FROM {large} WHERE value ->> '$.status' = 'failed'", failed_orders),
+    "path-number": Comparison("SELECT count(*) AS n FROM {large} WHERE value ->> '$.amount' >= 990", failed_orders),
+    "avro": Comparison("SELECT count(*) AS n FROM {avro} WHERE status = 'failed'", lambda n: failed_orders(keys_of(n))),
+    "latest": Comparison("SELECT count(value) AS n FROM latest('{large}') WHERE id >= {newest}", keys_of, 4, True),
+    "join": Comparison(
+        "SELECT count(r.product) AS n FROM {large} s JOIN {small} r ON r.id = s.id", keys_of, checks_growth=True
+    ),
+    # A text column is looked up by a number, and never matches.
+    "lookup": Comparison(
+        "SELECT count(*) AS n FROM {large} s LEFT JOIN {small} r ON r.key = s.id", lambda records: records, None, True
+    ),
+}
 
 
 def measure(command: list[str], expected: Rows) -> Cost:
@@ -97,8 +143,8 @@ def order_lines(records: int) -> Iterator[str]:
         )
 
 
-def produce_orders(broker: brokers.Logbus, topic: str, records: int) -> None:
-    command = [broker.tools.logbus, "produce", topic, "-k", "\t", "-q", "-b", broker.address]
+def produce_orders(broker: brokers.Logbus, topic: str, records: int, *options: str) -> None:
+    command = [broker.tools.logbus, "produce", topic, "-k", "\t", "-q", "-b", broker.address, *options]
     with subprocess.Popen(command, stdin=subprocess.PIPE, text=True, bufsize=1 << 20) as process:
         assert process.stdin
         process.stdin.writelines(order_lines(records))
@@ -163,6 +209,55 @@ def memory(broker: brokers.Logbus, base_records: int) -> Iterator[Figure]:
         broker.delete("refunds")
 
 
+def require_orders(broker: brokers.Logbus, topic: str, records: int, *options: str) -> None:
+    """Fills a topic, unless an earlier run in the same directory has."""
+    started, finished = (Path(broker.directory, f"{topic}.{state}") for state in ("started", "finished"))
+    if finished.exists():
+        return
+    if started.exists():
+        broker.delete(topic)
+    broker.create(topic, PARTITIONS, retention_ms=-1)
+    started.touch()
+    produce_orders(broker, topic, records, *options)
+    finished.touch()
+
+
+def compared_statement(broker: brokers.Logbus, comparison: Comparison, records: int) -> list[str]:
+    """Fills the topics that a comparison reads, and returns the arguments for `logbus`."""
+    schema = Path(broker.directory, "order.avsc")
+    fields = [{"name": name, "type": AVRO_TYPES.get(name, "string")} for name in AVRO_FIELDS]
+    schema.write_text(json.dumps({"type": "record", "name": "Order", "fields": fields}))
+    options = ["--schema-file", str(schema)] if "{avro}" in comparison.statement else []
+    sizes = {"large": records, "small": keys_of(records), "avro": keys_of(records)}
+    topics = {name: f"{'avro' if name == 'avro' else 'json'}_{size}" for name, size in sizes.items()}
+    for name, size in sizes.items():
+        if f"{{{name}}}" in comparison.statement:
+            require_orders(broker, topics[name], size, *options)
+    return [*sql(broker, comparison.statement.format(**topics, newest=records - keys_of(records)))[1:], *options]
+
+
+def compare(broker: brokers.Logbus, name: str, options: argparse.Namespace) -> Iterator[Figure]:
+    comparison, largest = COMPARISONS[name], options.compare_records
+    binaries = [options.logbus, *([options.baseline] if options.baseline and comparison.min_speedup else [])]
+    cpu_seconds = []
+    for records in (largest // 10, largest) if comparison.checks_growth else (largest,):
+        arguments, expected = compared_statement(broker, comparison, records), [{"n": comparison.count(records)}]
+        rounds = [[measure([binary, *arguments], expected) for binary in binaries] for _ in range(options.rounds)]
+        ours, *baselines = (median(list(costs)) for costs in zip(*rounds))
+        cpu_seconds.append(ours.cpu_seconds)
+        label = f"{name}, {keys_of(records) if '{avro}' in comparison.statement else records} records"
+        yield Figure(f"{label}: seconds", ours.seconds)
+        yield Figure(f"{label}: CPU seconds", ours.cpu_seconds)
+        yield Figure(f"{label}: peak RSS, MB", ours.peak_rss_mb, ours.peak_rss_mb < MAX_RSS_MB)
+        for baseline in baselines:
+            speedup = baseline.cpu_seconds / ours.cpu_seconds
+            yield Figure(f"{label}: baseline's seconds", baseline.seconds)
+            yield Figure(f"{label}: speedup", speedup, records < largest or speedup >= (comparison.min_speedup or 0))
+    if comparison.checks_growth:
+        growth = cpu_seconds[1] / cpu_seconds[0]
+        yield Figure(f"{name}: growth of CPU time with ten times the records", growth, growth <= MAX_GROWTH)
+
+
 def fill_history(broker: brokers.Logbus, gigabytes: float) -> float:
     """Writes the old records of the large topic, and returns the time from which they are older than a minute."""
     broker.create("history", PARTITIONS)
@@ -198,6 +293,9 @@ def run_sections(broker: brokers.Logbus, options: argparse.Namespace) -> Iterato
         yield from speed(broker, options.records, options.rounds)
     if "memory" in options.sections:
         yield from memory(broker, options.memory_records)
+    if "compare" in options.sections:
+        for name in options.rows:
+            yield from compare(broker, name, options)
     if old_at is not None:
         yield from recent(broker, old_at, options.rounds)
 
@@ -205,12 +303,21 @@ def run_sections(broker: brokers.Logbus, options: argparse.Namespace) -> Iterato
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", default="target/release/logbus", metavar="BIN")
-    parser.add_argument("--sections", nargs="+", choices=SECTIONS, default=SECTIONS)
+    parser.add_argument("--sections", nargs="+", choices=SECTIONS, help="[default: all but compare]")
+    parser.add_argument("--baseline", metavar="BIN", help="the binary to compare with")
+    parser.add_argument("--rows", nargs="+", choices=COMPARISONS, default=list(COMPARISONS), help="rows of compare")
+    parser.add_argument("--compare-records", type=int, default=5_000_000, help="size of the largest topic for compare")
+    parser.add_argument("--directory", metavar="DIR", help="keep the topics of compare here, and use them again")
     parser.add_argument("--records", type=int, default=1_000_000, help="size of the topic for speed")
     parser.add_argument("--memory-records", type=int, default=500_000, help="base size of the topic for memory")
     parser.add_argument("--gigabytes", type=float, default=10, help="size of the topic for recent")
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
+    options.sections = options.sections or (["compare"] if options.baseline else SECTIONS[:-1])
+    if options.compare_records <= 0 or options.compare_records % 10_000:
+        parser.error("--compare-records must be a positive multiple of 10000")
+    if options.directory and list(options.sections) != ["compare"]:
+        parser.error("--directory works only with the section compare")
     if any(count <= 0 or count % 1000 for count in (options.records, options.memory_records)):
         parser.error("--records and --memory-records must be positive multiples of 1000")
     if "speed" in options.sections and not all(map(shutil.which, ("kcat", "jq", str(DUCKDB)))):
@@ -223,8 +330,12 @@ def main() -> int:
     # The data must be deleted after SIGTERM, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     tools = brokers.Tools(options.logbus, "", "", "")
+    if options.directory:
+        os.makedirs(options.directory, exist_ok=True)
     with (
-        tempfile.TemporaryDirectory(prefix="logbus-sql-") as directory,
+        nullcontext(options.directory)
+        if options.directory
+        else tempfile.TemporaryDirectory(prefix="logbus-sql-") as directory,
         brokers.Logbus(tools, directory, {brokers.LOG_CACHE: "0"}) as broker,
     ):
         for figure in run_sections(broker, options):
