@@ -1,5 +1,7 @@
 //! `logbus sql`. The comparison with DuckDB and the crash tests are in `tests/sql`.
 
+mod continuous;
+
 use std::fmt::Write as _;
 use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex};

@@ -109,3 +109,38 @@ fn a_failing_registry_fails_only_the_queries_that_need_it() {
     assert!(sandbox.feed(4, &format!("{sql} --allow-partial"), filter).err.contains("the result is partial"));
     assert_eq!(sandbox.feed(0, &sql, "SELECT count(key) FROM orders").out, "30\n");
 }
+
+#[test]
+fn a_named_query_resumes_during_an_outage_and_its_star_loses_no_new_field() {
+    let sandbox = Sandbox::with(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
+    sandbox.add_orders();
+    sandbox.out("topics create out");
+    sandbox.out("schemas register out-value -f v1.avsc");
+    let ((url, status), bootstrap) = (unreliable_registry(&sandbox), sandbox.broker.bootstrap());
+    let start = || {
+        let insert = "INSERT INTO out SELECT * FROM orders WHERE id > 28";
+        let mut command = logbus(["sql", "--name", "q", insert, "-b", &bootstrap, "--schema-registry", &url]);
+        let mut running = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        (collect(running.stderr.take().unwrap()), running)
+    };
+    let written = || sandbox.feed(0, "sql -o name --schema-registry @R", "SELECT value FROM out").out;
+    let (err, mut first) = start();
+    wait_until(|| !written().is_empty());
+    sandbox.out("schemas register orders-value -f v2.avsc");
+    sandbox.feed(0, "produce orders --schema-registry @R", "{\"id\":30,\"to\":\"a\",\"note\":\"new\"}\n");
+    let has_stopped = wait_until(|| err.lock().unwrap().contains("does not match its schema"));
+    first.kill().unwrap();
+    first.wait().unwrap();
+    assert!(has_stopped, "the target's schema lacks the field: {}", written());
+
+    sandbox.out("schemas register out-value -f v2.avsc");
+    status.store(503, Relaxed);
+    let (err, mut second) = start();
+    let has_waited = wait_until(|| err.lock().unwrap().contains("retrying"));
+    status.store(200, Relaxed);
+    wait_until(|| written().lines().count() >= 2);
+    second.kill().unwrap();
+    second.wait().unwrap();
+    let expected = "{\"id\":29,\"to\":\"Lima\"}\n{\"id\":30,\"to\":\"a\",\"note\":\"new\"}\n";
+    assert_eq!((has_waited, written().as_str()), (true, expected), "{}", err.lock().unwrap());
+}
