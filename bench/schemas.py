@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Measures Avro decoding against confluent-kafka-python, key search against plain `consume`, and loading a registry.
+"""Measures Avro decoding against confluent-kafka-python, searches against plain `consume`, and loading a registry.
 
     bench/schemas.py                                                 under three minutes
     bench/schemas.py --flights 5000 --records 50000 --schemas 2000   a rehearsal
+    bench/schemas.py --baseline OLD_BINARY                           also compares with another build
 
 Times are medians, and include starting the process. The figures are JSON on stdout. The exit code is 1 if one misses
 its target. `make release` builds the binary, and tests/schemas/setup installs the Python client.
@@ -30,6 +31,8 @@ from support import CLIENTS, SCHEMAS, flights, isolate, json_lines, run
 PARTITIONS = 6
 VERSIONS_PER_SUBJECT = 10
 KEYS = 100_000
+# Two runs of one binary differ by about this much.
+NOISE = 0.03
 WHOLE_TOPIC = ["--from", "earliest", "--until", "end", "--quiet"]
 
 Figures = dict[str, float]
@@ -71,7 +74,22 @@ def expect_lines(command: list[str], start: str, count: int) -> None:
         raise RuntimeError(f"{' '.join(command)} printed {found} records instead of {count}")
 
 
-def decoding(node: watched.Node, count: int, rounds: int) -> Figures:
+def against(baseline: str | None, name: str, command: list[str], records: int, rounds: int) -> Figures:
+    """Runs a command with both binaries in turn, and returns the ratio of their rates."""
+    if baseline is None:
+        return {}
+    old = [baseline, *command[1:]]
+    if len(run(*command).splitlines()) != len(run(*old).splitlines()):
+        raise RuntimeError(f"{' '.join(command)} prints another number of records than the baseline")
+    ours, theirs = race([command, old], records, rounds)
+    return {
+        **ours.figures(f"{name}: this build"),
+        **theirs.figures(f"{name}: baseline"),
+        f"{name}: ratio to the baseline": round(ours.per_cpu_second / theirs.per_cpu_second, 2),
+    }
+
+
+def decoding(node: watched.Node, count: int, rounds: int, baseline: str | None) -> Figures:
     logbus, url, rows = node.tools.logbus, f"http://{node.admin}", flights(count)
     python = [*CLIENTS["confluent"], node.address, url, "flights", "avsc"]
     servers = ["-b", node.address, "--schema-registry", url]
@@ -81,16 +99,22 @@ def decoding(node: watched.Node, count: int, rounds: int) -> Figures:
     run(logbus, "produce", "flights", *servers, stdin=json_lines(rows[1:]))
     consume = [logbus, "consume", "flights", *WHOLE_TOPIC, *servers]
     expect_lines(consume, '{"row":', len(rows))
-    ours, theirs = race([consume, [*python, "read", str(len(rows))]], len(rows), rounds)
+    by_field = [*consume, "--field", f"carrier={rows[0]['carrier']}"]
+    expect_lines(by_field, '{"row":', sum(row["carrier"] == rows[0]["carrier"] for row in rows))
+    ours, searched, theirs = race([consume, by_field, [*python, "read", str(len(rows))]], len(rows), rounds)
     return {
         **ours.figures("Avro: logbus"),
         **theirs.figures("Avro: Python"),
         "Avro: ratio": round(ours.per_second / theirs.per_second, 2),
         "Avro: ratio per CPU second": round(ours.per_cpu_second / theirs.per_cpu_second, 2),
+        **searched.figures("Avro: --field"),
+        **against(baseline, "decoding", consume, len(rows), rounds),
+        **against(baseline, "decoding to -f json", [*consume, "-f", "json"], len(rows), rounds),
+        **against(baseline, "--field", by_field, len(rows), rounds),
     }
 
 
-def search(node: watched.Node, count: int, rounds: int) -> Figures:
+def search(node: watched.Node, count: int, rounds: int, baseline: str | None) -> Figures:
     logbus = node.tools.logbus
     node.create("events", PARTITIONS)
     lines = "".join(f"user-{number % KEYS:06}\t{number:0100}\n" for number in range(count))
@@ -103,6 +127,7 @@ def search(node: watched.Node, count: int, rounds: int) -> Figures:
         **plain.figures("search: plain consume"),
         **searched.figures("search: --key"),
         "search: ratio": round(searched.per_second / plain.per_second, 2),
+        **against(baseline, "--key", by_key, count, rounds),
     }
 
 
@@ -147,12 +172,14 @@ def main() -> int:
     parser.add_argument("--schemas", type=int, default=100_000, help="schemas to load")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--logbus", default=os.path.join(watched.ROOT, "target/release/logbus"), help="the binary")
+    parser.add_argument("--baseline", metavar="BINARY", help="a build that this one must be as fast as")
     given = parser.parse_args()
     tools = brokers.Tools(given.logbus, "", "", "")
     with tempfile.TemporaryDirectory(prefix="schemas-") as first, tempfile.TemporaryDirectory() as second:
         isolate(first)
         with watched.Node(tools, first) as node:
-            figures = decoding(node, given.flights, given.rounds) | search(node, given.records, given.rounds)
+            figures = decoding(node, given.flights, given.rounds, given.baseline)
+            figures |= search(node, given.records, given.rounds, given.baseline)
         with brokers.Logbus(tools, second) as node:
             figures |= loading(node, given.schemas, given.rounds)
     print(json.dumps(figures, indent=2), flush=True)
@@ -163,6 +190,9 @@ def main() -> int:
         ),
         "the schemas load in 2 s": figures["load: from the first request, s"] <= 2,
     }
+    for name, ratio in figures.items():
+        if name.endswith(": ratio to the baseline"):
+            targets[f"{name.partition(':')[0]} is as fast as in the baseline"] = ratio >= 1 - NOISE
     for target, is_met in targets.items():
         if not is_met:
             watched.say(f"missed: {target}")

@@ -12,12 +12,15 @@ use crate::{ApiResult, Problem};
 use axum::http::StatusCode;
 use logbus_client::{BoxFuture, Cluster, Guard};
 use logbus_http_client::{Failure, Request, Response};
-use logbus_records::{Decoder, Mask};
+use logbus_records::{Decoder, Format, FormatRules, Mask};
 use logbus_registry::{Exchange, RegistryClient, RegistryError};
 use logbus_registry_server::{self as server, Registry};
 
 /// The name of the built-in registry in errors.
 const BUILT_IN: &str = "this daemon";
+
+/// Maximum size of a decoded key or value. A request holds several copies of it while it is masked and sent.
+const MAX_DECODED_BYTES: usize = 8 << 20;
 
 /// Passes a client's requests to the built-in registry.
 struct InProcess {
@@ -68,8 +71,21 @@ impl ClusterContext {
 
     /// Returns the decoder for the records that this caller reads.
     pub(crate) fn decoder(&self) -> ApiResult<Arc<Decoder>> {
-        let mask = Mask::try_from_properties(&self.managed.config.properties).map_err(Problem::internal)?;
-        Ok(Arc::new(Decoder::new(self.registry()?).with_mask(mask)))
+        self.decoder_with([None, None])
+    }
+
+    /// Like [`ClusterContext::decoder`], with the parameters `key_format` and `value_format` of a request.
+    pub(crate) fn decoder_with(&self, [key, value]: [Option<&str>; 2]) -> ApiResult<Arc<Decoder>> {
+        let parse = |name: Option<&str>| {
+            name.filter(|name| !name.is_empty()).map(str::parse::<Format>).transpose().map_err(Problem::bad_request)
+        };
+        let properties = &self.managed.config.properties;
+        let decoder = Decoder::new(self.registry()?)
+            .with_mask(Mask::try_from_properties(properties).map_err(Problem::internal)?)
+            .with_formats(FormatRules::both_from_properties(properties).map_err(Problem::internal)?)
+            .with_chosen_formats([parse(key)?, parse(value)?])
+            .with_max_decoded_bytes(MAX_DECODED_BYTES);
+        Ok(Arc::new(decoder))
     }
 }
 

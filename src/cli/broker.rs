@@ -98,6 +98,10 @@ impl Broker {
         let config = settings::load(&self, &variables)?;
         logbus_records::Mask::parse("logbus.admin.mask.fields", &config.admin_mask_fields().join(","))
             .map_err(CliError::failed)?;
+        for (part, rules) in ["key", "value"].into_iter().zip(config.admin_formats()) {
+            let invalid = |cause| CliError::failed(format!("invalid logbus.admin.{part}.formats: {cause}"));
+            rules.parse::<logbus_records::FormatRules>().map_err(invalid)?;
+        }
         if self.write_config.is_some() {
             return Ok(Exit::Done);
         }

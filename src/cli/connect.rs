@@ -76,7 +76,7 @@ impl Connect {
     }
 
     /// Returns the properties of `--command-config` over those of the profile.
-    fn properties(&self) -> Result<Properties, CliError> {
+    pub(crate) fn properties(&self) -> Result<Properties, CliError> {
         let file = self.file_properties()?;
         let Some(name) = self.profile_name(&file)? else { return Ok(file.resolved()?) };
         let mut profile = Profiles::of_user()?.load(&name)?;

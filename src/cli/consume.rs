@@ -139,7 +139,11 @@ impl Args {
             note!("hint: read a record without --field to see its fields and their values");
             return Ok(Exit::Partly);
         }
-        if decoder.has_schemas() && decoder.failures() > 0 && !self.quiet && self.format != Formatter::Json {
+        if (decoder.has_schemas() || decoder.has_formats())
+            && decoder.failures() > 0
+            && !self.quiet
+            && self.format != Formatter::Json
+        {
             let count = display::grouped(decoder.failures() as i64);
             note!("warning: {count} of the keys and values could not be decoded; `-f json` shows their offsets");
         }

@@ -1,11 +1,11 @@
-//! The options that select a Schema Registry and the schemas of records.
+//! The options that select a Schema Registry and the schemas and formats of records.
 
 use std::path::PathBuf;
 
 use crate::connect::Connect;
 use crate::error::CliError;
 use logbus_cli_common::terminal::line_for_err;
-use logbus_records::{Decoder, LocalSchema, Part};
+use logbus_records::{Decoder, FormatRules, LocalSchema, Part};
 use logbus_registry::RegistryClient;
 
 /// The `--schema-registry` option.
@@ -23,7 +23,7 @@ impl RegistryUrl {
     }
 }
 
-/// The options that take schemas from files.
+/// The options that name formats, and take schemas from files.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct SchemaFiles {
     /// Schema of the values: an .avsc, .proto or JSON Schema file, or a Protobuf descriptor set (.desc)
@@ -38,12 +38,38 @@ pub struct SchemaFiles {
     /// Protobuf message of the keys
     #[arg(long, value_name = "NAME", help_heading = "Schemas")]
     pub key_message: Option<String>,
+    /// Format of the keys: auto, text, hex, short, integer, long, float, double, uuid, msgpack, avro or protobuf (without
+    /// a schema ID), confluent, apicurio, glue, time-windowed:FORMAT, session-windowed:FORMAT, consumer-offsets,
+    /// transaction-state or share-group-state. TOPIC=FORMAT,… names it by topic pattern [default: from the profile, or auto]
+    #[arg(long, value_name = "FORMAT", help_heading = "Schemas")]
+    pub key_format: Option<FormatRules>,
+    /// Format of the values, as for --key-format
+    #[arg(long, value_name = "FORMAT", help_heading = "Schemas")]
+    pub value_format: Option<FormatRules>,
     /// Treat keys and values as plain bytes, even with a Schema Registry
-    #[arg(long, help_heading = "Schemas", conflicts_with_all = ["schema_file", "key_schema_file", "message", "key_message"])]
+    #[arg(long, help_heading = "Schemas", conflicts_with_all = ["schema_file", "key_schema_file", "message", "key_message", "key_format", "value_format"])]
     pub raw: bool,
 }
 
 impl SchemaFiles {
+    /// Returns the formats that the command line names for keys or for values.
+    pub const fn named_formats(&self, part: Part) -> Option<&FormatRules> {
+        match part {
+            Part::Key => self.key_format.as_ref(),
+            Part::Value => self.value_format.as_ref(),
+        }
+    }
+
+    /// Returns the formats of keys and of values: those of the command line, and then those of the profile.
+    pub fn formats(&self, connection: &Connect) -> Result<[FormatRules; 2], CliError> {
+        if self.raw {
+            return Ok(Default::default());
+        }
+        let configured = FormatRules::both_from_properties(&connection.properties()?).map_err(CliError::usage)?;
+        let of = |part| self.named_formats(part).cloned().unwrap_or_default().before(&configured[part as usize]);
+        Ok([Part::Key, Part::Value].map(of))
+    }
+
     /// Returns the file and the Protobuf message for keys or for values.
     pub fn of(&self, part: Part) -> (Option<&PathBuf>, Option<&str>) {
         match part {
@@ -72,11 +98,11 @@ impl Decoding {
             // A client file may have registry configs for other programs, which must not keep records from being read.
             Err(error) if self.registry.schema_registry.is_none() => {
                 note!("warning: records are not decoded: {error}");
-                return self.with_files(Decoder::raw());
+                return self.with_files(Decoder::raw().with_formats(self.files.formats(connection)?));
             }
             registry => registry?,
         };
-        self.with_files(Decoder::new(registry))
+        self.with_files(Decoder::new(registry).with_formats(self.files.formats(connection)?))
     }
 
     /// Returns the registry that [`Decoding::decoder`] uses.
@@ -109,7 +135,9 @@ impl Decoding {
 pub fn print_warnings(decoder: &Decoder) {
     for warning in decoder.take_warnings() {
         note!("warning: {}", line_for_err(&warning));
-        if !decoder.has_schemas() {
+        if warning.contains("name the format") || warning.contains("name its format") {
+            note!("hint: add --key-format FORMAT or --value-format FORMAT; --help lists the formats");
+        } else if !decoder.has_schemas() && warning.to_lowercase().contains("schema") {
             note!("hint: add --schema-registry URL or --schema-file FILE, or --raw for plain bytes");
         }
     }

@@ -16,7 +16,7 @@ use logbus_cli_common::lines::LineTooLong;
 use logbus_client::{Cluster, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::plural;
 use logbus_records::Part;
-use logbus_records::framing::header_name;
+use logbus_records::framing::is_id_header;
 
 /// A line's key and value; `None` is null.
 type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
@@ -141,6 +141,12 @@ impl Args {
         };
         let mut encoders = self.schemas.encoders(&self.topic, lines, &self.connect, self.quiet).await?;
         let read = self.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent).await;
+        if sent.changed > 1 {
+            note!(
+                "warning: {} records are sent with other bytes than were consumed",
+                display::grouped(sent.changed as i64)
+            );
+        }
         // If a line cannot be sent, still deliver the lines before it.
         let flushed = producer.flush().await;
         if let Some(failure) = flushed.err().or_else(|| producer.failure().cloned()) {
@@ -220,6 +226,18 @@ impl Args {
                     InputFormat::Json => self.send_json(line, &headers, producer, encoders).await,
                 };
                 result.map_err(|error| error.about(&format!("line {line_number}")))?;
+                if let Some(part) = encoders.take_changed() {
+                    sent.changed += 1;
+                    if sent.changed == 1 {
+                        note!(
+                            "warning: line {line_number}: the {} is sent with other bytes than were consumed",
+                            part.name()
+                        );
+                        note!(
+                            "hint: it was edited, or it was serialized in another way; `consume --raw` gives an exact copy"
+                        );
+                    }
+                }
                 sent.records += 1;
                 sent.bytes += line.len() as u64;
             }
@@ -259,10 +277,13 @@ impl Args {
         let mut encoded = [None, None];
         for part in [Part::Key, Part::Value] {
             let data = line.data(part).map_err(invalid)?;
-            if encoders.is_explicit(part) && matches!(data, json_line::Data::Json(..)) {
-                headers.retain(|(name, _)| name != header_name(part));
+            if encoders.is_explicit(part)
+                && matches!(data, json_line::Data::Json(_) | json_line::Data::Decoded(_))
+                && !encoders.keeps_original(part, &data)
+            {
+                headers.retain(|(name, _)| !is_id_header(part, name));
             }
-            let in_header = headers.iter().any(|(name, _)| name == header_name(part));
+            let in_header = headers.iter().any(|(name, _)| is_id_header(part, name));
             encoded[part as usize] = encoders.encode_data(part, data, in_header).await?;
         }
         let key = match &self.key {
@@ -312,6 +333,8 @@ struct Totals {
     records: u64,
     /// Number of lines that the terminal truncated, which are not sent.
     truncated: u64,
+    /// Number of records whose key or value differs from the one that was consumed.
+    changed: u64,
     bytes: u64,
 }
 

@@ -52,7 +52,14 @@ const JAVA_CONFIGS: &[&str] = &[
 ];
 
 /// Configs that only logbus has.
-const LOGBUS_CONFIGS: [&str; 4] = [Guard::PROFILE, Guard::READ_ONLY, Guard::PROTECT, "logbus.mask.fields"];
+const LOGBUS_CONFIGS: [&str; 6] = [
+    Guard::PROFILE,
+    Guard::READ_ONLY,
+    Guard::PROTECT,
+    "logbus.mask.fields",
+    "logbus.key.formats",
+    "logbus.value.formats",
+];
 
 /// The configs for Kafka Connect. `ssl.*` configs are valid with the same prefix.
 const CONNECT_CONFIGS: [&str; 3] = ["logbus.connect.url", "logbus.connect.username", "logbus.connect.password"];

@@ -1,22 +1,24 @@
 //! Turns keys and values into what the user sees.
 
-use std::collections::BTreeSet;
+mod guess;
+mod read;
+mod warnings;
+
+use std::borrow::Cow;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU8;
 
-use logbus_registry::{RegistryClient, RegistryError, SchemaFile, SchemaId};
-use logbus_schema::{JsonStyle, Schema, SchemaType, Tags};
+use logbus_registry::{RegistryClient, RegistryError, SchemaFile};
+use logbus_schema::{Fidelity, JsonStyle, Output, Schema, Tags};
 use logbus_wire::batch::Headers;
 use parking_lot::Mutex;
-use serde::Serialize;
 
-use crate::framing::{Frame, header_name};
-use crate::schemas::Schemas;
-use crate::{Mask, Part};
-
-/// Maximum number of different warnings of one decoder. Keys can take only half, so that those of values are seen.
-const MAX_WARNINGS: usize = 10;
-const NO_REGISTRY: &str = "it looks registry-encoded, but no Schema Registry is configured";
+use self::read::{Failure, Parsed, Reader};
+use self::warnings::Warnings;
+use crate::cache::Cache;
+use crate::schemas::{Schemas, TopicSchemas};
+use crate::{Format, FormatRules, Mask, Part, SchemaInfo, Source};
 
 /// A schema from a file, and the Protobuf message in it.
 #[derive(Clone, Debug)]
@@ -35,39 +37,14 @@ impl LocalSchema {
     }
 }
 
-/// The schema of a key or value, as output formats show it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct SchemaInfo {
-    /// The ID in the record. A bare payload has none.
-    #[serde(flatten)]
-    pub id: Option<SchemaId>,
-    /// The language, if the payload was decoded.
-    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
-    pub kind: Option<SchemaType>,
-    /// The name of the Protobuf message.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub message: Option<String>,
-}
-
-impl std::fmt::Display for SchemaInfo {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match (self.kind, self.id) {
-            (Some(kind), Some(id)) => write!(f, "{kind} schema {id}"),
-            (Some(kind), None) => write!(f, "{kind} schema"),
-            (None, Some(id)) => write!(f, "schema {id}"),
-            (None, None) => f.write_str("schema file"),
-        }
-    }
-}
-
 /// The way in which a key or value was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Encoding {
-    /// It has no schema, and its bytes are shown.
+    /// It has no schema or format, and its bytes are shown.
     Plain,
     /// It was decoded to JSON.
     Decoded(SchemaInfo),
-    /// It has a schema, but could not be decoded for this reason. Its bytes are shown, unless fields are masked.
+    /// It has a schema or a format, but could not be decoded for this reason. Its bytes are shown, unless fields are masked.
     Undecodable(SchemaInfo, String),
 }
 
@@ -87,17 +64,22 @@ pub struct Content<'a> {
 pub struct Decoder {
     schemas: Option<Schemas>,
     files: [Option<LocalSchema>; 2],
+    formats: [FormatRules; 2],
+    /// The formats that a viewer chose. Unlike `formats`, they are not trusted while fields are masked.
+    chosen: [Option<Format>; 2],
     mask: Mask,
-    style: JsonStyle,
+    output: Output,
     is_raw: bool,
+    topics: Cache<String, Topic>,
     warnings: Mutex<Warnings>,
 }
 
-#[derive(Default)]
-struct Warnings {
-    causes: BTreeSet<String>,
-    unread: Vec<String>,
-    count: u64,
+/// What a decoder knows about a topic. Each array is for keys and for values.
+struct Topic {
+    formats: [Format; 2],
+    schemas: TopicSchemas,
+    /// The framings that the data has had with a schema file.
+    framings: [AtomicU8; 2],
 }
 
 impl std::fmt::Debug for Decoder {
@@ -133,7 +115,34 @@ impl Decoder {
     /// Sets the JSON style.
     #[must_use]
     pub fn with_style(self, style: JsonStyle) -> Decoder {
-        Decoder { style, ..self }
+        Decoder { output: Output { style, ..self.output }, ..self }
+    }
+
+    /// Sets the formats of keys and of values.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_formats(self, formats: [FormatRules; 2]) -> Decoder {
+        Decoder { formats, topics: Cache::default(), ..self }
+    }
+
+    /// Sets the formats that a viewer chose for keys and for values. They cannot reveal what a mask hides.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_chosen_formats(self, chosen: [Option<Format>; 2]) -> Decoder {
+        Decoder { chosen, ..self }
+    }
+
+    /// Sets the maximum size of the JSON that one key or value is decoded to.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_max_decoded_bytes(self, max_bytes: usize) -> Decoder {
+        Decoder { output: Output { max_bytes, ..self.output }, ..self }
+    }
+
+    /// Returns whether a format is configured for any topic.
+    #[doc(hidden)]
+    pub fn has_formats(&self) -> bool {
+        self.formats.iter().any(|rules| !rules.is_empty())
     }
 
     /// Returns the fields that are hidden.
@@ -148,11 +157,18 @@ impl Decoder {
 
     /// Returns the schema that `decode` reported as `info`, and the path to its Protobuf message.
     pub fn schema(&self, topic: &str, part: Part, info: &SchemaInfo) -> Option<(Arc<Schema>, Vec<u32>)> {
+        if info.format().is_some_and(|format| !format.has_type_of_schema()) {
+            return None;
+        }
         let schema = match &self.files[part as usize] {
             Some(file) => Arc::clone(&file.schema),
-            None => self.schemas.as_ref()?.get(topic, part, info.id?).ok()?,
+            None => {
+                let of_topic = self.topic(topic);
+                let known = self.schemas.as_ref()?.get(&of_topic.schemas, (topic, part), info.id?, part.into());
+                Arc::clone(&known.ok()?.schema)
+            }
         };
-        let message = info.message.as_ref().and_then(|name| schema.find_message(name));
+        let message = info.message_name().and_then(|name| schema.find_message(name));
         Some((schema, message.unwrap_or(vec![0])))
     }
 
@@ -162,25 +178,23 @@ impl Decoder {
         Some((schema, message.unwrap_or(vec![0])))
     }
 
-    /// Returns the error with which schema lookups currently fail. While there is one, undecodable data may be valid.
+    /// Returns the error with which schema lookups fail or are skipped. While there is one, undecodable data may be valid.
     #[doc(hidden)]
     pub fn registry_error(&self) -> Option<RegistryError> {
-        self.schemas.as_ref()?.outage()
+        self.schemas.as_ref()?.error()
     }
 
     /// Forgets that error and its warning, so that the next lookup goes to the registry.
     #[doc(hidden)]
     pub fn retry_registry(&self) {
-        if let Some(error) = self.schemas.as_ref().and_then(Schemas::take_outage) {
-            let (reason, mut warnings) = (error.to_string(), self.warnings.lock());
-            warnings.causes.remove(&reason);
-            warnings.unread.retain(|warning| !warning.ends_with(&reason));
+        if let Some(error) = self.schemas.as_ref().and_then(Schemas::take_error) {
+            self.warnings.lock().forget(&error.to_string());
         }
     }
 
     /// Returns how often decoding has failed.
     pub fn failures(&self) -> u64 {
-        self.warnings.lock().count
+        self.warnings.lock().failures
     }
 
     /// Takes the causes of failures that have occurred for the first time since the last call.
@@ -211,8 +225,8 @@ impl Decoder {
         buffer: &'a mut Vec<u8>,
         tags: &mut Tags,
     ) -> Content<'a> {
-        let header = headers.filter(|header| header.key == header_name(part)).last().and_then(|header| header.value);
-        self.decode_and_mask(topic, part, data, header, buffer, tags)
+        let source = Source::new(topic, part, data, None).with_headers(headers);
+        self.decode_data(&source, data, buffer, tags).0
     }
 
     /// Like [`Decoder::decode`], given the value of the header with the schema ID.
@@ -224,30 +238,55 @@ impl Decoder {
         header: Option<&[u8]>,
         buffer: &'a mut Vec<u8>,
     ) -> Content<'a> {
-        self.decode_and_mask(topic, part, data, header, buffer, &mut Tags::default())
+        let source = Source { confluent_id: header, ..Source::new(topic, part, data, None) };
+        self.decode_data(&source, data, buffer, &mut Tags::default()).0
     }
 
-    fn decode_and_mask<'a>(
+    /// Like [`Decoder::decode_tagged`], with the record's key, which the values of internal topics need. Also returns
+    /// whether the result has all the information of the data.
+    #[doc(hidden)]
+    pub fn decode_source<'a>(
         &self,
-        topic: &str,
-        part: Part,
-        data: &'a [u8],
-        header: Option<&[u8]>,
+        source: &Source<'a>,
         buffer: &'a mut Vec<u8>,
         tags: &mut Tags,
-    ) -> Content<'a> {
+    ) -> (Content<'a>, Fidelity) {
+        self.decode_data(source, source.data, buffer, tags)
+    }
+
+    /// Like [`Decoder::decode_source`], for callers that only show the result.
+    #[doc(hidden)]
+    pub fn show<'a>(&self, source: &Source<'a>, buffer: &'a mut Vec<u8>) -> Content<'a> {
+        self.decode_data(source, source.data, buffer, &mut Tags::default()).0
+    }
+
+    /// Decodes and masks. `data` is that of `source`, with a lifetime of its own.
+    fn decode_data<'a>(
+        &self,
+        source: &Source<'_>,
+        data: &'a [u8],
+        buffer: &'a mut Vec<u8>,
+        tags: &mut Tags,
+    ) -> (Content<'a>, Fidelity) {
+        let (part, is_masked) = (source.part, !self.mask.is_empty());
         buffer.clear();
-        if self.mask.is_empty() {
-            tags.truncate(0);
-        } else {
-            *tags = Tags::recording();
-        }
-        let encoding = match (&self.files[part as usize], Frame::find(data, header).filter(|_| !self.is_raw)) {
-            (None, None) => Encoding::Plain,
-            (None, Some(frame)) => self.decode_registered(topic, part, frame, buffer, tags),
-            (Some(file), frame) => self.decode_local(part, file, data, frame, buffer, tags),
+        tags.reset(is_masked);
+        let topic = self.topic(source.topic);
+        let configured = topic.formats[part as usize];
+        let mut reader = Reader { decoder: self, topic: &topic, json: buffer, tags };
+        let outcome = match self.chosen[part as usize] {
+            Some(chosen) if is_masked && chosen != configured => reader.read_chosen(chosen, configured, source),
+            Some(chosen) => reader.read(chosen, source),
+            None => reader.read(configured, source),
         };
-        if !self.mask.is_empty() {
+        let (encoding, fidelity) = match outcome {
+            Ok(None) => (Encoding::Plain, Fidelity::Complete),
+            Ok(Some(Parsed { id, kind, message, format, fidelity })) => {
+                (Encoding::Decoded(SchemaInfo::new(id, Some(kind), message, format)), fidelity)
+            }
+            Err(failure) => (self.fail(part, *failure), Fidelity::Complete),
+        };
+        if is_masked {
             let masked = match encoding {
                 Encoding::Plain => self.mask.apply_to_plain(part, data),
                 Encoding::Decoded(_) => self.mask.apply_to_decoded(buffer, tags),
@@ -255,110 +294,48 @@ impl Decoder {
             };
             if let Some(masked) = masked {
                 *buffer = masked.into_bytes();
-                return Content { bytes: buffer, encoding };
+                return (Content { bytes: buffer, encoding }, Fidelity::Lossy);
             }
         }
-        Content { bytes: if matches!(encoding, Encoding::Decoded(_)) { buffer } else { data }, encoding }
+        (Content { bytes: if matches!(encoding, Encoding::Decoded(_)) { buffer } else { data }, encoding }, fidelity)
     }
 
-    fn decode_registered(
-        &self,
-        topic: &str,
-        part: Part,
-        frame: Frame<'_>,
-        json: &mut Vec<u8>,
-        tags: &mut Tags,
-    ) -> Encoding {
-        let schema = self.schemas.as_ref().map_or(Err(NO_REGISTRY.to_owned()), |all| all.get(topic, part, frame.id));
-        match schema {
-            Ok(schema) => self
-                .decode_frame(&schema, None, frame, json, tags)
-                .unwrap_or_else(|reason| self.fail(part, Some(frame.id), &format!("schema {}", frame.id), reason)),
-            Err(reason) => self.fail(part, Some(frame.id), &reason.clone(), reason),
+    fn topic(&self, name: &str) -> Cow<'_, Arc<Topic>> {
+        if let Some(topic) = self.topics.get(name) {
+            return topic;
         }
+        let internal = Format::of_internal_topic(name).filter(|_| !self.is_raw);
+        let formats = self.formats.each_ref().map(|rules| match rules.of(name) {
+            format if format == Format::default() => internal.unwrap_or(format),
+            format => format,
+        });
+        self.topics
+            .insert(name.to_owned(), Topic { formats, schemas: TopicSchemas::default(), framings: Default::default() })
     }
 
-    fn decode_local(
-        &self,
-        part: Part,
-        file: &LocalSchema,
-        data: &[u8],
-        frame: Option<Frame<'_>>,
-        json: &mut Vec<u8>,
-        tags: &mut Tags,
-    ) -> Encoding {
-        let framed = frame.map(|frame| self.decode_frame(&file.schema, file.message.as_deref(), frame, json, tags));
-        if let Some(Ok(encoding)) = framed {
-            return encoding;
-        }
-        // A bare payload may begin like a frame.
-        let bare = self.decode_payload(&file.schema, None, data, file.message.as_deref().unwrap_or(&[0]), json, tags);
-        bare.unwrap_or_else(|reason| {
-            self.fail(part, frame.map(|frame| frame.id), part.name(), framed.and_then(Result::err).unwrap_or(reason))
-        })
-    }
-
-    fn decode_frame(
-        &self,
-        schema: &Schema,
-        message: Option<&[u32]>,
-        frame: Frame<'_>,
-        json: &mut Vec<u8>,
-        tags: &mut Tags,
-    ) -> Result<Encoding, String> {
-        let mut decode = |payload, path: &[u32]| {
-            self.decode_payload(schema, Some(frame.id), payload, message.unwrap_or(path), json, tags)
-        };
-        let is_protobuf = schema.kind() == SchemaType::Protobuf;
-        match frame.payload(is_protobuf) {
-            Ok((payload, path)) if !is_protobuf || path == [0] || schema.name(&path).is_some() => {
-                decode(payload, &path)
-            }
-            // The registry client of kafkajs writes no message indexes.
-            _ => {
-                decode(frame.payload(false)?.0, &[0]).map_err(|_| "the Protobuf message indexes are invalid".to_owned())
-            }
-        }
-    }
-
-    fn decode_payload(
-        &self,
-        schema: &Schema,
-        id: Option<SchemaId>,
-        payload: &[u8],
-        message: &[u32],
-        json: &mut Vec<u8>,
-        tags: &mut Tags,
-    ) -> Result<Encoding, String> {
-        let kind = schema.kind();
-        schema.decode_tagged(payload, message, self.style, json, tags).map_err(|error| {
-            // The error may quote a value.
-            if self.mask.is_empty() { format!("invalid {kind} data: {error}") } else { format!("invalid {kind} data") }
-        })?;
-        let message = if kind == SchemaType::Protobuf { schema.name(message) } else { None };
-        Ok(Encoding::Decoded(SchemaInfo { id, kind: Some(kind), message }))
-    }
-
-    /// Reports a failure, with one warning for each `cause`.
-    fn fail(&self, part: Part, id: Option<SchemaId>, cause: &str, reason: String) -> Encoding {
-        let info = SchemaInfo { id, kind: None, message: None };
-        self.warn(part, cause, || format!("cannot decode a {} ({info}): {reason}", part.name()));
+    /// Reports a failure, with one warning for each cause.
+    fn fail(&self, part: Part, Failure { id, format, reason, cause, .. }: Failure) -> Encoding {
+        let info = SchemaInfo::new(id, None, None, format);
+        let message = || format!("cannot decode a {} ({info}): {reason}", part.name());
+        self.warn(part, cause.as_deref().unwrap_or(&reason), message);
         Encoding::Undecodable(info, reason)
     }
 
-    /// Counts a value that a search could not compare as a failure.
-    pub(crate) fn report_unsearchable(&self, cause: &str) {
-        self.warn(Part::Value, cause, || format!("cannot search a value by field: {cause}"));
+    /// Counts a key or value that a search could not compare as a failure.
+    pub(crate) fn report_unsearchable(&self, part: Part, cause: &str) {
+        let what = if part == Part::Key { "compare a key" } else { "search a value by field" };
+        self.warn(part, cause, || format!("cannot {what}: {cause}"));
     }
 
     fn warn(&self, part: Part, cause: &str, message: impl FnOnce() -> String) {
         let mut warnings = self.warnings.lock();
-        warnings.count += 1;
-        let max = if part == Part::Key { MAX_WARNINGS / 2 } else { MAX_WARNINGS };
-        if warnings.causes.len() < max && !warnings.causes.contains(cause) {
-            warnings.causes.insert(cause.to_owned());
-            warnings.unread.push(message());
-        }
+        warnings.failures += 1;
+        warnings.add(part, cause, message);
+    }
+
+    /// Reports a doubt about data that is shown nevertheless.
+    fn note(&self, part: Part, cause: &str, message: impl FnOnce() -> String) {
+        self.warnings.lock().add(part, cause, message);
     }
 }
 
@@ -366,8 +343,10 @@ impl Decoder {
 mod tests {
     use proptest::prelude::*;
 
+    use super::read::NO_REGISTRY;
     use super::*;
     use logbus_client::Properties;
+    use logbus_schema::SchemaType;
 
     const AVRO: &str =
         r#"{"type":"record","name":"A","fields":[{"name":"n","type":"int"},{"name":"pin","type":"string"}]}"#;

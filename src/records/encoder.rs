@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use logbus_registry::{Definition, RegistryClient, RegistryError};
+use logbus_registry::{Definition, RegistryClient, RegistryError, SchemaId};
 use logbus_schema::{DataError, JsonStyle, Schema, SchemaType};
 use serde_json::Value;
 
-use crate::{LocalSchema, framing};
+use crate::format::{Base, msgpack};
+use crate::framing::{self, Frame, apicurio};
+use crate::{Format, LocalSchema};
 
 /// Encodes JSON with one schema.
 #[derive(Clone, Debug)]
@@ -54,6 +56,24 @@ impl Encoder {
         Encoder { style, ..self }
     }
 
+    /// Changes the framing to that of a format.
+    pub fn framed_as(self, format: Format) -> Result<Encoder, String> {
+        let kind = self.schema.kind();
+        let prefix = match (format.base, Frame::find(&self.prefix, None).map(|frame| frame.id)) {
+            (Base::Avro, _) if kind == SchemaType::Avro => Vec::new(),
+            (Base::Protobuf, _) if kind == SchemaType::Protobuf => Vec::new(),
+            (Base::Avro | Base::Protobuf, _) => {
+                return Err(format!("the format is {format}, but the schema is {kind}"));
+            }
+            (Base::Apicurio, Some(SchemaId::Id(id))) => apicurio::prefix(
+                id,
+                self.schema.name(&self.message).filter(|_| kind == SchemaType::Protobuf).as_deref(),
+            ),
+            _ => return Ok(self),
+        };
+        Ok(Encoder { prefix, ..self })
+    }
+
     /// Encodes one JSON document.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, DataError> {
         let value: Value = serde_json::from_slice(json).map_err(|error| {
@@ -77,5 +97,27 @@ impl Encoder {
             };
             self.encode(Value::from(text).to_string().as_bytes()).map_err(|_| error)
         })
+    }
+}
+
+impl Format {
+    /// Encodes JSON as the decoder writes it. `schema` must have this format's framing.
+    pub fn encode(self, json: &[u8], schema: Option<&Encoder>) -> Result<Vec<u8>, String> {
+        if let Some(window) = self.window {
+            let (key, suffix) = window.parse(json)?;
+            return Ok([self.base.alone().encode(key.as_bytes(), schema)?, suffix].concat());
+        }
+        let unquoted =
+            || serde_json::from_slice(json).unwrap_or_else(|_| String::from_utf8_lossy(json).trim().to_owned());
+        match (self.base, schema) {
+            (Base::Text, _) | (Base::Auto, None) => Ok(unquoted().into_bytes()),
+            (Base::Scalar(scalar), _) => Ok(scalar.encode(&unquoted())?),
+            (Base::MessagePack, _) => msgpack::from_json(json),
+            (Base::Glue | Base::ConsumerOffsets | Base::TransactionState | Base::ShareGroupState, _) => {
+                Err("this format can be read, but not written".to_owned())
+            }
+            (_, Some(schema)) => schema.encode(json).map_err(|error| error.to_string()),
+            (_, None) => Err("this format needs a schema".to_owned()),
+        }
     }
 }

@@ -1,4 +1,8 @@
-//! Confluent's two ways to name a record's schema: a prefix of the payload, or a header.
+//! Confluent's two ways to name a record's schema: a prefix of the payload, or a header. Its modules have the framings of
+//! other registries.
+
+pub(crate) mod apicurio;
+pub(crate) mod glue;
 
 use logbus_registry::{Guid, SchemaId};
 use logbus_schema::MAX_DEPTH;
@@ -27,6 +31,11 @@ pub const fn header_name(part: Part) -> &'static [u8] {
     }
 }
 
+/// Returns whether a header has the schema ID of a key or a value, in Confluent's or Apicurio's way.
+pub fn is_id_header(part: Part, name: &[u8]) -> bool {
+    name == header_name(part) || matches!(apicurio::header_suffix(part, name), Some(b".globalId" | b".contentId"))
+}
+
 fn split_id(bytes: &[u8], allows_guid: bool) -> Option<(SchemaId, &[u8])> {
     match bytes.split_first()? {
         (&MAGIC_ID, rest) => {
@@ -50,6 +59,11 @@ impl<'a> Frame<'a> {
         }
     }
 
+    /// Returns the payload, if no message indexes precede it.
+    pub(crate) fn body(&self) -> &'a [u8] {
+        self.bare.unwrap_or(self.after_id)
+    }
+
     /// Returns the payload, and the path to its message if the schema is a Protobuf one.
     pub fn payload(&self, is_protobuf: bool) -> Result<(&'a [u8], Vec<u32>), &'static str> {
         let mut rest = self.after_id;
@@ -70,16 +84,24 @@ fn read_path(bytes: &mut &[u8]) -> Option<Vec<u32>> {
     }
 }
 
-/// Reads a zigzag varint that is not negative.
-fn read_varint(bytes: &mut &[u8]) -> Option<u32> {
+/// Reads a varint of up to five bytes.
+fn read_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     let (varint, rest) = bytes.split_at(bytes.iter().take(5).position(|byte| *byte < 0x80)? + 1);
     *bytes = rest;
-    let zigzag = varint.iter().rev().fold(0_u64, |high, byte| high << 7 | u64::from(byte & 0x7f));
+    Some(varint.iter().rev().fold(0_u64, |high, byte| high << 7 | u64::from(byte & 0x7f)))
+}
+
+/// Reads a zigzag varint that is not negative.
+fn read_varint(bytes: &mut &[u8]) -> Option<u32> {
+    let zigzag = read_unsigned(bytes)?;
     u32::try_from(zigzag >> 1).ok().filter(|_| zigzag & 1 == 0)
 }
 
 fn write_varint(number: u64, out: &mut Vec<u8>) {
-    let mut rest = number << 1;
+    write_unsigned(number << 1, out);
+}
+
+fn write_unsigned(mut rest: u64, out: &mut Vec<u8>) {
     while rest >= 0x80 {
         out.push(rest as u8 | 0x80);
         rest >>= 7;

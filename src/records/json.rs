@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde::de::{Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 /// One level of a JSON value.
@@ -44,6 +44,63 @@ pub fn level(text: &str) -> Option<Level<'_>> {
         Some(b'{') => serde_json::from_str(text).ok().map(|Members(members)| Level::Object(members)),
         Some(b'[') => serde_json::from_str(text).ok().map(Level::Array),
         _ => Some(Level::Scalar),
+    }
+}
+
+/// Calls `found` with each member of an object for whose name `select` returns something. Unlike [`level`], it allocates
+/// nothing. Returns `None` if the object is invalid, possibly after some calls.
+pub fn find_members<'a, T>(
+    object: &'a str,
+    select: impl Fn(&str) -> Option<T>,
+    found: impl FnMut(T, &'a RawValue),
+) -> Option<()> {
+    let mut deserializer = serde_json::Deserializer::from_str(object);
+    deserializer.deserialize_map(Finder { select, found }).and_then(|()| deserializer.end()).ok()
+}
+
+struct Finder<S, F> {
+    select: S,
+    found: F,
+}
+
+impl<'de, T, S: Fn(&str) -> Option<T>, F: FnMut(T, &'de RawValue)> Visitor<'de> for Finder<S, F> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<(), A::Error> {
+        while let Some(selected) = map.next_key_seed(Selector(&self.select))? {
+            match selected {
+                Some(selected) => (self.found)(selected, map.next_value()?),
+                None => _ = map.next_value::<IgnoredAny>()?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Passes a name to a function without copying it.
+struct Selector<S>(S);
+
+impl<'de, T, S: Fn(&str) -> T> DeserializeSeed<'de> for Selector<S> {
+    type Value = T;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
+        deserializer.deserialize_str(self)
+    }
+}
+
+impl<T, S: Fn(&str) -> T> Visitor<'_> for Selector<S> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("a name")
+    }
+
+    fn visit_str<E>(self, name: &str) -> Result<T, E> {
+        Ok(self.0(name))
     }
 }
 

@@ -1,25 +1,38 @@
-//! The contents of records: decodes keys and values to JSON with their schemas, encodes JSON, masks fields, and
+//! The contents of records: decodes keys and values to JSON with their formats and schemas, encodes JSON, masks fields, and
 //! evaluates searches. Every frontend uses it, so they all show a record in the same way.
 
+mod cache;
 mod decoder;
 mod encoder;
+mod format;
 pub mod framing;
+mod header;
+mod info;
 mod json;
 mod literal;
 mod mask;
 mod path;
 mod query;
+mod replay;
 mod schemas;
+mod source;
 #[cfg(test)]
 mod tests;
 mod value;
 
-pub use decoder::{Content, Decoder, Encoding, LocalSchema, SchemaInfo};
+pub use decoder::{Content, Decoder, Encoding, LocalSchema};
 pub use encoder::Encoder;
+pub use format::scalar::{parse_hex, write_hex};
+pub use format::{FORMAT_CONFIGS, Format, FormatRules};
+pub use header::header_number;
+pub use info::SchemaInfo;
 pub use literal::Literal;
+pub use logbus_schema::Tags;
 pub use mask::{MASK_CONFIG, Mask};
 pub use path::FieldPath;
 pub use query::{FieldCondition, Query, Search};
+pub use replay::{Original, checksum};
+pub use source::Source;
 pub use value::TypedValue;
 
 /// The key or the value of a record.

@@ -56,6 +56,10 @@ impl Literal {
         &self.text
     }
 
+    pub(crate) const fn is_number(&self) -> bool {
+        self.number.is_some()
+    }
+
     /// Compares with a value and, if it is an array, with its items.
     pub(crate) fn compare_any(&self, value: TypedValue<'_>, depth: usize) -> Comparison {
         let inner = value.wrapped().unwrap_or(value);

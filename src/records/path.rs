@@ -1,8 +1,9 @@
 //! The syntax of a path to a field, and the selection of the values at a path.
 
 use logbus_schema::{MAX_DEPTH, Tag, Tags};
+use smallvec::SmallVec;
 
-use crate::json::{Level, level};
+use crate::json::{Level, find_members, level};
 use crate::value::{MAX_EMBEDDING, TypedValue};
 
 /// A path such as `card.number`, `$.items[0].sku` or `$."first name"`.
@@ -65,6 +66,12 @@ fn split_name(text: &str) -> Result<(Step, &str), &'static str> {
 fn after_name<'s>(mut steps: &'s [Step], mut name: &str) -> Option<&'s [Step]> {
     loop {
         let [Step::Name { text, .. }, rest @ ..] = steps else { return None };
+        // Most names differ in their first byte.
+        if let ([wanted, ..], [first, ..]) = (text.as_bytes(), name.as_bytes())
+            && *wanted != *first
+        {
+            return None;
+        }
         match name.strip_prefix(text.as_str())? {
             "" => return Some(rest),
             more => (steps, name) = (rest, more.strip_prefix('.')?),
@@ -73,8 +80,8 @@ fn after_name<'s>(mut steps: &'s [Step], mut name: &str) -> Option<&'s [Step]> {
 }
 
 fn has_field(value: TypedValue<'_>, steps: &[Step]) -> bool {
-    let Some(Level::Object(members)) = level(value.json()) else { return false };
-    members.iter().any(|(name, _)| after_name(steps, name).is_some())
+    let mut is_found = false;
+    find_members(value.json(), |name| after_name(steps, name), |_, _| is_found = true).is_some() && is_found
 }
 
 fn select(
@@ -88,9 +95,20 @@ fn select(
         visit(value);
         return Some(());
     }
-    match level(value.json()).filter(|_| depth <= MAX_DEPTH)? {
+    if depth > MAX_DEPTH {
+        return None;
+    }
+    let is_wrapper = value.tag() == Some(Tag::Wrapper);
+    if !is_wrapper && matches!(value.json().as_bytes(), [b'{', ..]) {
+        // Nothing is visited until the whole object has proved to be valid.
+        let mut found = SmallVec::<[_; 2]>::new();
+        find_members(value.json(), |name| after_name(steps, name), |rest, member| found.push((rest, member)))?;
+        return found
+            .iter()
+            .try_for_each(|(rest, member)| select(rest, value.child(member), depth + 1, embedding, visit));
+    }
+    match level(value.json())? {
         Level::Object(members) => {
-            let is_wrapper = value.tag() == Some(Tag::Wrapper);
             for (index, (name, member)) in members.iter().enumerate() {
                 let (member, mut rest) = (value.child(member), after_name(steps, name));
                 // A path may name the branch, but a field with the same name takes precedence.

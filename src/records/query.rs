@@ -1,5 +1,6 @@
 //! The conditions of a record search.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -7,9 +8,14 @@ use logbus_schema::Tags;
 use logbus_wire::batch::Record;
 use regex::bytes::{Regex, RegexBuilder};
 
-use crate::json::{contains_object, is_binary, trim};
+use crate::json::{contains_object, find_members, is_binary, trim};
 use crate::literal::Comparison;
-use crate::{Content, Decoder, Encoding, FieldPath, Literal, Part, TypedValue};
+use crate::{Content, Decoder, Encoding, FieldPath, Literal, Part, Source, TypedValue, header_number};
+
+thread_local! {
+    /// The decoded key and the tags of the current record. They are kept, so that a search does not allocate for each one.
+    static SCRATCH: RefCell<(Vec<u8>, Tags)> = const { RefCell::new((Vec::new(), Tags::recording())) };
+}
 
 /// Conditions that a record must all meet. They apply to what the user sees, so a search reveals no masked field.
 #[derive(Clone, Debug, Default)]
@@ -52,42 +58,48 @@ impl Query {
 
     /// Returns whether a record matches. It decodes only what it must.
     pub fn matches(&self, decoder: &Decoder, topic: &str, record: &Record<'_>, buffer: &mut Vec<u8>) -> bool {
-        let headers = || record.headers.map(|header| (header.key, header.value.unwrap_or_default()));
         let has_header = |(name, wanted): &(String, String)| {
-            headers().any(|(key, value)| {
-                key == name.as_bytes() && *decoder.mask().apply_to_header(key, value) == *wanted.as_bytes()
+            record.headers.filter(|header| header.key == name.as_bytes()).any(|header| {
+                let shown = decoder.mask().apply_to_header(header.key, header.value.unwrap_or_default());
+                *shown == *wanted.as_bytes()
+                    || header_number(header.key, &shown).is_some_and(|n| wanted.parse() == Ok(n))
             })
         };
-        if !self.headers.iter().all(has_header) {
+        self.headers.iter().all(has_header)
+            && SCRATCH.with_borrow_mut(|(key_buffer, tags)| {
+                self.has_content(decoder, topic, record, [key_buffer, buffer], tags)
+            })
+    }
+
+    fn has_content(
+        &self,
+        decoder: &Decoder,
+        topic: &str,
+        record: &Record<'_>,
+        [key_buffer, buffer]: [&mut Vec<u8>; 2],
+        tags: &mut Tags,
+    ) -> bool {
+        let needs_key = self.key.is_some() || !self.patterns.is_empty();
+        let key = if needs_key { Source::of(topic, Part::Key, record) } else { None };
+        let key = key.map(|key| decoder.decode_source(&key, key_buffer, tags).0);
+        if let Some(wanted) = &self.key
+            && !key.as_ref().is_some_and(|key| is_key(decoder, wanted, key, tags))
+        {
             return false;
-        }
-        let mut tags = if self.key.is_some() || !self.fields.is_empty() { Tags::recording() } else { Tags::default() };
-        let mut key_buffer = Vec::new();
-        let key = record.key.filter(|_| self.key.is_some() || !self.patterns.is_empty());
-        let key =
-            key.map(|key| decoder.decode_tagged(topic, Part::Key, key, record.headers, &mut key_buffer, &mut tags));
-        if let Some(wanted) = &self.key {
-            let is_equal = key.as_ref().is_some_and(|key| match key.encoding {
-                Encoding::Decoded(_) => str::from_utf8(key.bytes)
-                    .is_ok_and(|json| wanted.compare(TypedValue::new(json, &tags)) == Comparison::Equal),
-                _ => key.bytes == wanted.text().as_bytes(),
-            });
-            if !is_equal {
-                return false;
-            }
         }
         if self.patterns.is_empty() && self.fields.is_empty() {
             return true;
         }
-        let value = record
-            .value
-            .map(|value| decoder.decode_tagged(topic, Part::Value, value, record.headers, buffer, &mut tags));
+        let value = Source::of(topic, Part::Value, record).map(|value| decoder.decode_source(&value, buffer, tags).0);
         let has_match = |pattern: &Regex| {
-            value.iter().chain(&key).any(|content| pattern.is_match(content.bytes))
-                || headers().any(|(name, value)| pattern.is_match(&decoder.mask().apply_to_header(name, value)))
+            value.iter().chain(&key).any(|content| pattern.is_match(content.bytes)) || { record.headers }.any(
+                |header| {
+                    pattern.is_match(&decoder.mask().apply_to_header(header.key, header.value.unwrap_or_default()))
+                },
+            )
         };
         self.patterns.iter().all(has_match)
-            && (self.fields.is_empty() || value.is_some_and(|value| self.has_fields(decoder, &value, &tags)))
+            && (self.fields.is_empty() || value.is_some_and(|value| self.has_fields(decoder, &value, tags)))
     }
 
     /// Describes each field condition that could not be compared with any of the values so far.
@@ -99,14 +111,14 @@ impl Query {
         // The decoder has already reported an undecodable value.
         !matches!(value.encoding, Encoding::Undecodable(..))
             && self.compare_fields(decoder, value.bytes, tags).unwrap_or_else(|cause| {
-                decoder.report_unsearchable(cause);
+                decoder.report_unsearchable(Part::Value, cause);
                 false
             })
     }
 
     /// Returns whether a value meets the field conditions, or the reason why that is unknown.
     fn compare_fields(&self, decoder: &Decoder, data: &[u8], tags: &Tags) -> Result<bool, &'static str> {
-        const UNREADABLE: &str = "it is not JSON, and has no schema ID in Confluent's format";
+        const UNREADABLE: &str = "it is not JSON, and has no known schema ID; name its format";
         const MASKED: &str = "a mask hides the field or the whole value";
         let json = str::from_utf8(trim(data)).map_err(|_| UNREADABLE)?;
         if decoder.mask().is_placeholder(json) {
@@ -138,6 +150,41 @@ impl Query {
             }
         }
         result
+    }
+}
+
+/// Returns whether a key, or the key in a windowed one, equals the literal.
+fn is_key(decoder: &Decoder, wanted: &Literal, key: &Content<'_>, tags: &Tags) -> bool {
+    let (data, text) = (key.bytes, wanted.text().as_bytes());
+    match &key.encoding {
+        Encoding::Decoded(info) => str::from_utf8(data).is_ok_and(|json| {
+            let whole = TypedValue::new(json, tags);
+            let mut is_equal = wanted.compare(whole) == Comparison::Equal;
+            if info.format().is_some_and(|format| format.window.is_some()) {
+                let compare = |(), inner| is_equal |= wanted.compare(whole.child(inner)) == Comparison::Equal;
+                find_members(json, |name| (name == "key").then_some(()), compare);
+            }
+            is_equal
+        }),
+        _ if data == text => true,
+        Encoding::Undecodable(..) => false,
+        Encoding::Plain => {
+            if wanted.is_number() && matches!(data.len(), 2 | 4 | 8) && is_binary(data) {
+                decoder.report_unsearchable(
+                    Part::Key,
+                    "it may be a binary number; name its format, such as integer or long",
+                );
+            } else if matches!(data.len().wrapping_sub(text.len()), 8 | 16)
+                && data.starts_with(text)
+                && data[text.len()] == 0
+            {
+                decoder.report_unsearchable(
+                    Part::Key,
+                    "it may have a window; name its format, such as time-windowed:text",
+                );
+            }
+            false
+        }
     }
 }
 

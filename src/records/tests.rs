@@ -1,4 +1,7 @@
-//! Masks and searches on decoded records.
+//! Masks and searches on decoded records. The modules test formats, and guesses with a registry.
+
+mod formats;
+mod guesses;
 
 use std::sync::Arc;
 
@@ -162,7 +165,7 @@ fn data_that_cannot_be_inspected_is_withheld_and_reported_by_a_search() {
     let prefixed =
         [&apicurio[..], &glue, b"\xc3\x01", b"INFO ", b"{}\n"].map(|prefix| [prefix, SECRET.as_bytes()].concat());
     for data in prefixed.into_iter().chain([b"\x81\xa8password\xa7hunter2".to_vec()]) {
-        assert!(Sample::plain(&data).has("password=hunter2").unwrap_err().contains("not JSON"), "{data:?}");
+        assert!(Sample::plain(&data).has("password=hunter2").unwrap_err().starts_with("cannot "), "{data:?}");
         assert_eq!(Sample::plain(&data).masked("password").shown(), Mask::WITHHELD);
         assert_eq!(mask("password").apply_to_header(b"h", &data), Mask::WITHHELD.as_bytes());
     }

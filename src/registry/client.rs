@@ -181,6 +181,16 @@ impl RegistryClient {
         optional(self.get(path).await)
     }
 
+    /// Returns the subjects that have the schema with an ID, in the context that `subject` selects.
+    #[doc(hidden)]
+    pub async fn subjects_of(&self, id: i32, subject: &str) -> Result<Vec<String>> {
+        let path = format!("/schemas/ids/{id}/subjects?deleted=true");
+        match optional(self.get(format!("{path}&subject={}", percent_encoded(subject))).await)? {
+            Some(subjects) => Ok(subjects),
+            None => self.get(path).await,
+        }
+    }
+
     /// Returns the version under which a subject has this schema, if it does.
     pub async fn lookup(&self, subject: &str, definition: &Definition, normalize: bool) -> Result<Option<Registered>> {
         let path = format!("/subjects/{}?normalize={normalize}", subject_path(subject)?);

@@ -75,11 +75,11 @@ impl Schema {
     pub fn decode(
         &self,
         payload: &[u8],
-        style: JsonStyle,
+        output: crate::Output,
         json: &mut Vec<u8>,
         tags: &mut Tags,
     ) -> Result<(), DataError> {
-        decode::decode(self, payload, style, json, tags)
+        decode::decode(self, payload, output, json, tags)
     }
 
     pub fn encode(

@@ -1,5 +1,7 @@
 //! The errors of parsing a schema, and of converting a value.
 
+const LARGER_THAN: &str = " is larger than ";
+
 /// The reason why a text is not a valid schema.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -18,6 +20,17 @@ impl DataError {
     /// Creates an error about the whole value.
     pub fn new(reason: impl Into<String>) -> DataError {
         DataError { path: String::new(), reason: reason.into() }
+    }
+
+    /// Creates the error for `what` exceeding the maximum size of decoded JSON.
+    pub(crate) fn too_large(what: &str, max_bytes: usize) -> DataError {
+        DataError::new(format!("the {what}{LARGER_THAN}{} MiB", max_bytes >> 20))
+    }
+
+    /// Returns whether decoding stopped at the maximum size, so the payload may well be valid.
+    #[doc(hidden)]
+    pub fn is_too_large(&self) -> bool {
+        self.reason.contains(LARGER_THAN)
     }
 
     /// Prepends a field or a map key to the path.

@@ -76,9 +76,9 @@ impl Schema {
     }
 
     /// Appends the payload without whitespace. It is not validated, so that a record that breaks its schema is visible.
-    pub fn decode(&self, payload: &[u8], json: &mut Vec<u8>) -> Result<(), DataError> {
-        if payload.len() > MAX_JSON_BYTES {
-            return Err(DataError::new(format!("the payload is larger than {} MiB", MAX_JSON_BYTES >> 20)));
+    pub fn decode(&self, payload: &[u8], max_bytes: usize, json: &mut Vec<u8>) -> Result<(), DataError> {
+        if payload.len() > max_bytes {
+            return Err(DataError::too_large("payload", max_bytes));
         }
         text::compact(payload, MAX_DEPTH, json).map_err(|reason| DataError::new(format!("the payload {reason}")))
     }

@@ -81,6 +81,29 @@ pub enum JsonStyle {
     Standard,
 }
 
+/// The style and the maximum size of the JSON that a payload is decoded to.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Output {
+    pub style: JsonStyle,
+    pub max_bytes: usize,
+}
+
+impl Default for Output {
+    fn default() -> Output {
+        Output { style: JsonStyle::default(), max_bytes: MAX_JSON_BYTES }
+    }
+}
+
+/// Whether decoded JSON has all the information of its payload.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fidelity {
+    Complete,
+    /// It lacks something, such as unknown Protobuf fields.
+    Lossy,
+}
+
 /// A parsed schema, with its references resolved.
 #[derive(Debug)]
 pub struct Schema(Parsed, Option<InvalidSchema>);
@@ -253,11 +276,24 @@ impl Schema {
         json: &mut Vec<u8>,
         tags: &mut Tags,
     ) -> Result<(), DataError> {
+        self.decode_to(payload, message, Output { style, ..Output::default() }, json, tags).map(drop)
+    }
+
+    /// Like [`Schema::decode_tagged`], with a limit of its own.
+    #[doc(hidden)]
+    pub fn decode_to(
+        &self,
+        payload: &[u8],
+        message: &[u32],
+        output: Output,
+        json: &mut Vec<u8>,
+        tags: &mut Tags,
+    ) -> Result<Fidelity, DataError> {
         let length = json.len();
         let decoded = match &self.0 {
-            Parsed::Avro(schema) => schema.decode(payload, style, json, tags),
-            Parsed::Protobuf(schema) => schema.decode(payload, message, style, json, tags),
-            Parsed::Json(schema) => schema.decode(payload, json),
+            Parsed::Avro(schema) => schema.decode(payload, output, json, tags).map(|()| Fidelity::Complete),
+            Parsed::Protobuf(schema) => schema.decode(payload, message, output, json, tags),
+            Parsed::Json(schema) => schema.decode(payload, output.max_bytes, json).map(|()| Fidelity::Complete),
         };
         decoded.inspect_err(|_| {
             json.truncate(length);

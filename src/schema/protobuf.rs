@@ -29,7 +29,9 @@ use prost_reflect::FileDescriptor;
 use prost_reflect::prost_types::FileDescriptorProto;
 use serde_json::Value;
 
-use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, Literals, MAX_SCHEMA_BYTES, Strictness};
+use crate::{
+    DataError, Dependency, Fidelity, Incompatibility, InvalidSchema, Literals, MAX_SCHEMA_BYTES, Output, Strictness,
+};
 use link::{Linked, Linker};
 use source::Source;
 use types::Types;
@@ -127,31 +129,32 @@ impl Schema {
         &self,
         payload: &[u8],
         message: &[u32],
-        style: JsonStyle,
+        output: Output,
         json: &mut Vec<u8>,
         tags: &mut crate::Tags,
-    ) -> Result<(), DataError> {
+    ) -> Result<Fidelity, DataError> {
         let types = self.types();
         let mut candidates = self.messages_at(message).filter_map(|message| types.find(message.full_name()));
         let first = candidates.next().ok_or_else(|| no_such_message(message))?;
         let start = json.len();
-        let decoded = decode::decode(types, first, payload, style, json, tags);
-        if decoded == Ok(decode::Fit::Exact) {
-            return Ok(());
+        let decoded = decode::decode(types, first, payload, output, json, tags);
+        if let Ok((decode::Fit::Exact, fidelity)) = decoded {
+            return Ok(fidelity);
         }
         // The producer may have counted nested messages in another way.
         for other in candidates.filter(|other| other.name != first.name) {
             let (mut other_json, mut other_tags) = (Vec::new(), tags.empty_like());
-            if decode::decode(types, other, payload, style, &mut other_json, &mut other_tags) == Ok(decode::Fit::Exact)
+            if let Ok((decode::Fit::Exact, fidelity)) =
+                decode::decode(types, other, payload, output, &mut other_json, &mut other_tags)
             {
                 json.truncate(start);
                 json.append(&mut other_json);
                 tags.truncate(start);
                 tags.append(start, other_tags);
-                return Ok(());
+                return Ok(fidelity);
             }
         }
-        decoded.map(drop)
+        decoded.map(|_| Fidelity::Lossy)
     }
 
     pub fn encode(

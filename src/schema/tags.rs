@@ -54,6 +54,16 @@ impl Tags {
         entries.binary_search_by_key(&position, |entry| entry.0).ok().map(|index| entries[index].1)
     }
 
+    /// Removes all tags. With `must_record`, the table keeps tags from now on.
+    #[inline]
+    pub fn reset(&mut self, must_record: bool) {
+        match &mut self.entries {
+            Some(entries) => entries.clear(),
+            None if must_record => self.entries = Some(Vec::new()),
+            None => {}
+        }
+    }
+
     /// Removes the tags at and after a position.
     pub fn truncate(&mut self, position: usize) {
         if let Some(entries) = &mut self.entries {

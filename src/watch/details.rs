@@ -10,7 +10,7 @@ use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolatio
 use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource, Source as Place};
 use logbus_ops::log_dirs::{self, LogDirDescription};
-use logbus_records::{Decoder, Encoding, Part};
+use logbus_records::{Decoder, Encoding, Part, Source, header_number};
 
 pub use crate::compat::details::*;
 
@@ -208,9 +208,11 @@ pub(super) fn shown(bytes: &[u8], encoding: &Encoding, max_bytes: usize) -> Stri
 
 fn truncate_record(decoder: &Decoder, (topic, partition): &At, record: &logbus_wire::batch::Record<'_>) -> ReadRecord {
     let name = |bytes: &[u8]| shown(bytes, &Encoding::Plain, MAX_KEY_BYTES);
+    let header_value = |key, value| header_number(key, value).map_or_else(|| name(value), |number| number.to_string());
     let decode = |part, data: &[u8], max_bytes| {
         let mut buffer = Vec::new();
-        let content = decoder.decode(topic, part, data, record.headers, &mut buffer);
+        let content =
+            decoder.show(&Source::new(topic, part, data, record.key).with_headers(record.headers), &mut buffer);
         shown(content.bytes, &content.encoding, max_bytes)
     };
     ReadRecord {
@@ -223,7 +225,7 @@ fn truncate_record(decoder: &Decoder, (topic, partition): &At, record: &logbus_w
         headers: record
             .headers
             .take(MAX_HEADERS)
-            .map(|h| (name(h.key), h.value.map(name).unwrap_or_default()))
+            .map(|h| (name(h.key), header_value(h.key, h.value.unwrap_or_default())))
             .collect(),
     }
 }

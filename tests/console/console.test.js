@@ -237,6 +237,14 @@ describe("views", () => {
     await see(/^No matches$/);
   });
 
+  test("the record browser reads keys in the chosen format, which does not get around a mask", async () => {
+    await go("/topics/payments/records");
+    await page.getByLabel("Key format").selectOption("hex");
+    await see(/^"([0-9a-f]{2})+"$/);
+    await page.getByLabel("Value format").selectOption("text");
+    await see(/^Undecoded, text/);
+  });
+
   test("a subject shows the changes between its versions", async () => {
     await go("/schemas/orders-value");
     await see("Backward compatible");

@@ -65,6 +65,9 @@ impl AdminState {
             cluster.suggest_registry(url);
         }
         cluster.properties.set(logbus_records::MASK_CONFIG, broker.config.admin_mask_fields().join(","));
+        for (config, rules) in logbus_records::FORMAT_CONFIGS.into_iter().zip(broker.config.admin_formats()) {
+            cluster.properties.set(config, rules);
+        }
         cluster.serves_registry = broker.config.schema_registry_enable();
         if let Ok(ms @ 1..) = u64::try_from(broker.config.admin_history_interval_ms()) {
             cluster.polling = Polling::Occasional(Duration::from_millis(ms));

@@ -1,5 +1,6 @@
 //! Endpoints that read the records of a partition.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
@@ -19,8 +20,7 @@ use logbus_model::{ErrorCode, TimestampMs, base64_encode};
 use logbus_ops::OpsError;
 use logbus_ops::read::{self, Bounds, ReadRecord};
 use logbus_ops::times::rfc3339;
-use logbus_records::framing::header_name;
-use logbus_records::{Decoder, Encoding, Part};
+use logbus_records::{Decoder, Encoding, Part, Source, header_number};
 use logbus_registry::SchemaId;
 use logbus_schema::SchemaType;
 
@@ -47,6 +47,37 @@ pub(crate) struct RecordsQuery {
     #[serde(default)]
     #[cfg_attr(test, param(minimum = 1, maximum = 1000, default = 100))]
     limit: Option<usize>,
+}
+
+/// The formats in which to read keys and values.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
+pub(crate) struct FormatsQuery {
+    /// The format of the keys, such as `long`, `msgpack` or `time-windowed:text`. Defaults to the topic's configured
+    /// format, or `auto`.
+    #[serde(default)]
+    #[cfg_attr(test, param(example = "auto"))]
+    key_format: Option<String>,
+    /// The format of the values.
+    #[serde(default)]
+    #[cfg_attr(test, param(example = "auto"))]
+    value_format: Option<String>,
+}
+
+impl FormatsQuery {
+    pub(crate) fn decoder(&self, state: &ClusterContext) -> ApiResult<Arc<Decoder>> {
+        state.decoder_with([self.key_format.as_deref(), self.value_format.as_deref()])
+    }
+
+    /// Returns the parameters to append to a query. Valid formats need no escaping.
+    fn parameters(&self) -> String {
+        let parameter = |name, format: &Option<String>| format.as_ref().map(|format| format!("&{name}={format}"));
+        [parameter("key_format", &self.key_format), parameter("value_format", &self.value_format)]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
 }
 
 /// Path parameters of a record.
@@ -90,7 +121,7 @@ pub(crate) struct Content {
     #[serde(rename = "type")]
     kind: &'static str,
     data: String,
-    /// The decoded data, if it has a schema that the daemon's Schema Registry knows.
+    /// The decoded data, if it has a format, or a schema that the daemon's Schema Registry knows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     decoded: Option<Box<RawValue>>,
@@ -100,10 +131,13 @@ pub(crate) struct Content {
     /// The GUID of the schema, if a header has it instead of an ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     schema_guid: Option<String>,
-    /// `AVRO`, `PROTOBUF` or `JSON`, if the data was decoded.
+    /// `AVRO`, `PROTOBUF` or `JSON`, if the data was decoded with a schema.
     #[serde(skip_serializing_if = "Option::is_none")]
     schema_type: Option<&'static str>,
-    /// The reason why data with a schema ID was not decoded.
+    /// The format that the data was read in, unless it is Confluent's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    format: Option<String>,
+    /// The reason why data with a schema ID or a format was not decoded.
     #[serde(skip_serializing_if = "Option::is_none")]
     decode_error: Option<String>,
 }
@@ -121,10 +155,10 @@ impl Content {
     /// Decodes a key or value. With masked fields, `data` is the masked JSON, because the bytes would reveal them.
     fn decode(decoder: &Decoder, topic: &str, part: Part, record: &ReadRecord) -> Option<Content> {
         let data = if part == Part::Key { &record.key } else { &record.value }.as_deref()?;
-        let header =
-            record.headers.iter().rfind(|(name, _)| name == header_name(part)).and_then(|(_, value)| value.as_deref());
+        let mut source = Source::new(topic, part, data, record.key.as_deref());
+        record.headers.iter().for_each(|(name, value)| source.add_header(name, value.as_deref()));
         let mut buffer = Vec::new();
-        let shown = decoder.decode_with_header(topic, part, data, header, &mut buffer);
+        let shown = decoder.show(&source, &mut buffer);
         let mut content = Content::from(if decoder.mask().is_empty() { data } else { shown.bytes }.to_vec());
         let schema = match shown.encoding {
             Encoding::Plain => return Some(content),
@@ -141,7 +175,14 @@ impl Content {
             Some(SchemaId::Id(id)) => content.schema_id = Some(id),
             guid => content.schema_guid = guid.map(|guid| guid.to_string()),
         }
-        Some(Content { schema_type: schema.kind.map(SchemaType::name), ..content })
+        let format = schema.format().map(|format| format.to_string());
+        Some(Content { schema_type: schema.schema_type().map(SchemaType::name), format, ..content })
+    }
+
+    fn of_header(decoder: &Decoder, name: &[u8], value: &[u8]) -> Content {
+        let shown = decoder.mask().apply_to_header(name, value);
+        let decoded = header_number(name, &shown).and_then(|number| serde_json::value::to_raw_value(&number).ok());
+        Content { decoded, ..shown.into_owned().into() }
     }
 }
 
@@ -156,12 +197,12 @@ pub(crate) fn check_limit(limit: Option<usize>) -> ApiResult<usize> {
 /// Decodes records on a thread that may block, because the decoder waits for schemas. Stops after the record with
 /// which the response reaches [`MAX_BYTES`].
 async fn resources(
-    state: &ClusterContext,
+    decoder: Arc<Decoder>,
     partition: &ResourcePath,
     path: &PartitionPath,
     records: Vec<ReadRecord>,
 ) -> ApiResult<Vec<Resource<RecordData>>> {
-    let (decoder, partition, path) = (state.decoder()?, partition.clone(), path.clone());
+    let (partition, path) = (partition.clone(), path.clone());
     let decode = move || {
         let (mut list, mut size) = (Vec::new(), ByteCount(0));
         for record in records {
@@ -203,7 +244,7 @@ fn resource(
 ) -> Resource<RecordData> {
     let header = |(name, value): (Vec<u8>, Option<Vec<u8>>)| RecordHeader {
         name: String::from_utf8_lossy(&name).into_owned(),
-        value: value.map(|value| decoder.mask().apply_to_header(&name, &value).into_owned().into()),
+        value: value.map(|value| Content::of_header(decoder, &name, &value)),
     };
     let data = RecordData {
         cluster_id: path.cluster_id.clone(),
@@ -234,7 +275,7 @@ async fn read(
 
 /// Lists existing records from a start position. `metadata.next` links to the next page.
 #[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records",
-    tag = "Records", params(PartitionPath, RecordsQuery),
+    tag = "Records", params(PartitionPath, RecordsQuery, FormatsQuery),
     responses((status = 200, body = Collection<RecordData>), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn list_records(
@@ -242,24 +283,27 @@ pub(crate) async fn list_records(
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
     query: Result<Query<RecordsQuery>, QueryRejection>,
+    formats: Result<Query<FormatsQuery>, QueryRejection>,
 ) -> ApiResult<Json<Collection<RecordData>>> {
-    let (Path(path), Query(query)) = (path?, query?);
+    let (Path(path), Query(query), Query(formats)) = (path?, query?, formats?);
+    let decoder = formats.decoder(&state)?;
     let from = query.from.as_deref().filter(|from| !from.is_empty()).unwrap_or("earliest");
     let from = read::parse_start(from, TimestampMs::now().0).map_err(Problem::bad_request)?;
     let limit = check_limit(query.limit)?;
     let (partition, read) = read(&state, &base, &path, from, limit).await?;
     let read = read?;
     let offsets: Vec<i64> = read.records.iter().map(|record| record.offset).collect();
-    let list = resources(&state, &partition, &path, read.records).await?;
+    let list = resources(decoder, &partition, &path, read.records).await?;
     let next = offsets.get(list.len()).copied().unwrap_or(read.next);
     let records = Collection::new("KafkaRecordList", &partition.join("records"), list);
     let is_last_page = next >= read.end;
-    Ok(Json(if is_last_page { records } else { records.with_next_page(&format!("from={next}&limit={limit}")) }))
+    let next_page = format!("from={next}&limit={limit}{}", formats.parameters());
+    Ok(Json(if is_last_page { records } else { records.with_next_page(&next_page) }))
 }
 
 /// Returns the record at an offset.
 #[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records/{offset}",
-    tag = "Records", params(PartitionPath, RecordPath),
+    tag = "Records", params(PartitionPath, RecordPath, FormatsQuery),
     responses((status = 200, body = Resource<RecordData>), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody))))]
 pub(crate) async fn get_record(
@@ -267,8 +311,10 @@ pub(crate) async fn get_record(
     base: Base,
     path: Result<Path<PartitionPath>, PathRejection>,
     record: Result<Path<RecordPath>, PathRejection>,
+    formats: Result<Query<FormatsQuery>, QueryRejection>,
 ) -> ApiResult<Json<Resource<RecordData>>> {
     let (Path(path), Path(RecordPath { offset })) = (path?, record?);
+    let decoder = formats?.decoder(&state)?;
     if offset < 0 {
         return Err(Problem::bad_request(format!("invalid offset {offset}: must be 0 or greater")));
     }
@@ -282,7 +328,7 @@ pub(crate) async fn get_record(
         let text = format!("{}-{} has no record at offset {offset}.", path.topic_name, path.partition_id);
         Problem::not_found(text)
     };
-    resources(&state, &partition, &path, found).await?.pop().map(Json).ok_or_else(missing)
+    resources(decoder, &partition, &path, found).await?.pop().map(Json).ok_or_else(missing)
 }
 
 #[cfg(test)]

@@ -93,6 +93,10 @@ pub fn decode(
     record: &RecordView<'_>,
 ) -> Option<(SchemaInfo, Result<String, String>)> {
     let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
+    // A dump has its own option for the records of internal topics.
+    if records::Format::of_internal_topic(topic).is_some() {
+        return None;
+    }
     let (data, mut buffer) = (if part == Part::Key { record.key } else { record.value }?, Vec::new());
     let content = decoder.decode(topic, part, data, record.headers, &mut buffer);
     match content.encoding {

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use serde_json::Value;
 
 use logbus_ops::times::rfc3339;
-use logbus_records::{Decoder, Encoding, Part};
+use logbus_records::{Decoder, Encoding, Original, Part, Source, Tags, checksum, write_hex};
 use logbus_wire::batch::Record;
 
 /// Returns the JSON form of a record, without decoding it. See [`write`].
@@ -39,13 +39,13 @@ pub fn write(
         -1 => write!(out, r#""time":null,"timestamp":-1"#)?,
         _ => write!(out, r#""time":"{}","timestamp":{timestamp}"#, rfc3339(timestamp))?,
     }
-    for (part, data) in [(Part::Key, record.key), (Part::Value, record.value)] {
+    for part in [Part::Key, Part::Value] {
         out.write_all(b",")?;
-        let Some(data) = data else {
+        let Some(source) = Source::of(topic, part, record) else {
             write_bytes(part.name(), None, out)?;
             continue;
         };
-        let content = decoder.decode(topic, part, data, record.headers, buffer);
+        let (content, fidelity) = decoder.decode_source(&source, buffer, &mut Tags::default());
         if let Encoding::Decoded(_) = content.encoding {
             write!(out, r#""{}":"#, part.name())?;
             out.write_all(content.bytes)?;
@@ -56,9 +56,22 @@ pub fn write(
             write!(out, r#","{}_schema":"#, part.name())?;
             serde_json::to_writer(&mut *out, schema)?;
         }
-        if let Encoding::Undecodable(_, reason) = &content.encoding {
-            write!(out, r#","{}_error":"#, part.name())?;
-            serde_json::to_writer(&mut *out, reason)?;
+        match &content.encoding {
+            Encoding::Undecodable(_, reason) => {
+                write!(out, r#","{}_error":"#, part.name())?;
+                serde_json::to_writer(&mut *out, reason)?;
+            }
+            // The bytes, or their checksum, would reveal masked fields.
+            Encoding::Decoded(info) if decoder.mask().is_empty() => {
+                match Original::if_needed(source.data(), content.bytes, info, fidelity) {
+                    Some(original) => {
+                        write!(out, r#","{}_original":"#, part.name())?;
+                        serde_json::to_writer(&mut *out, &original)?;
+                    }
+                    None => write!(out, r#","{}_crc":{}"#, part.name(), checksum(source.data()))?,
+                }
+            }
+            _ => {}
         }
     }
     out.write_all(b",\"headers\":[")?;
@@ -83,9 +96,10 @@ fn write_bytes(name: &str, bytes: Option<&[u8]>, out: &mut impl Write) -> io::Re
             Ok(serde_json::to_writer(out, &text)?)
         }
         Err(_) => {
-            let digits = |byte: &u8| [byte >> 4, byte & 15].map(|nibble| b"0123456789abcdef"[usize::from(nibble)]);
+            let mut digits = Vec::new();
+            write_hex(bytes.unwrap_or_default(), &mut digits);
             write!(out, r#""{name}_hex":""#)?;
-            out.write_all(&bytes.unwrap_or_default().iter().flat_map(digits).collect::<Vec<u8>>())?;
+            out.write_all(&digits)?;
             out.write_all(b"\"")
         }
     }

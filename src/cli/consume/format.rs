@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use crate::display;
 use logbus_cli_common::record_json;
-use logbus_records::{self as records, Decoder};
+use logbus_records::{self as records, Decoder, Encoding, Format, Source, header_number};
 use logbus_wire::batch::Record;
 
 /// An output format for records.
@@ -147,8 +147,13 @@ fn write_field(
     scratch: &mut Scratch,
     out: &mut impl Write,
 ) -> io::Result<()> {
-    let mut write_decoded = |part, data: Option<&[u8]>| {
-        data.map_or(Ok(()), |data| out.write_all(decoder.decode(topic, part, data, record.headers, scratch).bytes))
+    let mut write_decoded = |part| {
+        let Some(source) = Source::of(topic, part, record) else { return Ok(()) };
+        let content = decoder.show(&source, scratch);
+        out.write_all(match (&content.encoding, content.bytes) {
+            (Encoding::Decoded(info), [b'"', text @ .., b'"']) if info.format().is_some_and(Format::is_string) => text,
+            (_, bytes) => bytes,
+        })
     };
     match field {
         Field::Topic => out.write_all(topic.as_bytes()),
@@ -157,8 +162,8 @@ fn write_field(
         Field::Time if record.timestamp.0 == -1 => out.write_all(display::EMPTY.as_bytes()),
         Field::Time => out.write_all(display::rfc3339(record.timestamp.0).as_bytes()),
         Field::Timestamp => write!(out, "{}", record.timestamp),
-        Field::Key => write_decoded(records::Part::Key, record.key),
-        Field::Value => write_decoded(records::Part::Value, record.value),
+        Field::Key => write_decoded(records::Part::Key),
+        Field::Value => write_decoded(records::Part::Value),
         Field::Headers => {
             for (i, header) in record.headers.enumerate() {
                 if i > 0 {
@@ -166,7 +171,11 @@ fn write_field(
                 }
                 out.write_all(header.key)?;
                 out.write_all(b"=")?;
-                out.write_all(header.value.unwrap_or_default())?;
+                let value = header.value.unwrap_or_default();
+                match header_number(header.key, value) {
+                    Some(number) => write!(out, "{number}")?,
+                    None => out.write_all(value)?,
+                }
             }
             Ok(())
         }

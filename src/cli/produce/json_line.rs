@@ -1,7 +1,7 @@
 //! Reads a record from a line that `consume -f json` or the console's export wrote.
 
 use logbus_model::{TimestampMs, base64_decode};
-use logbus_records::Part;
+use logbus_records::{Format, Original, Part, parse_hex};
 use logbus_registry::SchemaId;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
@@ -19,21 +19,23 @@ pub struct JsonLine<'a> {
     key_hex: Option<String>,
     key_encoding: Option<Base64>,
     key_schema: Option<LineSchema>,
+    key_error: Option<IgnoredAny>,
+    key_crc: Option<u32>,
+    key_original: Option<Original>,
     #[serde(borrow, default, deserialize_with = "present")]
     value: Option<&'a RawValue>,
     value_hex: Option<String>,
     value_encoding: Option<Base64>,
     value_schema: Option<LineSchema>,
+    value_error: Option<IgnoredAny>,
+    value_crc: Option<u32>,
+    value_original: Option<Original>,
     #[serde(default)]
     headers: Vec<LineHeader>,
     #[serde(rename = "topic")]
     _topic: Option<IgnoredAny>,
     #[serde(rename = "offset")]
     _offset: Option<IgnoredAny>,
-    #[serde(rename = "key_error")]
-    _key_error: Option<IgnoredAny>,
-    #[serde(rename = "value_error")]
-    _value_error: Option<IgnoredAny>,
 }
 
 /// Keeps an explicit null apart from a missing field.
@@ -47,18 +49,23 @@ enum Base64 {
     Base64,
 }
 
-/// The schema that a key or value was decoded with.
+/// The schema and the format that a key or value was decoded with.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
 pub struct LineSchema {
     id: Option<i32>,
     guid: Option<String>,
-    /// Present only if the data was decoded.
+    /// Present only if the data was decoded with a schema.
     #[serde(rename = "type")]
     kind: Option<String>,
     pub message: Option<String>,
+    format: Option<String>,
 }
 
 impl LineSchema {
+    pub fn format(&self) -> Result<Format, String> {
+        self.format.as_deref().map_or(Ok(Format::default()), str::parse)
+    }
+
     pub fn id(&self) -> Result<Option<SchemaId>, String> {
         let guid = self.guid.as_deref().map(str::parse).transpose()?;
         Ok(guid.map(SchemaId::Guid).or(self.id.map(SchemaId::Id)))
@@ -82,17 +89,26 @@ pub enum Data<'a> {
     Bytes(Vec<u8>),
     /// A string, with its JSON. It is encoded only if the user names a schema.
     Text(String, &'a str),
-    /// JSON, with the schema that it was decoded with.
-    Json(&'a str, Option<&'a LineSchema>),
+    /// Other JSON that was not decoded.
+    Json(&'a str),
+    Decoded(Decoded<'a>),
+}
+
+/// The JSON of a decoded key or value, and what the line says about its bytes.
+pub struct Decoded<'a> {
+    pub json: &'a str,
+    pub schema: &'a LineSchema,
+    /// The checksum of the bytes.
+    pub crc: Option<u32>,
+    /// The bytes, if the line has them and its JSON was not edited.
+    pub unedited: Option<Vec<u8>>,
 }
 
 /// A header's name and value.
 pub type Header = (Vec<u8>, Option<Vec<u8>>);
 
 fn from_hex(field: &str, text: &str) -> Result<Vec<u8>, String> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    let byte = |pair: &[u8]| u8::try_from(digit(pair.first()?)? << 4 | digit(pair.get(1)?)?).ok();
-    text.as_bytes().chunks(2).map(byte).collect::<Option<_>>().ok_or(format!("{field}_hex is not hexadecimal"))
+    parse_hex(text).ok_or(format!("{field}_hex is not hexadecimal"))
 }
 
 fn from_base64(field: &str, text: &str) -> Result<Vec<u8>, String> {
@@ -129,12 +145,22 @@ impl<'a> JsonLine<'a> {
             Part::Value => (self.value, &self.value_hex, self.value_encoding, &self.value_schema),
         };
         let (name, json) = (part.name(), json.map_or("null", RawValue::get));
+        let (error, crc, original) = match part {
+            Part::Key => (self.key_error, self.key_crc, &self.key_original),
+            Part::Value => (self.value_error, self.value_crc, &self.value_original),
+        };
         match (hex, schema) {
             (Some(_), _) if json != "null" => Err(format!("the line has both {name} and {name}_hex")),
             (Some(hex), _) => from_hex(name, hex).map(Data::Bytes),
-            (None, Some(schema)) if schema.kind.is_some() => Ok(Data::Json(json, Some(schema))),
+            (None, Some(schema)) if schema.kind.is_some() || schema.format.is_some() && error.is_none() => {
+                let invalid = || format!("{name}_original is not hexadecimal");
+                let bytes = original.as_ref().map(|original| original.bytes().ok_or_else(invalid)).transpose()?;
+                let crc = crc.or(bytes.as_deref().map(logbus_records::checksum));
+                let unedited = bytes.filter(|_| original.as_ref().is_some_and(|original| original.is_source_of(json)));
+                Ok(Data::Decoded(Decoded { json, schema, crc, unedited }))
+            }
             _ if json == "null" => Ok(Data::Null),
-            _ if !json.starts_with('"') => Ok(Data::Json(json, None)),
+            _ if !json.starts_with('"') => Ok(Data::Json(json)),
             _ => {
                 let text: String = serde_json::from_str(json).map_err(|error| format!("invalid {name}: {error}"))?;
                 match (encoding, schema) {

@@ -7,6 +7,7 @@ use crate::output::print_out;
 use logbus_client::{ClientConfig, Guard, Properties};
 use logbus_connect::{ConnectClient, URL_CONFIG};
 use logbus_machine::profiles::Profiles;
+use logbus_records::{FORMAT_CONFIGS, FormatRules};
 use logbus_registry::RegistryClient;
 
 /// Create a connection profile
@@ -40,6 +41,12 @@ pub struct SaveOptions {
     /// Hide these fields of records in the web console, such as card.number or '*password*'
     #[arg(long, value_name = "FIELD,…", value_delimiter = ',')]
     mask: Vec<String>,
+    /// Formats of keys by topic pattern, such as 'counts-*=long'; `logbus consume --help` lists the formats
+    #[arg(long, value_name = "TOPIC=FORMAT,…", value_delimiter = ',')]
+    key_format: Vec<String>,
+    /// Formats of values by topic pattern, such as events=msgpack
+    #[arg(long, value_name = "TOPIC=FORMAT,…", value_delimiter = ',')]
+    value_format: Vec<String>,
     /// Reject all commands that change the cluster
     #[arg(long)]
     read_only: bool,
@@ -65,6 +72,11 @@ impl SaveOptions {
         if !self.mask.is_empty() {
             properties.set(logbus_records::MASK_CONFIG, self.mask.join(","));
         }
+        for (config, rules) in FORMAT_CONFIGS.into_iter().zip([&self.key_format, &self.value_format]) {
+            if !rules.is_empty() {
+                properties.set(config, rules.join(","));
+            }
+        }
         if self.read_only {
             properties.set(Guard::READ_ONLY, "true");
         }
@@ -75,6 +87,7 @@ impl SaveOptions {
         ClientConfig::from_properties(None, &properties)?;
         ConnectClient::from_properties(None, &properties)?;
         logbus_records::Mask::try_from_properties(&properties).map_err(CliError::usage)?;
+        FormatRules::both_from_properties(&properties).map_err(CliError::usage)?;
         Profiles::of_user()?.save(name, &properties, self.force)?;
         print_out(&format!("saved profile {name}\n"))?;
         Ok(Exit::Done)

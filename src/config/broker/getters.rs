@@ -353,6 +353,12 @@ impl BrokerConfig {
         self.list("logbus.admin.mask.fields")
     }
 
+    /// Returns the formats of keys and of values in the admin daemon, each as `PATTERN=FORMAT,…`.
+    #[doc(hidden)]
+    pub fn admin_formats(&self) -> [String; 2] {
+        [self.list("logbus.admin.key.formats").join(","), self.list("logbus.admin.value.formats").join(",")]
+    }
+
     /// Whether the admin daemon serves the Schema Registry API.
     pub fn schema_registry_enable(&self) -> bool {
         self.boolean("logbus.schema.registry.enable")

@@ -12,6 +12,8 @@ pub(super) const ROWS: &[Setting] = &[
     string("logbus.admin.connect.url").default("").doc("URL of a Kafka Connect cluster whose connectors the console and /metrics show."),
     string("logbus.admin.schema.registry.url").default("").doc("URL of another Schema Registry, with which the console and the REST API decode records. By default they use the built-in one."),
     list("logbus.admin.mask.fields").default("").doc("Fields of keys and values that the console and the REST API hide, such as `card.number,*password*`."),
+    list("logbus.admin.key.formats").default("").doc("Formats in which the console and the REST API read keys, by topic pattern, such as `counts-*=long,visits=time-windowed:text`."),
+    list("logbus.admin.value.formats").default("").doc("Formats in which the console and the REST API read values, by topic pattern, such as `events=msgpack`."),
     boolean("logbus.schema.registry.enable").default("true").doc("Serves the Schema Registry API in the admin daemon. Its topic `_schemas` is created at the first write."),
     string("logbus.schema.registry.listener").default("").doc("An additional address that serves only the Schema Registry API, as host:port. It uses the TLS and authentication settings of `logbus.admin.listener`."),
     list("logbus.metrics.exporters").default("").items(&["kafka_exporter", "kminion"]).doc("Exporters whose metric names /metrics also serves, so that existing dashboards work: `kafka_exporter`, `kminion`."),

@@ -56,9 +56,6 @@ impl CoordinatorRecord {
         value: Option<&[u8]>,
         decode_protocol: bool,
     ) -> Result<CoordinatorRecord, Unreadable> {
-        let version_of = |input: &mut Reader, part: &str| {
-            input.i16().map_err(|_| Unreadable::Broken(format!("Could not read version from {part}'s buffer.")))
-        };
         let mut input = Reader::new(Bytes::copy_from_slice(key));
         let ty = version_of(&mut input, "key")?;
         let key = match topic {
@@ -67,7 +64,18 @@ impl CoordinatorRecord {
             CoordinatorTopic::ShareState if matches!(ty, 0 | 1) => key_json::<share::ShareStateKey>(ty, &mut input)?,
             _ => return Err(Unreadable::UnknownType(ty)),
         };
-        let Some(value) = value else { return Ok(CoordinatorRecord { ty, key, value: None }) };
+        let value = value.map(|value| CoordinatorRecord::read_value(topic, ty, value, decode_protocol)).transpose()?;
+        Ok(CoordinatorRecord { ty, key, value: value.map(|(version, fields, _)| (version, fields)) })
+    }
+
+    /// Decodes the value of a record type. Returns its version, its fields, and the number of bytes after them.
+    #[doc(hidden)]
+    pub fn read_value(
+        topic: CoordinatorTopic,
+        ty: i16,
+        value: &[u8],
+        decode_protocol: bool,
+    ) -> Result<(i16, Value, usize), Unreadable> {
         let mut input = Reader::new(Bytes::copy_from_slice(value));
         let version = version_of(&mut input, "value")?;
         let value = match (topic, ty) {
@@ -79,7 +87,7 @@ impl CoordinatorRecord {
             (CoordinatorTopic::ShareState, 0) => value_json::<share::ShareSnapshotValue>(version, &mut input)?,
             (CoordinatorTopic::ShareState, _) => value_json::<share::ShareUpdateValue>(version, &mut input)?,
         };
-        Ok(CoordinatorRecord { ty, key, value: Some((version, value)) })
+        Ok((version, value, input.remaining()))
     }
 
     /// Returns the key and value as one object, as Kafka's message formatters print them.
@@ -90,6 +98,10 @@ impl CoordinatorRecord {
         };
         json!({"key": {"type": self.ty, "data": self.key}, "value": value})
     }
+}
+
+fn version_of(input: &mut Reader, part: &str) -> Result<i16, Unreadable> {
+    input.i16().map_err(|_| Unreadable::Broken(format!("Could not read version from {part}'s buffer.")))
 }
 
 /// Replaces the transaction state with its name (`TransactionState`). An unknown state keeps its number.

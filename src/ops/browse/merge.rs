@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::View;
-use logbus_records::{Content, Decoder, Encoding, Part};
+use logbus_records::{Content, Decoder, Encoding, Part, Source};
 use logbus_wire::batch::Record;
 
 /// The weight of a record or header, in addition to its content.
@@ -78,7 +78,7 @@ impl PageRecord {
     ) -> PageRecord {
         let decode = |part, data: &[u8]| {
             Field::new(
-                decoder.decode(topic, part, data, record.headers, &mut Vec::new()),
+                decoder.show(&Source::new(topic, part, data, record.key).with_headers(record.headers), &mut Vec::new()),
                 data.len(),
                 limits.field_bytes,
             )

@@ -6,7 +6,7 @@ use super::logical::Logical;
 use super::types::{Branch, Kind, Record, Type, TypeId, Wrap};
 use super::unions::{self, Choice};
 use super::{Schema, decimal, text, time};
-use crate::{DataError, JsonStyle, MAX_DEPTH, MAX_JSON_BYTES, Tag, Tags};
+use crate::{DataError, JsonStyle, MAX_DEPTH, Output, Tag, Tags};
 
 /// Maximum number of array items that take no bytes, such as nulls. The size of the payload does not limit them.
 const MAX_EMPTY_ITEMS: u64 = 1_000_000;
@@ -17,7 +17,7 @@ type Decoded<T = ()> = Result<T, Box<DataError>>;
 pub fn decode(
     schema: &Schema,
     payload: &[u8],
-    style: JsonStyle,
+    Output { style, max_bytes }: Output,
     json: &mut Vec<u8>,
     tags: &mut Tags,
 ) -> Result<(), DataError> {
@@ -25,7 +25,8 @@ pub fn decode(
         types: &schema.types,
         input: Input(payload),
         is_readable: style == JsonStyle::Readable,
-        max_length: json.len() + MAX_JSON_BYTES,
+        max_length: json.len() + max_bytes,
+        max_bytes,
         empty_items: 0,
         out: json,
         tags,
@@ -43,6 +44,11 @@ pub fn decode(
 #[cold]
 fn error(reason: impl Into<String>) -> Box<DataError> {
     Box::new(DataError::new(reason))
+}
+
+#[cold]
+fn too_large(max_bytes: usize) -> Box<DataError> {
+    error(DataError::too_large("value", max_bytes).reason + " as JSON")
 }
 
 #[cold]
@@ -122,6 +128,7 @@ struct Decoder<'a> {
     out: &'a mut Vec<u8>,
     tags: &'a mut Tags,
     max_length: usize,
+    max_bytes: usize,
     empty_items: u64,
 }
 
@@ -158,7 +165,7 @@ impl<'a> Decoder<'a> {
 
     fn check_room(&self, length: usize) -> Decoded {
         if self.out.len() + length > self.max_length {
-            return Err(error(format!("the value is larger than {} MiB as JSON", MAX_JSON_BYTES >> 20)));
+            return Err(too_large(self.max_bytes));
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::types::{Field, Message, Shape, Type, Types};
 use super::wire::{self, Raw, Reader};
-use crate::{DataError, JsonStyle, MAX_DEPTH, MAX_JSON_BYTES, Tag, Tags};
+use crate::{DataError, Fidelity, JsonStyle, MAX_DEPTH, MAX_JSON_BYTES, Output, Tag, Tags};
 
 /// Maximum number of fields that a payload can have, over all its messages. A packed list counts as one.
 const MAX_FIELDS: usize = 4_000_000;
@@ -25,16 +25,27 @@ pub fn decode(
     types: &Types,
     message: &Message,
     payload: &[u8],
-    style: JsonStyle,
+    Output { style, max_bytes }: Output,
     json: &mut Vec<u8>,
     tags: &mut Tags,
-) -> Result<Fit, DataError> {
-    let max_length = json.len() + MAX_JSON_BYTES;
-    let mut decoder = Decoder { types, style, json, tags, max_length, depth: 0, fields: 0, fit: Fit::Exact };
+) -> Result<(Fit, Fidelity), DataError> {
+    let max_length = json.len() + max_bytes;
+    let mut decoder = Decoder {
+        types,
+        style,
+        json,
+        tags,
+        max_length,
+        max_bytes,
+        depth: 0,
+        fields: 0,
+        fit: Fit::Exact,
+        fidelity: Fidelity::Complete,
+    };
     let occurrences = decoder.split(message, [payload].into_iter())?;
     decoder.message(message, &occurrences)?;
     decoder.check_room(0)?;
-    Ok(decoder.fit)
+    Ok((decoder.fit, decoder.fidelity))
 }
 
 /// A value on the wire, with the index of its field. A field can occur any number of times, in any order.
@@ -71,10 +82,12 @@ struct Decoder<'a> {
     json: &'a mut Vec<u8>,
     tags: &'a mut Tags,
     max_length: usize,
+    max_bytes: usize,
     /// The number of open JSON objects and arrays.
     depth: usize,
     fields: usize,
     fit: Fit,
+    fidelity: Fidelity,
 }
 
 impl Decoder<'_> {
@@ -101,6 +114,10 @@ impl Decoder<'_> {
                 self.fields += 1;
                 if self.fields > MAX_FIELDS {
                     return Err(DataError::new(format!("the payload has more than {MAX_FIELDS} fields")));
+                }
+                // The list of occurrences takes more memory than their JSON, so a lower limit also bounds it.
+                if self.fields > self.max_bytes / (MAX_JSON_BYTES / MAX_FIELDS) {
+                    return Err(DataError::too_large("list of fields", self.max_bytes));
                 }
                 in_oneofs += usize::from(field.oneof.is_some());
                 occurrences.push(Occurrence { field: index, raw });
@@ -315,7 +332,7 @@ impl Decoder<'_> {
 
     fn check_room(&self, bytes: usize) -> Result<(), DataError> {
         if self.json.len().saturating_add(bytes) > self.max_length {
-            return Err(DataError::new(format!("the JSON is larger than {} MiB", MAX_JSON_BYTES >> 20)));
+            return Err(DataError::too_large("JSON", self.max_bytes));
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Schemas in the commands: the built-in registry, decoding, encoding and search.
 
+mod formats;
 mod masks;
 mod records;
 mod sql;

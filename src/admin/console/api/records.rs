@@ -7,13 +7,13 @@ use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 
 use crate::clusters::Caller;
-use crate::rest::records::{MAX_BYTES, check_limit};
+use crate::rest::records::{FormatsQuery, MAX_BYTES, check_limit};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_client::StartAt;
 use logbus_model::{TimestampMs, base64_encode};
 use logbus_ops::browse::{self, Cursor, Field, Limits, PageRecord, Position, Start, View};
 use logbus_ops::read::parse_start;
-use logbus_records::{Encoding, SchemaInfo};
+use logbus_records::{Encoding, SchemaInfo, header_number};
 
 /// The size to which a key or value is truncated.
 const MAX_FIELD_BYTES: usize = 256 << 10;
@@ -85,9 +85,12 @@ struct Content {
     is_truncated: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     schema: Option<SchemaInfo>,
-    /// The reason why data with a schema was not decoded.
+    /// The reason why data with a schema or a format was not decoded.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    /// The number in a binary header. It is text, because JavaScript would round it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    number: Option<String>,
 }
 
 /// Returns the bytes as text, without a last character that truncation has split.
@@ -119,13 +122,17 @@ impl From<Field> for Content {
             Some(text) => ("STRING", text.to_owned()),
             None => ("BINARY", base64_encode(&bytes)),
         };
-        Content { kind, data, size, is_truncated, schema, error }
+        Content { kind, data, size, is_truncated, schema, error, number: None }
     }
 }
 
 impl From<PageRecord> for Record {
     fn from(record: PageRecord) -> Record {
-        let header = |(name, value): (String, Option<Field>)| Header { name, value: value.map(Content::from) };
+        let header = |(name, value): (String, Option<Field>)| {
+            let whole = value.as_ref().filter(|field| !field.is_truncated);
+            let number = whole.and_then(|field| header_number(name.as_bytes(), &field.bytes)).map(|n| n.to_string());
+            Header { name, value: value.map(|field| Content { number, ..field.into() }) }
+        };
         Record {
             partition: record.partition,
             offset: record.offset,
@@ -149,11 +156,12 @@ async fn list_records(
     Caller(state): Caller,
     path: Result<Path<TopicPath>, PathRejection>,
     query: Result<Query<RecordsQuery>, QueryRejection>,
+    formats: Result<Query<FormatsQuery>, QueryRejection>,
 ) -> ApiResult<Json<RecordsPage>> {
     let (Path(TopicPath { topic }), Query(query)) = (path?, query?);
     let records = check_limit(query.limit)?;
     let limits = Limits { records, bytes: MAX_BYTES, field_bytes: MAX_FIELD_BYTES, weigh: json_size };
-    let view = View::new(state.decoder()?, query.search.as_deref().unwrap_or_default(), TimestampMs::now().0)
+    let view = View::new(formats?.decoder(&state)?, query.search.as_deref().unwrap_or_default(), TimestampMs::now().0)
         .map_err(Problem::bad_request)?;
     let position = if let Some(cursor) = query.cursor.filter(|cursor| !cursor.is_empty()) {
         let cursor: Cursor = cursor.parse().map_err(Problem::bad_request)?;

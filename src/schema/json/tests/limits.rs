@@ -18,7 +18,8 @@ fn nested(open: &str, inner: &str, close: &str, depth: usize) -> String {
 
 #[test]
 fn nesting_and_size_are_limited() {
-    let decode = |payload: &[u8]| schema("{}").decode(payload, &mut Vec::new()).map_err(|error| error.reason);
+    let decode =
+        |payload: &[u8]| schema("{}").decode(payload, MAX_JSON_BYTES, &mut Vec::new()).map_err(|error| error.reason);
     assert_eq!(decode(nested("[", "", "]", MAX_DEPTH).as_bytes()), Ok(()));
     assert_eq!(decode(&[b'['; MAX_DEPTH + 1]).unwrap_err(), "the payload is nested more than 100 levels deep");
     assert_eq!(decode(&vec![0; MAX_JSON_BYTES + 1]).unwrap_err(), "the payload is larger than 64 MiB");

@@ -109,7 +109,7 @@ fn decoding_agrees_with_a_full_parser() {
     for_each_seed(3000, |random| {
         let text = format!("{:#}", random.value(3));
         let (payload, mut json) = (random.damage(&text), Vec::new());
-        match (schema.decode(&payload, &mut json), serde_json::from_slice::<Value>(&payload)) {
+        match (schema.decode(&payload, crate::MAX_JSON_BYTES, &mut json), serde_json::from_slice::<Value>(&payload)) {
             (Ok(()), Ok(value)) => {
                 assert!(!json.contains(&b'\n'));
                 assert_eq!(serde_json::from_slice::<Value>(&json).unwrap(), value);

@@ -6,7 +6,7 @@ use super::{encode, schema};
 
 fn decode(payload: &[u8]) -> Result<String, String> {
     let mut json = Vec::new();
-    schema("false").decode(payload, &mut json).map_err(|error| error.to_string())?;
+    schema("false").decode(payload, crate::MAX_JSON_BYTES, &mut json).map_err(|error| error.to_string())?;
     Ok(String::from_utf8(json).unwrap())
 }
 

@@ -34,7 +34,14 @@ impl Decoder<'_> {
         let Some(text) = text else { return Ok(false) };
         match kind {
             WellKnown::Timestamp => self.tags.push(self.json.len(), Tag::Timestamp),
-            WellKnown::Decimal => self.tags.push(self.json.len(), Tag::Decimal),
+            WellKnown::Decimal => {
+                self.tags.push(self.json.len(), Tag::Decimal);
+                // The encoder writes the number of digits as the precision.
+                let digits = text.bytes().filter(u8::is_ascii_digit).skip_while(|digit| *digit == b'0').count();
+                if value(1).bits != digits.max(1) as u64 {
+                    self.fidelity = crate::Fidelity::Lossy;
+                }
+            }
             _ => {}
         }
         self.string(&text).map(|()| true)

@@ -198,7 +198,7 @@ fn a_search_reports_what_it_could_not_compare() {
     assert_eq!(search(0, "id=99 --field to=Rome").out, "");
     assert!(search(4, "id=99 --field too=Rome").err.contains("none of the searched values has the field too"));
     assert!(search(4, "id=seven").err.contains("`seven` is not valid for the type of the field id"));
-    sandbox.feed(0, "produce orders --input-format json", r#"{"value_hex":"0000000000000000010e0278"}"#);
+    sandbox.feed(0, "produce orders --input-format json", r#"{"value_hex":"c3010e0278"}"#);
     let partial = search(4, "id=7");
     assert!(partial.out.lines().count() == 1 && partial.err.contains("because 1 of"), "{}", partial.err);
 }

@@ -14,6 +14,7 @@ function fields(name, content) {
     [name]: content?.data ?? null,
     ...(content?.type === "BINARY" && { [`${name}_encoding`]: "base64" }),
     ...(content?.schema && { [`${name}_schema`]: content.schema }),
+    ...(content?.error && { [`${name}_error`]: content.error }),
     ...(content?.is_truncated && { [`${name}_truncated`]: true }),
   };
 }
@@ -37,7 +38,8 @@ export function toJsonLines(topic, records) {
     // Decoded JSON is inserted as text, because parsing it would round large numbers.
     const member = (/** @type {[string, unknown]} */ [name, value]) => {
       const content = name === "key" || name === "value" ? record[name] : null;
-      return `"${name}":${content?.schema?.type && !content.is_truncated ? content.data : JSON.stringify(value)}`;
+      const isDecoded = content?.schema && !content.error && !content.is_truncated;
+      return `"${name}":${isDecoded ? content.data : JSON.stringify(value)}`;
     };
     return `{${Object.entries(flatten(topic, record)).map(member).join(",")}}\n`;
   };

@@ -275,9 +275,11 @@ export interface Content {
   data: string;
   size: number;
   is_truncated: boolean;
-  /** The schema that the data refers to. It has a type only if the data was decoded to JSON. */
-  schema?: { id?: number; guid?: string; type?: SchemaType; message?: string };
+  /** The schema and the format of the data, which was decoded to JSON unless there is an error. */
+  schema?: { id?: number; guid?: string; type?: SchemaType; message?: string; format?: string };
   error?: string;
+  /** The number in a binary header. */
+  number?: string;
 }
 
 export interface KafkaRecord {

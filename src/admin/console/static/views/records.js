@@ -16,6 +16,15 @@ import { typeName } from "./schemas.js";
 /** Number of characters of a key or value in a closed row. */
 const PREVIEW_LENGTH = 300;
 
+const SIMPLE_FORMATS = ["text", "hex", "short", "integer", "long", "float", "double", "uuid"];
+const VALUE_FORMATS = ["auto", ...SIMPLE_FORMATS, "msgpack", "confluent", "apicurio", "avro", "protobuf"];
+const KEY_FORMATS = [
+  ...VALUE_FORMATS,
+  ...["time", "session"].flatMap((window) =>
+    ["auto", "integer", "long", "hex"].map((inner) => `${window}-windowed:${inner}`),
+  ),
+];
+
 /** @type {Reader | undefined} */
 let reader;
 
@@ -26,17 +35,40 @@ function closeReader() {
 addEventListener("hashchange", closeReader);
 
 /** @param {NonNullable<Content["schema"]>} schema */
-function schemaName({ type, id, guid, message }) {
-  return `${type ? typeName(type).replace(" Schema", "") : "Undecoded,"} schema ${id ?? guid}${message ? `, ${message}` : ""}`;
+function schemaName({ type, id, guid, message, format }) {
+  const language = type ? `${typeName(type).replace(" Schema", "")} ` : "";
+  return [format, (id ?? guid) && `${language}schema ${id ?? guid}`, message].filter(Boolean).join(", ");
+}
+
+/** @param {Content} content */
+function description({ schema, error, size }) {
+  return [error && "Undecoded", schema && schemaName(schema), bytes(size)].filter(Boolean).join(", ");
+}
+
+/**
+ * Returns whether data that is valid UTF-8 has control characters, as binary numbers do.
+ * @param {Content} content
+ */
+function hasControls({ type, data }) {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what it looks for
+  return type === "STRING" && /[\x00-\x08\x0e-\x1a\x1c-\x1f]/.test(data);
+}
+
+/**
+ * Returns the data, with escapes for characters that a browser would draw as empty boxes.
+ * @param {Content} content
+ */
+function visible(content) {
+  return hasControls(content) ? JSON.stringify(content.data).slice(1, -1) : content.data;
 }
 
 /** @param {Content | null} content */
 function preview(content) {
   if (content === null) return muted("null");
-  if (content.schema && content.error) return muted(`${schemaName(content.schema)}, ${bytes(content.size)}`);
-  return content.type === "BINARY"
+  if (content.error) return muted(description(content));
+  return content.type === "BINARY" || (content.size <= 8 && hasControls(content))
     ? muted(`${bytes(content.size)} of binary data`)
-    : content.data.slice(0, PREVIEW_LENGTH);
+    : visible(content).slice(0, PREVIEW_LENGTH);
 }
 
 /**
@@ -45,12 +77,12 @@ function preview(content) {
  */
 function contentBlock(title, content) {
   if (content === null) return h("div.content", null, h("h3", null, title, muted("null")));
-  const note = `${bytes(content.size)}${content.type === "BINARY" ? ", shown as base64" : ""}${content.is_truncated ? ", truncated" : ""}`;
-  const text = h("pre", { tabindex: 0 }, (content.type === "STRING" && formatJson(content.data)) || content.data);
+  const note = `${description(content)}${content.type === "BINARY" ? ", shown as base64" : ""}${content.is_truncated ? ", truncated" : ""}`;
+  const text = h("pre", { tabindex: 0 }, (content.type === "STRING" && formatJson(content.data)) || visible(content));
   return h(
     "div.content",
     null,
-    h("h3", null, title, muted(content.schema ? `${schemaName(content.schema)}, ${note}` : note)),
+    h("h3", null, title, muted(note)),
     text,
     copyButton(content.data, `Copy the ${title.toLowerCase()}`),
     content.error && h("p.muted", null, `Not decoded: ${content.error}`),
@@ -72,7 +104,7 @@ function row(source, record) {
       "div",
       null,
       h("dt", null, name),
-      h("dd", null, value === null ? muted("null") : [value.data, value.type === "BINARY" && muted(" (base64)")]),
+      h("dd", null, value === null ? muted("null") : (value.number ?? [visible(value), value.type === "BINARY" && muted(" (base64)")])),
     );
   return h(
     "li",
@@ -120,6 +152,17 @@ function controls(context, { topic, partitions }, source) {
   };
   const option = (/** @type {string} */ value, /** @type {string} */ text) =>
     h("option", { value, selected: value === partition }, text);
+  const formats = (/** @type {string} */ part, /** @type {string[]} */ names) => {
+    const [name, label] = [`${part}_format`, `${capitalized(part)} format`];
+    const chosen = context.query.get(name) ?? "";
+    // A link may name a format that the list lacks.
+    const choices = [...new Set(["", ...names, chosen])];
+    return h(
+      "select.format",
+      { "aria-label": label, onchange: onValue((value) => restart({ [name]: value })) },
+      choices.map((value) => h("option", { value, selected: value === chosen }, value ? `${capitalized(part)}: ${value}` : label)),
+    );
+  };
   const isNamed = ["newest", "earliest", "live"].includes(from);
   const position = {
     name: "from",
@@ -154,6 +197,8 @@ function controls(context, { topic, partitions }, source) {
       option("", "All partitions"),
       partitions.map((each) => option(String(each.partition), `Partition ${each.partition}`)),
     ),
+    formats("key", KEY_FORMATS),
+    formats("value", VALUE_FORMATS),
     h("span.spacer"),
     source.records.length > 0 && [
       muted("Export"),
@@ -239,9 +284,11 @@ export function recordBrowser(context, details) {
       empty("Not authorized", "Reading records is a separate right. Ask the daemon's administrator for it.", "lock"),
     );
   }
-  const partition = context.query.get("partition") ?? undefined;
+  const [partition, key_format, value_format] = ["partition", "key_format", "value_format"].map(
+    (name) => context.query.get(name) ?? undefined,
+  );
   const url = (/** @type {Record<string, string | number | undefined>} */ query) =>
-    context.url(`topics/${encodeURIComponent(details.topic.name)}/records`, { partition, ...query });
+    context.url(`topics/${encodeURIComponent(details.topic.name)}/records`, { partition, key_format, value_format, ...query });
   reader ??= new Reader(url, context.query.get("from") || "newest", context.query.get("search") ?? "");
   const source = reader;
   const { records, page, error, from, search, isLoading } = source;

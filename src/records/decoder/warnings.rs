@@ -1,0 +1,31 @@
+//! Counts the failures of a decoder, and keeps one warning for each cause.
+
+use std::collections::BTreeSet;
+
+use crate::Part;
+
+/// Maximum number of different warnings of one decoder. Keys can take only half, so that those of values are seen.
+const MAX_WARNINGS: usize = 10;
+
+#[derive(Default)]
+pub struct Warnings {
+    causes: BTreeSet<String>,
+    pub unread: Vec<String>,
+    pub failures: u64,
+}
+
+impl Warnings {
+    pub fn add(&mut self, part: Part, cause: &str, message: impl FnOnce() -> String) {
+        let max = if part == Part::Key { MAX_WARNINGS / 2 } else { MAX_WARNINGS };
+        if self.causes.len() < max && !self.causes.contains(cause) {
+            self.causes.insert(cause.to_owned());
+            self.unread.push(message());
+        }
+    }
+
+    /// Withdraws the warning whose cause is its reason.
+    pub fn forget(&mut self, reason: &str) {
+        self.causes.remove(reason);
+        self.unread.retain(|warning| !warning.ends_with(reason));
+    }
+}
