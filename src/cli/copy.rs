@@ -1,5 +1,6 @@
 //! `logbus copy` and `logbus redrive`.
 
+mod key;
 mod many;
 
 use std::path::PathBuf;
@@ -111,6 +112,9 @@ struct Common {
     /// Only records with this key
     #[arg(long, value_name = "TEXT")]
     key: Option<String>,
+    /// Format in which --key is serialized, such as long or uuid [default: from the profile, or text]
+    #[arg(long, value_name = "FORMAT", requires = "key", conflicts_with = "key_regex")]
+    key_format: Option<logbus_records::Format>,
     /// Only records whose key matches
     #[arg(long, value_name = "REGEX")]
     key_regex: Option<JavaRegex>,
@@ -266,6 +270,7 @@ impl Common {
             config.guard.check_commit(group, &from).map_err(|e| CliError::from(e).with_hint(hint))?;
         }
         let (destination, producer) = self.destination(&config, &properties)?;
+        let filter = key::serialized(self.filter(), self.key_format, &from, &properties)?;
         Ok(Job {
             source: Cluster::new(config),
             destination,
@@ -275,7 +280,7 @@ impl Common {
             partitions: (!self.partitions.is_empty()).then(|| self.partitions.clone()),
             start: StartAt::Earliest,
             until: Until::End,
-            filter: self.filter(),
+            filter,
             keeps_rest: false,
             limit: self.limit,
             records_per_second: self.rate.map(|n| n as f64),

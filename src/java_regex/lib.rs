@@ -57,6 +57,15 @@ impl JavaRegex {
         JavaRegex::compile(&format!(r"\A(?:{})\z", syntax::translate(pattern)?))
     }
 
+    /// Returns a pattern that matches exactly these bytes, which need not be UTF-8.
+    #[doc(hidden)]
+    pub fn of_bytes(bytes: &[u8]) -> Result<JavaRegex, SyntaxError> {
+        let escaped: String =
+            bytes.iter().flat_map(|byte| format!(r"\x{byte:02x}").into_bytes()).map(char::from).collect();
+        let built = RegexBuilder::new(&format!(r"\A{escaped}\z")).bytes_mode(BytesMode::Ascii).build();
+        built.map(JavaRegex).map_err(|error| SyntaxError { description: error.to_string(), index: None })
+    }
+
     /// Checks the syntax of a pattern without compiling it, which is cheap enough for a pattern from the network.
     ///
     /// # Errors
@@ -119,6 +128,13 @@ mod tests {
             let regex = JavaRegex::whole(pattern).unwrap_or_else(|error| panic!("{pattern}: {error}"));
             assert!(regex.is_match(matching) && !regex.is_match(other), "{pattern}");
         }
+    }
+
+    #[test]
+    fn a_pattern_of_bytes_matches_only_those_bytes() {
+        let regex = JavaRegex::of_bytes(b"\0.\xc8").unwrap();
+        assert!(regex.is_match(b"\0.\xc8"));
+        assert!(![&b"\0a\xc8"[..], b"\0.\xc8\n", "\0.\u{c8}".as_bytes()].iter().any(|other| regex.is_match(other)));
     }
 
     #[test]

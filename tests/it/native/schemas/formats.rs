@@ -54,7 +54,7 @@ fn a_replay_preserves_every_format_byte_for_byte() {
                 "0000000001 0e0278",
                 "0000000002 00 1001 4807",
                 "0000000002 00 0a08 0a023039 100a 1802",
-                "0000000003 7b7d",
+                "0000000003 7b22616765223a317d",
             ],
         ),
         ("confluent", &["0000000004 4b598638d6c56d34", "0000000004 1d3a9c4fe2b7a13f", "0000000004 ffffffffffffef7f"]),
@@ -125,6 +125,15 @@ fn a_profile_names_formats_by_topic_and_an_option_replaces_them() {
 }
 
 #[test]
+fn copy_selects_a_key_in_its_format() {
+    let sandbox = Sandbox::new();
+    sandbox.feed(0, "produce counts -k : --key-format long", "42:a\n200:b\n");
+    sandbox.out("copy counts some --key 200 --key-format long --create-topics");
+    assert_eq!(sandbox.consume("some", "--key-format long -f {key}={value}"), "200=b\n");
+    assert!(sandbox.exits(2, "copy counts some --key x --key-format long").err.contains("expected a 64-bit integer"));
+}
+
+#[test]
 fn the_daemon_reads_the_configured_or_the_chosen_format_and_keeps_its_mask() {
     let sandbox = Sandbox::with(&["logbus.admin.mask.fields=pin", "logbus.admin.value.formats=counts=long"]);
     let header = json!({"name": "kafka_dlt-original-offset", "value_hex": "0000000000001267"});
@@ -135,7 +144,8 @@ fn the_daemon_reads_the_configured_or_the_chosen_format_and_keeps_its_mask() {
         get(&sandbox.broker, &format!("{}/topics/{topic}/partitions/0/records{query}", cluster(&sandbox.broker)))
     };
     let console = |topic: &str, query: &str| -> Value {
-        get(&sandbox.broker, &format!("/api/clusters/local/topics/{topic}/records?{query}")).json()["records"][0].take()
+        get(&sandbox.broker, &format!("/api/clusters/local/topics/{topic}/records?{query}")).json()["records"][0]
+            .clone()
     };
 
     let page = rest("counts", "?key_format=integer&limit=1").json();

@@ -104,7 +104,13 @@ function row(source, record) {
       "div",
       null,
       h("dt", null, name),
-      h("dd", null, value === null ? muted("null") : (value.number ?? [visible(value), value.type === "BINARY" && muted(" (base64)")])),
+      h(
+        "dd",
+        null,
+        value === null
+          ? muted("null")
+          : (value.number ?? [visible(value), value.type === "BINARY" && muted(" (base64)")]),
+      ),
     );
   return h(
     "li",
@@ -160,7 +166,9 @@ function controls(context, { topic, partitions }, source) {
     return h(
       "select.format",
       { "aria-label": label, onchange: onValue((value) => restart({ [name]: value })) },
-      choices.map((value) => h("option", { value, selected: value === chosen }, value ? `${capitalized(part)}: ${value}` : label)),
+      choices.map((value) =>
+        h("option", { value, selected: value === chosen }, value ? `${capitalized(part)}: ${value}` : label),
+      ),
     );
   };
   const isNamed = ["newest", "earliest", "live"].includes(from);
@@ -288,7 +296,12 @@ export function recordBrowser(context, details) {
     (name) => context.query.get(name) ?? undefined,
   );
   const url = (/** @type {Record<string, string | number | undefined>} */ query) =>
-    context.url(`topics/${encodeURIComponent(details.topic.name)}/records`, { partition, key_format, value_format, ...query });
+    context.url(`topics/${encodeURIComponent(details.topic.name)}/records`, {
+      partition,
+      key_format,
+      value_format,
+      ...query,
+    });
   reader ??= new Reader(url, context.query.get("from") || "newest", context.query.get("search") ?? "");
   const source = reader;
   const { records, page, error, from, search, isLoading } = source;
