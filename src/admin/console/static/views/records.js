@@ -158,19 +158,6 @@ function controls(context, { topic, partitions }, source) {
   };
   const option = (/** @type {string} */ value, /** @type {string} */ text) =>
     h("option", { value, selected: value === partition }, text);
-  const formats = (/** @type {string} */ part, /** @type {string[]} */ names) => {
-    const [name, label] = [`${part}_format`, `${capitalized(part)} format`];
-    const chosen = context.query.get(name) ?? "";
-    // A link may name a format that the list lacks.
-    const choices = [...new Set(["", ...names, chosen])];
-    return h(
-      "select.format",
-      { "aria-label": label, onchange: onValue((value) => restart({ [name]: value })) },
-      choices.map((value) =>
-        h("option", { value, selected: value === chosen }, value ? `${capitalized(part)}: ${value}` : label),
-      ),
-    );
-  };
   const isNamed = ["newest", "earliest", "live"].includes(from);
   const position = {
     name: "from",
@@ -205,8 +192,6 @@ function controls(context, { topic, partitions }, source) {
       option("", "All partitions"),
       partitions.map((each) => option(String(each.partition), `Partition ${each.partition}`)),
     ),
-    formats("key", KEY_FORMATS),
-    formats("value", VALUE_FORMATS),
     h("span.spacer"),
     source.records.length > 0 && [
       muted("Export"),
@@ -214,6 +199,25 @@ function controls(context, { topic, partitions }, source) {
       button("CSV", save("csv", toCsv), "small", "Export CSV"),
     ],
   );
+}
+
+/**
+ * @param {Context} context
+ * @param {string} part
+ * @param {string[]} formats
+ */
+function formatSelector(context, part, formats) {
+  const [name, title] = [`${part}_format`, capitalized(part)];
+  const chosen = context.query.get(name) ?? "";
+  const choose = (/** @type {string} */ value) => {
+    closeReader();
+    context.setQuery({ [name]: value });
+  };
+  const option = (/** @type {string} */ value) =>
+    h("option", { value, selected: value === chosen }, value ? `${title}: ${value}` : `${title} format`);
+  // A link may name a format that the list lacks.
+  const choices = [...new Set(["", ...formats, chosen])];
+  return h("select", { "aria-label": `${title} format`, onchange: onValue(choose) }, choices.map(option));
 }
 
 /**
@@ -335,7 +339,13 @@ export function recordBrowser(context, details) {
     "div.card.records",
     null,
     controls(context, details, source),
-    searchForm(context, source),
+    h(
+      "div.toolbar.record-filters",
+      null,
+      searchForm(context, source),
+      formatSelector(context, "key", KEY_FORMATS),
+      formatSelector(context, "value", VALUE_FORMATS),
+    ),
     h("div.slot", null, from === "live" ? liveStatus(source) : search && (page || !error) && searchStatus(source)),
     h(
       "div.slot",
