@@ -55,7 +55,11 @@ spec:
           volumeMounts:
             - {name: users, mountPath: /etc/logbus, readOnly: true}
             - {name: history, mountPath: /var/lib/kafka/data}
+            - {name: queries, mountPath: /var/tmp}
       volumes:
+        # The temporary files of SQL queries.
+        - name: queries
+          emptyDir: {}
         - name: users
           secret: {secretName: logbus-admin-users}
         # Use a PersistentVolumeClaim to keep the console's history when the pod is replaced.

@@ -1,8 +1,9 @@
 //! Runs the SQL statements of callers, within limits that keep the daemon, and the broker around it, responsive.
 
 mod rows;
+mod temporary_files;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -37,8 +38,10 @@ pub struct QueryLimits {
     pub timeout: Duration,
     /// Maximum size of the batches that a statement scans, after decompression.
     pub max_scanned_bytes: u64,
-    /// Maximum size of SQLite's heap, which all statements share.
+    /// The memory that all statements share.
     pub max_memory_bytes: u64,
+    /// Maximum size of the temporary files of all statements. With 0, there are none.
+    pub max_disk_bytes: u64,
     /// Maximum number of running statements. Each can keep a core busy.
     pub max_running: u16,
 }
@@ -49,7 +52,8 @@ impl Default for QueryLimits {
             is_enabled: true,
             timeout: MAX_TIME,
             max_scanned_bytes: 1 << 30,
-            max_memory_bytes: 256 << 20,
+            max_memory_bytes: 64 << 20,
+            max_disk_bytes: 1 << 30,
             max_running: 4,
         }
     }
@@ -66,6 +70,8 @@ pub(crate) struct Query {
 /// Runs the statements of one daemon.
 pub(crate) struct QueryRunner {
     limits: QueryLimits,
+    /// The limit for temporary files on this system, which the first statement finds out.
+    disk_bytes: OnceLock<u64>,
     slots: Arc<Semaphore>,
     is_stopping: watch::Sender<bool>,
 }
@@ -84,6 +90,7 @@ impl QueryRunner {
     pub(crate) fn new(limits: QueryLimits) -> QueryRunner {
         QueryRunner {
             limits,
+            disk_bytes: OnceLock::new(),
             slots: Arc::new(Semaphore::new(limits.max_running.into())),
             is_stopping: watch::Sender::new(false),
         }
@@ -107,6 +114,7 @@ impl QueryRunner {
             time: query.timeout.min(self.limits.timeout),
             scanned_bytes: self.limits.max_scanned_bytes,
             memory_bytes: self.limits.max_memory_bytes,
+            disk_bytes: *self.disk_bytes.get_or_init(|| temporary_files::usable_bytes(self.limits.max_disk_bytes)),
         };
         let engine = Engine {
             cluster: caller.cluster.clone(),

@@ -1,15 +1,17 @@
 //! `logbus consume`.
 
+mod ends;
 mod format;
 mod printer;
 mod search;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::{BufWriter, IsTerminal as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use ends::Ends;
 use format::Formatter;
 use printer::{Printer, Stop, Totals};
 
@@ -17,8 +19,9 @@ use super::connect::{Connect, block_on};
 use super::decoding::Decoding;
 use super::error::{CliError, Exit};
 use super::{display, note};
-use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
+use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, plural};
+use logbus_ops::bounded::Omission;
 use logbus_ops::read::parse_start;
 use logbus_records::{Decoder, Query};
 
@@ -113,6 +116,10 @@ impl Args {
             let waits_for_records = self.idle.is_some() || from == StartAt::Latest;
             self.until = self.until.or((!waits_for_records).then_some(Until::End));
         }
+        if matches!(self.until, Some(Until::End | Until::Time(_))) && properties.get("auto.offset.reset").is_none() {
+            // If retention overtakes the read, it goes on with the oldest record that is left.
+            config.reset = Some(StartAt::Earliest);
+        }
         let started = Instant::now();
         let mut totals = Totals::default();
         let result = block_on(self.read(Cluster::new(client), config, &query, &decoder, &mut totals))?;
@@ -125,14 +132,13 @@ impl Args {
                 note!("found {count} of {} in {elapsed}", plural(display::grouped(totals.scanned as i64), "record"));
             }
         }
-        result?;
+        let exit = result?.report(self.max_messages.is_some_and(|max| totals.records >= max));
         let unusable = query.unusable_fields();
         for problem in &unusable {
             note!("warning: {problem}");
         }
         if totals.unsearchable > 0 {
-            let count = display::grouped(totals.unsearchable as i64);
-            note!("warning: matches may be missing, because {count} of the keys and values could not be decoded");
+            ends::warn(&Omission::Uncompared(self.topic.clone(), Some(totals.unsearchable)));
             return Ok(Exit::Partly);
         }
         if !unusable.is_empty() {
@@ -147,7 +153,7 @@ impl Args {
             let count = display::grouped(decoder.failures() as i64);
             note!("warning: {count} of the keys and values could not be decoded; `-f json` shows their offsets");
         }
-        Ok(Exit::Done)
+        Ok(exit)
     }
 
     async fn read(
@@ -157,9 +163,9 @@ impl Args {
         query: &Query,
         decoder: &Decoder,
         totals: &mut Totals,
-    ) -> Result<(), CliError> {
+    ) -> Result<Ends, CliError> {
         let known = cluster.topic(&self.topic, true).await?;
-        let mut ends = BTreeMap::new();
+        let mut ends = Ends::default();
         let mut consumer = if config.group.is_some() && self.partitions.is_empty() && self.from.is_none() {
             Consumer::subscribe(cluster, config, vec![self.topic.clone()])?
         } else {
@@ -178,7 +184,10 @@ impl Args {
                     StartAt::Latest
                 }
             };
-            ends = self.end_offsets(&cluster, &chosen, config.isolation).await?;
+            if let Some(until) = self.until {
+                let all: Vec<At> = chosen.iter().map(|p| (self.topic.clone(), *p)).collect();
+                ends = Ends::find(&cluster, &all, until, config.isolation).await?;
+            }
             let wanted = chosen.iter().map(|p| ((self.topic.clone(), *p), from)).collect();
             Consumer::assign(cluster, config, wanted).await?
         };
@@ -187,7 +196,7 @@ impl Args {
             decoder,
             query,
             max_records: self.max_messages,
-            ends,
+            ends: ends.offsets.clone(),
             open: BTreeSet::new(),
             totals,
             progress: indicatif::ProgressBar::hidden(),
@@ -205,6 +214,7 @@ impl Args {
                 break Ok(());
             }
             let wait = self.idle.map_or(Duration::from_secs(1), |idle| idle.saturating_sub(last.elapsed()));
+            ends.before_poll(&consumer);
             let polled = tokio::select! {
                 polled = consumer.poll(wait) => polled,
                 () = &mut stop => break Ok(()),
@@ -213,6 +223,7 @@ impl Args {
                 Ok(batches) => batches,
                 Err(e) => break Err(e.into()),
             };
+            ends.after_poll(&mut consumer, &batches, &mut printer.open);
             if !batches.is_empty() {
                 last = Instant::now();
             }
@@ -228,40 +239,7 @@ impl Args {
         printer.progress.finish_and_clear();
         let closed = consumer.close().await;
         outcome?;
-        Ok(closed?)
-    }
-
-    /// Returns the offset to stop at in each partition, if `--until` is set.
-    async fn end_offsets(
-        &self,
-        cluster: &Cluster,
-        chosen: &[i32],
-        isolation: Isolation,
-    ) -> Result<BTreeMap<At, i64>, CliError> {
-        let Some(until) = self.until else { return Ok(BTreeMap::new()) };
-        let all: Vec<At> = chosen.iter().map(|p| (self.topic.clone(), *p)).collect();
-        if let Until::Offset(offset) = until {
-            return Ok(all.into_iter().map(|at| (at, offset)).collect());
-        }
-        let list_offsets =
-            |spec| cluster.list_offsets(all.iter().map(|at| (at.clone(), spec)).collect::<Vec<_>>(), isolation);
-        let latest = list_offsets(OffsetAt::Latest).await?;
-        let timed = match until {
-            Until::Time(ms) => list_offsets(OffsetAt::Time(TimestampMs(ms))).await?,
-            _ => BTreeMap::new(),
-        };
-        let mut ends = BTreeMap::new();
-        for (at, found) in latest {
-            let end = found.map_err(|code| {
-                logbus_client::ClientError::refused(
-                    format!("cannot find the end offset of {}-{}", at.0, at.1),
-                    code,
-                    None,
-                )
-            })?;
-            let by_time = timed.get(&at).and_then(|t| t.as_ref().ok()).map(|t| t.offset).filter(|&o| o >= 0);
-            ends.insert(at, by_time.unwrap_or(end.offset));
-        }
+        closed?;
         Ok(ends)
     }
 }

@@ -1,6 +1,7 @@
 //! `logbus copy` and `logbus redrive`.
 
 mod key;
+mod left_out;
 mod many;
 
 use std::path::PathBuf;
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
+use self::left_out::Shown;
 use super::connect::{Connect, block_on};
 use super::display;
 use super::error::{CliError, Exit};
@@ -21,7 +23,7 @@ use logbus_client::{
 use logbus_java_regex::JavaRegex;
 use logbus_machine::profiles::Profiles;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
-use logbus_ops::copy::{self, CopyProgress, Filter, Job, Partitioning, Report, Resume, Route, Until};
+use logbus_ops::copy::{self, CopyProgress, Filter, Job, Outcome, Partitioning, Report, Resume, Route, Until};
 
 /// Headers in which common frameworks store the original topic of a dead-letter record.
 const ORIGIN_HEADERS: [&str; 4] =
@@ -122,8 +124,8 @@ struct Common {
     #[arg(long = "header", value_name = "NAME[=VALUE]")]
     headers: Vec<String>,
     /// Only records at or after this time, such as 2026-11-22T00:00:00Z, `yesterday 14:00Z` or -1h
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
-    since: Option<i64>,
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = Since::parse)]
+    since: Option<Since>,
     /// Only records before this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
     before: Option<i64>,
@@ -154,6 +156,19 @@ struct Common {
     output: Output,
 }
 
+/// The value of `--since`. Its text tells whether a later run means the same time.
+#[derive(Clone, Debug)]
+struct Since {
+    text: String,
+    ms: i64,
+}
+
+impl Since {
+    fn parse(text: &str) -> Result<Since, String> {
+        Ok(Since { text: text.trim().to_owned(), ms: parse_time(text)? })
+    }
+}
+
 /// Parses a time relative to now, as milliseconds since the Unix epoch.
 pub(super) fn parse_time(text: &str) -> Result<i64, String> {
     display::parse_time(text, TimestampMs::now().0)
@@ -165,7 +180,7 @@ impl CopyArgs {
         let partitioning = if self.by_key { Partitioning::ByKey } else { Partitioning::Keep };
         let until = if self.follow { Until::Never } else { Until::End };
         let resume = self.common.resume().unwrap_or(Resume::No);
-        let start = self.common.since.map_or(StartAt::Earliest, |ms| StartAt::Time(TimestampMs(ms)));
+        let start = self.common.since.as_ref().map_or(StartAt::Earliest, |since| StartAt::Time(TimestampMs(since.ms)));
         let job = self.common.job(self.from.clone(), Route::Topic(self.to.clone()), resume)?;
         let job = Job { partitioning, until, start, ..job };
         if self.spans_topics() { self.run_many(&job) } else { self.common.execute(&job) }
@@ -194,6 +209,12 @@ impl Common {
         file.or_else(|| self.group.clone().map(Resume::Group))
     }
 
+    /// Returns the text of `--since`, if its time is saved with the progress. A redrive loses nothing when the time
+    /// moves, because it keeps the records that it skips.
+    fn saved_since(&self, job: &Job) -> Option<&str> {
+        self.since.as_ref().filter(|_| !job.keeps_rest).map(|since| since.text.as_str())
+    }
+
     fn filter(&self) -> Filter {
         let header = |text: &String| match text.split_once('=') {
             Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
@@ -203,7 +224,7 @@ impl Common {
             key: self.key.clone(),
             key_regex: self.key_regex.clone(),
             headers: self.headers.iter().map(header).collect(),
-            since_ms: self.since,
+            since_ms: self.since.as_ref().map(|since| since.ms),
             before_ms: self.before,
         }
     }
@@ -294,18 +315,21 @@ impl Common {
     fn execute(&self, job: &Job) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| table(&[], style))?;
         let bar = Bar::new();
-        let report = block_on(async {
+        let outcome = block_on(async {
             let stop = super::consume::stop_on_interrupt();
-            copy::run(job, &stop, |progress| bar.show(&progress)).await
+            copy::run_bounded(job, self.saved_since(job), &stop, |progress| bar.show(&progress)).await
         })?;
         bar.finish();
-        self.report(job, &report?)
+        let outcome = outcome?;
+        let exit = self.report(job, &outcome)?;
+        Ok(exit.or(left_out::report(&[&outcome], job, false)))
     }
 
-    fn report(&self, job: &Job, report: &Report) -> Result<Exit, CliError> {
+    fn report(&self, job: &Job, outcome: &Outcome) -> Result<Exit, CliError> {
+        let report = &outcome.report;
         self.output.show_pages(
             "copy",
-            report,
+            &Shown::new(outcome),
             || vec![report.from.clone()],
             |_| summary(report, self.dry_run),
             |_, style| table(&[report], style),

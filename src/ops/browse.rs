@@ -4,6 +4,7 @@
 //! fetches that grow only for the partitions that contribute to the page.
 
 mod cursor;
+mod gaps;
 mod merge;
 mod requests;
 mod scan;
@@ -19,9 +20,11 @@ pub use self::cursor::{Cursor, Start};
 pub use self::merge::{Field, Limits, PageRecord};
 pub use self::view::View;
 
+use self::gaps::Gaps;
 use self::merge::Merge;
 use self::requests::Reply;
-use self::scan::Scan;
+use self::scan::{MAX_FETCH_BYTES, Scan};
+use crate::bounded::{Extent, Outage};
 use crate::{OpsError, Result};
 use logbus_client::{ClientError, Cluster, StartAt, Topic};
 use logbus_model::{ErrorCode, TimestampMs};
@@ -35,10 +38,10 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(5);
 const SEARCH_SLICE: Duration = Duration::from_millis(500);
 /// Time after which a page stops waiting for leaders that have not responded at all, if the others are done.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(750);
-/// Maximum sum of the partitions' fetch sizes in one request.
-const MAX_REQUEST_BYTES: usize = 8 << 20;
-/// Maximum number of partitions that one line of [`Page::missing`] lists.
-const MAX_LISTED: usize = 10;
+/// The sum of the fetch sizes in all requests that are in flight, which the leaders share.
+const MAX_IN_FLIGHT_BYTES: usize = 16 << 20;
+/// The smallest share of a leader. It returns a larger batch anyway.
+const MIN_REQUEST_BYTES: usize = 256 << 10;
 
 /// A page of records.
 #[derive(Clone, Debug)]
@@ -49,7 +52,8 @@ pub struct Page {
     pub cursor: Option<Cursor>,
     /// Whether the next page can be read now. It says nothing about partitions that are unreachable.
     pub has_more: bool,
-    /// The partitions whose records may be missing from this page, and why. The cursor does not skip these records.
+    /// The records that this page or an earlier one of the same read lacks, and why. The cursor does not skip the
+    /// records of an unreachable partition.
     pub missing: Vec<String>,
     /// The reasons why keys or values could not be decoded, each reported once by a decoder.
     pub warnings: Vec<String>,
@@ -97,6 +101,29 @@ pub async fn page(cluster: &Cluster, topic: &str, position: Position, limits: Li
 }
 
 async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits, view: View) -> Result<Page> {
+    let (mut page, mut gaps) = read_once(cluster, topic, cursor.clone(), limits, view.clone()).await?;
+    if gaps.wait_for_transactions(cluster).await {
+        // The transactions that have begun since then hold back nothing that this page must have.
+        let waited = gaps;
+        (page, gaps) = read_once(cluster, topic, cursor.clone(), limits, view.clone()).await?;
+        gaps.keep_held_back_of(waited);
+    }
+    page.missing.splice(0..0, gaps.report(&topic.name, page.cursor.as_mut()));
+    page.warnings = view.decoder.take_warnings();
+    // A field is known to be in no record only if one page has covered the whole search.
+    if !page.has_more && cursor.positions.iter().all(Option::is_none) {
+        page.warnings.extend(view.unusable_fields());
+    }
+    Ok(page)
+}
+
+async fn read_once(
+    cluster: &Cluster,
+    topic: &Topic,
+    cursor: Cursor,
+    limits: Limits,
+    view: View,
+) -> Result<(Page, Gaps)> {
     let (name, count) = (&topic.name, topic.partitions.len());
     if let Some(index) = cursor.partition.filter(|index| !topic.partitions.iter().any(|p| p.index == *index)) {
         let text = format!("partition {index} does not exist: {name} has {}", logbus_model::plural(count, "partition"));
@@ -114,6 +141,8 @@ async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits, 
         is_sliced: false,
         cursor,
         scans: BTreeMap::new(),
+        held: BTreeMap::new(),
+        max_request_bytes: MAX_FETCH_BYTES,
         requests: JoinSet::new(),
         waiting: BTreeMap::new(),
         failed: BTreeMap::new(),
@@ -133,11 +162,15 @@ struct Reader<'a> {
     merge: Merge,
     /// The partitions whose offsets are known.
     scans: BTreeMap<i32, Scan>,
+    /// The partitions in which an open transaction holds back offsets that the read wants, with those as the extent.
+    held: BTreeMap<i32, Extent>,
+    /// Maximum sum of the partitions' fetch sizes in one request.
+    max_request_bytes: usize,
     requests: JoinSet<(i32, Result<Reply, ClientError>)>,
     /// The partitions that still need data, by leader. Each of these leaders has one request in flight.
     waiting: BTreeMap<i32, Vec<i32>>,
-    /// The partitions that cannot be read, with the cause. `None` means that there is no leader.
-    failed: BTreeMap<i32, Option<String>>,
+    /// The partitions that cannot be read, with the cause.
+    failed: BTreeMap<i32, Outage>,
     notes: Vec<String>,
     /// Whether a search has used up its time slice.
     is_sliced: bool,
@@ -159,7 +192,7 @@ impl Reader<'_> {
                 Ok(Reply::Records(response)) => self.read_records(response)?,
                 Err(error) => {
                     let cause = format!("broker {leader} is unavailable ({})", error.reason());
-                    self.failed.extend(partitions.into_iter().map(|index| (index, Some(cause.clone()))));
+                    self.failed.extend(partitions.into_iter().map(|index| (index, Outage::Other(cause.clone()))));
                     continue;
                 }
             }
@@ -176,11 +209,13 @@ impl Reader<'_> {
     fn request_offsets(&mut self, topic: &Topic) {
         for partition in topic.partitions.iter().filter(|p| self.cursor.needs(p.index)) {
             if partition.leader < 0 {
-                self.failed.insert(partition.index, None);
+                self.failed.insert(partition.index, Outage::NoLeader);
             } else {
                 self.waiting.entry(partition.leader).or_default().push(partition.index);
             }
         }
+        self.max_request_bytes =
+            (MAX_IN_FLIGHT_BYTES / self.waiting.len().max(1)).clamp(MIN_REQUEST_BYTES, MAX_FETCH_BYTES);
         for (&leader, partitions) in &self.waiting {
             let is_unresolved = |index: &i32| self.cursor.position(*index).is_none();
             let time = self.cursor.start.time().filter(|_| partitions.iter().any(is_unresolved));
@@ -191,8 +226,8 @@ impl Reader<'_> {
 
     fn start_scans(&mut self, partitions: &[i32], offsets: &requests::Offsets) -> Result<()> {
         for &index in partitions {
-            let log = match offsets.of(index) {
-                Ok(log) => log,
+            let (extent, log) = match offsets.of(&(self.topic.to_owned(), index)) {
+                Ok(found) => found,
                 Err(code) => {
                     self.fail(index, code)?;
                     continue;
@@ -203,7 +238,19 @@ impl Reader<'_> {
             if saved.is_some_and(|saved| saved > position) && start != Start::Newest {
                 self.notes.push(format!("partition {index} was truncated to offset {position}"));
             }
-            self.scans.insert(index, Scan::new(index, position, &log, self.cursor.positions.len(), &self.merge));
+            let wanted =
+                if let (None, Start::At(StartAt::Offset(offset))) = (saved, start) { Some(offset) } else { saved };
+            if let Some(wanted) = wanted.filter(|wanted| *wanted < log.start && start != Start::Newest) {
+                self.cursor.skipped.deleted.add(index, log.start.abs_diff(wanted));
+            }
+            // A backward read passes the end of a partition only on its first page.
+            if let Some(held) = extent.held_back_in(&self.merge.view.offsets_from(position))
+                && (saved.is_none() || start != Start::Newest)
+            {
+                self.held.insert(index, Extent { end: held.start, high_watermark: held.end, ..extent });
+            }
+            let scan = Scan::new(index, position, &log, self.cursor.positions.len(), &self.merge);
+            self.scans.insert(index, scan.with_max_fetch_bytes(self.max_request_bytes));
         }
         Ok(())
     }
@@ -214,7 +261,7 @@ impl Reader<'_> {
         let (mut fetches, mut bytes) = (Vec::new(), 0);
         for scan in partitions.iter().filter_map(|index| self.scans.get(index)) {
             bytes += scan.fetch_bytes();
-            if bytes > MAX_REQUEST_BYTES && !fetches.is_empty() {
+            if bytes > self.max_request_bytes && !fetches.is_empty() {
                 break;
             }
             fetches.push(scan.next_fetch());
@@ -238,7 +285,7 @@ impl Reader<'_> {
             match ErrorCode::from_code(data.error_code) {
                 ErrorCode::None => {
                     if let Err(error) = scan.read(self.topic, &data, is_first, &mut self.merge) {
-                        self.failed.insert(index, Some(error.to_string()));
+                        self.failed.insert(index, Outage::Other(error.to_string()));
                     }
                 }
                 code => self.fail(index, code)?,
@@ -253,11 +300,12 @@ impl Reader<'_> {
         if code == ErrorCode::TopicAuthorizationFailed {
             return Err(ClientError::refused(format!("cannot read {}", self.topic), code, None).into());
         }
-        self.failed.insert(index, Some(code.message().trim_end_matches('.').to_owned()));
+        self.failed.insert(index, code.into());
         Ok(())
     }
 
-    fn into_page(mut self) -> Page {
+    /// Returns the page without its report of gaps and warnings.
+    fn into_page(mut self) -> (Page, Gaps) {
         let mut has_more = self.merge.has_overflowed();
         for (leader, partitions) in self.waiting {
             for index in partitions {
@@ -274,7 +322,7 @@ impl Reader<'_> {
                     }
                     Some(_) => continue,
                 };
-                self.failed.insert(index, Some(cause));
+                self.failed.insert(index, Outage::Other(cause));
             }
         }
         let (mut scanned, mut remaining) = (0, 0);
@@ -284,43 +332,14 @@ impl Reader<'_> {
             self.cursor.set_position(*index, scan.resume_at(&self.merge));
         }
         let is_complete = self.cursor.start == Start::Newest && !has_more && self.failed.is_empty();
-        let mut missing = describe_failures(&self.failed);
-        missing.append(&mut self.notes);
-        let (cursor, warnings) = ((!is_complete).then_some(self.cursor), self.merge.view.decoder.take_warnings());
-        Page { records: self.merge.into_records(), cursor, has_more, missing, warnings, scanned, remaining }
-    }
-}
-
-/// Returns one line for each cause.
-fn describe_failures(failed: &BTreeMap<i32, Option<String>>) -> Vec<String> {
-    let mut by_cause: BTreeMap<Option<&str>, Vec<String>> = BTreeMap::new();
-    for (index, cause) in failed {
-        by_cause.entry(cause.as_deref()).or_default().push(index.to_string());
-    }
-    let line = |(cause, indexes): (Option<&str>, Vec<String>)| {
-        let (subject, has) = match indexes.len() {
-            1 => (format!("partition {}", indexes[0]), "has"),
-            ..=MAX_LISTED => (format!("partitions {}", indexes.join(", ")), "have"),
-            all => (format!("partitions {} and {} more", indexes[..MAX_LISTED].join(", "), all - MAX_LISTED), "have"),
-        };
-        match cause {
-            None => format!("{subject} {has} no leader"),
-            Some(cause) => format!("{subject} could not be read: {cause}"),
-        }
-    };
-    by_cause.into_iter().map(line).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn failures_are_grouped_by_cause() {
-        let mut failed = BTreeMap::from([(3, None)]);
-        failed.extend((10..22).map(|index| (index, Some("broker 2 did not respond in time".to_owned()))));
-        let many = "partitions 10, 11, 12, 13, 14, 15, 16, 17, 18, 19 and 2 more could not be read: broker 2 did not \
-             respond in time";
-        assert_eq!(describe_failures(&failed), ["partition 3 has no leader", many]);
+        let is_backward = self.cursor.start == Start::Newest;
+        // A forward read meets a transaction only on its last page.
+        self.held.retain(|index, _| {
+            is_backward || !has_more && self.scans.get(index).is_some_and(|scan| !scan.is_cut_short())
+        });
+        self.cursor.skipped.has_uncompared |= self.merge.has_uncompared;
+        let gaps = Gaps::new(self.topic, self.held, self.failed, self.cursor.skipped, is_backward);
+        let (records, cursor) = (self.merge.into_records(), (!is_complete).then_some(self.cursor));
+        (Page { records, cursor, has_more, missing: self.notes, warnings: Vec::new(), scanned, remaining }, gaps)
     }
 }

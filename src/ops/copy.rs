@@ -21,6 +21,8 @@ pub use filter::Filter;
 pub use job::{CopyProgress, Counts, Job, Report, Until};
 pub use route::{Partitioning, Route};
 pub use run::run;
+#[doc(hidden)]
+pub use run::{Outcome, run_bounded};
 pub use state::Resume;
 pub(crate) use tail::{Fingerprint, record_fingerprint};
 #[doc(hidden)]

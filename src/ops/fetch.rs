@@ -53,6 +53,8 @@ pub struct Fetcher {
     last_error: Option<OpsError>,
     in_flight: JoinSet<(i32, Vec<Cursor>, Result<FetchResponse, ClientError>)>,
     busy_leaders: BTreeSet<i32>,
+    /// Whether a batch that begins before its range is rewritten without the earlier records.
+    trims_batches: bool,
 }
 
 impl Fetcher {
@@ -66,7 +68,12 @@ impl Fetcher {
             last_error: None,
             in_flight: JoinSet::new(),
             busy_leaders: BTreeSet::new(),
+            trims_batches: true,
         }
+    }
+
+    pub(crate) fn with_whole_batches(self) -> Fetcher {
+        Fetcher { trims_batches: false, ..self }
     }
 
     /// Returns the chunks of the next response, or `None` after the last one. Fails if nothing arrives within the
@@ -187,7 +194,7 @@ impl Fetcher {
             let code = data.map_or(ErrorCode::None, |data| ErrorCode::from_code(data.error_code));
             let (batches, next) = match (data, code) {
                 (None, _) => (Vec::new(), offsets.start),
-                (Some(data), ErrorCode::None) => batches::committed(&at, data, &offsets)?,
+                (Some(data), ErrorCode::None) => batches::committed(&at, data, &offsets, self.trims_batches)?,
                 (_, ErrorCode::OffsetOutOfRange) => (Vec::new(), self.log_start_after(&at, offsets.start).await?),
                 _ => {
                     let error = logbus_client::fetch_error(&at, offsets.start, code).into();

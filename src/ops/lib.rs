@@ -8,6 +8,8 @@ pub mod authorization;
 pub mod backup;
 pub mod batching;
 pub mod bench;
+#[doc(hidden)]
+pub mod bounded;
 pub mod brokers;
 pub mod browse;
 pub mod causes;

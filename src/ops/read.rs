@@ -2,9 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use crate::{Result, times};
+use crate::{OpsError, Result, times};
 use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format};
+
+/// The memory that a header takes in addition to its bytes, in the result and in a response made from it.
+const HEADER_OVERHEAD_BYTES: usize = 256;
 
 /// Parses a start position: `earliest`, `latest`, an offset, `-N` for the last N records, or a time.
 ///
@@ -64,6 +67,30 @@ pub struct Read {
 /// # Errors
 /// [`crate::OpsError`] if the partition does not exist, its leader is unreachable, or the offset is out of range.
 pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
+    read_records(cluster, at, from, bounds, false).await
+}
+
+/// Like [`read`], for a server: the records never exceed [`Bounds::bytes`], which also counts the memory of headers.
+///
+/// # Errors
+/// As for [`read`], and if the first record is larger than that.
+#[doc(hidden)]
+pub async fn read_within(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
+    read_records(cluster, at, from, bounds, true).await
+}
+
+fn too_large((topic, partition): &At, offset: i64, max_bytes: usize) -> OpsError {
+    let command = SuggestedCommand::new("consume").arg(topic).option("-p", partition).option("--from", offset);
+    OpsError::Invalid(format!(
+        "the record at offset {offset} of {topic}-{partition} needs more than {}: read it with `{}`, or continue at \
+         offset {}",
+        format::size(max_bytes as u64),
+        command.flag("-n 1"),
+        offset.saturating_add(1)
+    ))
+}
+
+async fn read_records(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds, is_strict: bool) -> Result<Read> {
     let about = || format!("cannot read {}-{}", at.0, at.1);
     let isolation = Isolation::ReadUncommitted;
     let mut ends = cluster.list_offsets([(at.clone(), OffsetAt::Latest)], isolation).await?;
@@ -86,10 +113,15 @@ pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> 
             break;
         }
         for batch in consumer.poll(left).await? {
-            let mut is_full = false;
+            let (mut is_full, mut rejected) = (false, None);
             let next = batch.for_each(|record| {
                 let owned = |bytes: Option<&[u8]>| bytes.map(<[u8]>::to_vec);
-                bytes += record.size_in_bytes;
+                bytes +=
+                    record.size_in_bytes + if is_strict { record.headers.count() * HEADER_OVERHEAD_BYTES } else { 0 };
+                if is_strict && bytes > bounds.bytes {
+                    (is_full, rejected) = (true, Some(record.offset.0));
+                    return false;
+                }
                 read.records.push(ReadRecord {
                     offset: record.offset.0,
                     timestamp_ms: record.timestamp.0,
@@ -100,7 +132,10 @@ pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> 
                 is_full = read.records.len() >= bounds.records || bytes >= bounds.bytes;
                 !is_full
             })?;
-            read.next = next;
+            if let Some(offset) = rejected.filter(|_| read.records.is_empty()) {
+                return Err(too_large(at, offset, bounds.bytes));
+            }
+            read.next = rejected.unwrap_or(next);
             if is_full {
                 break;
             }

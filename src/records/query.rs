@@ -38,7 +38,12 @@ impl Query {
 
     /// Compiles a regular expression, with an error of one line.
     pub fn pattern(text: &str) -> Result<Regex, String> {
-        Regex::new(text).map_err(|error| {
+        Query::pattern_within(text, 1)
+    }
+
+    /// Compiles one of `count` patterns, which together get the memory that one would.
+    fn pattern_within(text: &str, count: usize) -> Result<Regex, String> {
+        builder(text, count).build().map_err(|error| {
             let error = error.to_string();
             let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
             format!("invalid regular expression `{text}`: {cause}")
@@ -245,7 +250,15 @@ impl Search {
     /// `until:POSITION`. Any other word is text to find, in any case. Quotes keep spaces in a word.
     pub fn parse(line: &str) -> Result<Search, String> {
         let mut search = Search::default();
-        for word in words(line)? {
+        let words = words(line)?;
+        let count = words.len();
+        if words.iter().filter_map(|word| word.strip_prefix("grep:")).any(|text| text.len() > MAX_PATTERN_BYTES) {
+            return Err(format!("a regular expression is longer than {} KiB", MAX_PATTERN_BYTES >> 10));
+        }
+        if count > MAX_WORDS {
+            return Err(format!("a search has at most {MAX_WORDS} words; put a longer text in quotes"));
+        }
+        for word in words {
             let pair = |text: &str| {
                 let (name, value) =
                     text.split_once('=').ok_or(format!("`{word}` needs the form NAME=VALUE after the colon"))?;
@@ -256,17 +269,29 @@ impl Search {
                 Some(("key", key)) => search.query.key = Some(Literal::new(key)),
                 Some(("header", text)) => search.query.headers.push(pair(text)?),
                 Some(("field", text)) => search.query.fields.push(Query::field(text)?),
-                Some(("grep", text)) => search.query.patterns.push(Query::pattern(text)?),
+                Some(("grep", text)) => search.query.patterns.push(Query::pattern_within(text, count)?),
                 Some(("from", text)) => search.from = Some(text.to_owned()),
                 Some(("until", text)) => search.until = Some(text.to_owned()),
                 _ => {
-                    let text = RegexBuilder::new(&regex::escape(&word)).case_insensitive(true).build();
+                    let text = builder(&regex::escape(&word), count).case_insensitive(true).build();
                     search.query.patterns.push(text.map_err(|_| "the search text is too long")?);
                 }
             }
         }
         Ok(search)
     }
+}
+
+/// Maximum number of words in a search, which anyone who reads records can send to the daemon.
+const MAX_WORDS: usize = 200;
+/// Maximum size of a pattern in it. Parsing can take 3 kB for each byte.
+const MAX_PATTERN_BYTES: usize = 4 << 10;
+
+/// Returns a builder with a share of the `regex` crate's default limits for the compiled pattern and its cache.
+fn builder(pattern: &str, shares: usize) -> RegexBuilder {
+    let mut builder = RegexBuilder::new(pattern);
+    builder.size_limit((10 << 20) / shares).dfa_size_limit((2 << 20) / shares);
+    builder
 }
 
 /// Splits at spaces. A quote counts only at the start of a word or of its value, so that JSON can be typed as it is.

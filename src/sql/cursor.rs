@@ -2,7 +2,7 @@
 
 mod content;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::hash::BuildHasher as _;
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,21 +12,18 @@ use bytes::Bytes;
 use self::content::{Contents, headers_json};
 use crate::bounds::Bounds;
 use crate::columns::{ColumnSet, Source};
+use crate::scan::{Scan, open_batch};
 use crate::table::{Input, TopicTable};
 use crate::{Result, Value};
-use logbus_client::At;
-use logbus_ops::fetch::{Batch, Chunk, Fetcher, batch_error};
-use logbus_wire::batch::{BatchHeader, HEADER_LEN, Record, RecordsIter, decompressed};
-use logbus_wire::compression::{Codec, DEFAULT_DECOMPRESSED_LIMIT};
+use logbus_ops::fetch::{Batch, Chunk, batch_error};
+use logbus_wire::batch::{BatchHeader, Record, RecordsIter};
 
 /// A position in the records of a table.
 pub struct Cursor<'a> {
     table: &'a TopicTable,
-    fetcher: Option<Fetcher>,
-    /// The end offset of each partition that is not completely fetched.
-    unfinished: BTreeMap<At, i64>,
-    /// The fetched batches, each with its partition and the end of its range.
-    queue: VecDeque<(i32, i64, Batch)>,
+    scan: Option<Scan<'a>>,
+    /// The fetched batches, each with its partition and its range.
+    queue: VecDeque<(i32, Range<i64>, Batch)>,
     batch: Option<OpenBatch>,
     contents: Contents<'a>,
     /// Holds the value of a computed column.
@@ -56,8 +53,7 @@ impl<'a> Cursor<'a> {
     pub fn empty(table: &'a TopicTable, used: ColumnSet) -> Cursor<'a> {
         Cursor {
             table,
-            fetcher: None,
-            unfinished: BTreeMap::new(),
+            scan: None,
             queue: VecDeque::new(),
             batch: None,
             contents: Contents::new(table, used.with(table.time_column)),
@@ -72,13 +68,7 @@ impl<'a> Cursor<'a> {
         match &mut *table.input.lock() {
             Input::Chunks(chunks) => cursor.enqueue(chunks.clone()),
             Input::DryRun(scans) => scans.push(table.snapshot.ranges(execution, bounds)?),
-            Input::Fetch => {
-                let mut ranges = table.snapshot.ranges(execution, bounds)?;
-                ranges.retain(|(_, offsets)| !offsets.is_empty());
-                execution.control.add_offsets(ranges.iter().map(|(_, offsets)| length(offsets)).sum(), 0);
-                cursor.unfinished = ranges.iter().map(|(at, offsets)| (at.clone(), offsets.end)).collect();
-                cursor.fetcher = Some(Fetcher::new(&execution.engine.cluster, ranges));
-            }
+            Input::Fetch => cursor.scan = Some(Scan::open(execution, &table.snapshot, bounds)?),
         }
         Ok(cursor)
     }
@@ -100,8 +90,8 @@ impl<'a> Cursor<'a> {
                 }
             }
             self.batch = None;
-            if let Some((partition, end_offset, batch)) = self.queue.pop_front() {
-                self.batch = Some(self.open_batch(partition, end_offset, &batch)?);
+            if let Some((partition, offsets, batch)) = self.queue.pop_front() {
+                self.batch = Some(self.open_batch(partition, offsets, &batch)?);
             } else if !self.fetch()? {
                 self.table.is_at_tombstone.store(false, Relaxed);
                 return Ok(false);
@@ -109,52 +99,30 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    fn open_batch(&self, partition: i32, end_offset: i64, Batch { header, bytes }: &Batch) -> Result<OpenBatch> {
-        let body = if matches!(header.codec(), Ok(Codec::None)) {
-            bytes.slice(HEADER_LEN..)
-        } else {
-            let mut body = Vec::new();
-            decompressed(header, bytes, &mut body, DEFAULT_DECOMPRESSED_LIMIT).map_err(|source| {
-                batch_error(&(self.table.snapshot.topic.clone(), partition), header.base_offset.0, source)
-            })?;
-            body.into()
-        };
-        let in_range = i64::from(header.record_count).min(end_offset - header.base_offset.0);
+    fn open_batch(&self, partition: i32, offsets: Range<i64>, batch: &Batch) -> Result<OpenBatch> {
+        let (at, end_offset) = ((self.table.snapshot.topic.clone(), partition), offsets.end);
+        let (header, body) = open_batch(&self.table.execution, &at, batch, offsets.start)?;
+        let in_range = i64::from(header.record_count).min(end_offset - header.base_offset.0.max(offsets.start));
         self.table.execution.add_batch(in_range.max(0).unsigned_abs(), body.len() as u64)?;
-        Ok(OpenBatch { partition, end_offset, header: *header, body, current: 0..0, remaining: header.record_count })
+        Ok(OpenBatch { partition, end_offset, header, body, current: 0..0, remaining: header.record_count })
     }
 
     /// Waits for the next response, and returns whether there was one.
     fn fetch(&mut self) -> Result<bool> {
-        let (Some(fetcher), execution) = (&mut self.fetcher, &self.table.execution) else { return Ok(false) };
-        match execution.wait(fetcher.next())? {
-            Ok(Some(chunks)) => {
-                self.enqueue(chunks);
-                return Ok(true);
-            }
-            Ok(None) => {}
-            // The fetcher reports such an error only after all other partitions are finished.
-            Err(error) if error.is_retriable() => {
-                for (topic, partition) in self.unfinished.keys() {
-                    execution.report_missing(&format!("{topic}-{partition}"), &error.to_string())?;
-                }
-            }
-            Err(error) => return Err(error.into()),
+        match self.scan.as_mut().map(Scan::next_chunks).transpose()?.flatten() {
+            Some(chunks) => self.enqueue(chunks),
+            None => self.scan = None,
         }
-        self.fetcher = None;
-        Ok(false)
+        Ok(self.scan.is_some())
     }
 
     fn enqueue(&mut self, chunks: Vec<Chunk>) {
         for Chunk { at, offsets, batches, was_deleted, .. } in chunks {
             self.table.execution.control.add_offsets(0, length(&offsets));
             if was_deleted {
-                self.table.execution.update(|tally| tally.deleted += length(&offsets));
+                self.table.execution.update(|tally| *tally.deleted.entry(at.clone()).or_default() += length(&offsets));
             }
-            if self.unfinished.get(&at) == Some(&offsets.end) {
-                self.unfinished.remove(&at);
-            }
-            self.queue.extend(batches.into_iter().map(|batch| (at.1, offsets.end, batch)));
+            self.queue.extend(batches.into_iter().map(|batch| (at.1, offsets.clone(), batch)));
         }
     }
 

@@ -19,12 +19,10 @@ use crate::table::{Input, TopicTable};
 use crate::table_ref::{ClusterTable, TableRef, View};
 use crate::tokens::{Kind, quote_name, tokenize};
 use crate::{
-    ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, hidden_fields, registry_outage,
+    ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, hidden_fields, memory, registry_outage,
     slow_functions, vtab,
 };
 
-/// Size of each page cache and sort buffer, in KiB. More data goes to temporary files.
-const CACHE_KIB: u32 = 32_000;
 /// Number of SQLite instructions between checks for cancellation.
 const CHECK_INSTRUCTIONS: i32 = 1_000;
 
@@ -163,13 +161,11 @@ fn connect(execution: &Arc<Execution>, is_trusted: Arc<AtomicBool>) -> rusqlite:
     // Otherwise a misspelled name in double quotes would be read as text.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
     connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
-    if let Some(limits) = execution.engine.limits {
+    if execution.engine.limits.is_some() {
         connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, MAX_VALUE_BYTES)?;
         slow_functions::register(&connection, execution)?;
-        connection.pragma_update(None, "temp_store", "MEMORY")?;
-        connection.query_row(&format!("PRAGMA hard_heap_limit = {}", limits.memory_bytes), [], |_| Ok(()))?;
     }
-    connection.execute_batch(&format!("PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp.cache_size = -{CACHE_KIB}"))?;
+    memory::configure(&connection, execution.engine.limits)?;
     connection.query_row("PRAGMA temp.journal_mode = OFF", [], |_| Ok(()))?;
     // The transaction is never committed, so temporary tables reach the disk only if they exceed the cache.
     connection.execute_batch("BEGIN")?;

@@ -1,6 +1,7 @@
 //! The environment of a running statement: its cluster, limits, cancellation and counters.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -10,9 +11,11 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::runtime::Handle;
 
+use crate::spill::SpillMeter;
 use crate::{Result, SqlError, WarningSink};
-use logbus_client::Cluster;
+use logbus_client::{At, Cluster};
 use logbus_model::{format, plural};
+use logbus_ops::bounded::{Omission, TRANSACTION_WAIT};
 use logbus_records::Decoder;
 use logbus_registry::RegistryClient;
 
@@ -35,7 +38,7 @@ pub struct Engine {
     pub runtime: Handle,
     /// Whether a query skips unavailable partitions instead of failing. [`Summary::missing`] lists them.
     pub allow_partial: bool,
-    /// The limits for statements from other users. With them, a statement also uses no temporary files.
+    /// The limits for statements from other users.
     pub limits: Option<Limits>,
 }
 
@@ -46,9 +49,11 @@ pub struct Limits {
     pub time: Duration,
     /// Maximum size of the scanned batches, after decompression.
     pub scanned_bytes: u64,
-    /// Maximum size of SQLite's heap. All statements of the process share it, and it cannot be raised again. They
-    /// also share a quarter as much for patterns and percentiles.
+    /// The memory that all statements of the process share. Half is SQLite's heap, whose limit cannot be raised again.
+    /// The other half is for batches, patterns and percentiles.
     pub memory_bytes: u64,
+    /// Maximum size of the temporary files of all statements. With 0, sorts and joins must fit in memory.
+    pub disk_bytes: u64,
 }
 
 /// Lets other threads watch and cancel a statement.
@@ -123,8 +128,9 @@ pub(crate) struct Tally {
     pub first_undecodable: Option<String>,
     /// Number of JSON paths that were applied to other text.
     pub not_json: u64,
-    /// Number of offsets that retention deleted before they were read.
-    pub deleted: u64,
+    /// Number of offsets in each partition that retention deleted before they were read.
+    pub deleted: BTreeMap<At, u64>,
+    held_back: BTreeMap<At, Range<i64>>,
     pub late: u64,
     /// Number of records that were dropped, because their event time was too far in the future.
     pub future: u64,
@@ -135,6 +141,20 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
+    /// Notes offsets behind an open transaction. `is_partial` means that committed records are among them.
+    pub fn add_held_back(&mut self, at: At, offsets: Range<i64>, is_partial: bool) {
+        if is_partial {
+            let reason = "they are committed, but follow an open transaction";
+            self.missing.insert(newest_records(&at.0), reason.to_owned());
+        }
+        self.held_back.insert(at, offsets);
+    }
+
+    /// Returns whether an open transaction is known to hide committed records of a topic.
+    pub fn is_cut_short(&self, topic: &str) -> bool {
+        self.missing.contains_key(&newest_records(topic))
+    }
+
     pub fn warnings(&self) -> Vec<String> {
         let count = |count: u64, noun| plural(format::grouped(count), noun);
         let mut warnings = self.notes.clone();
@@ -147,12 +167,8 @@ impl Tally {
         if self.not_json > 0 {
             warnings.push(format!("{} gave NULL because the data was not JSON", count(self.not_json, "path lookup")));
         }
-        if self.deleted > 0 {
-            warnings.push(format!(
-                "the cluster deleted {} before the query could read them",
-                count(self.deleted, "offset")
-            ));
-        }
+        let held_back = Omission::held_back(self.held_back.iter().map(|(at, offsets)| (at, offsets.clone())));
+        warnings.extend(held_back.iter().chain(&Omission::deleted(&self.deleted)).map(Omission::to_string));
         if self.late > 0 {
             warnings.push(format!(
                 "dropped {}: the window was closed, or the event time was NULL",
@@ -169,6 +185,10 @@ impl Tally {
     }
 }
 
+fn newest_records(topic: &str) -> String {
+    format!("the newest records of {topic}")
+}
+
 /// The state of one statement, which its tables and functions share.
 pub(crate) struct Execution {
     pub engine: Engine,
@@ -176,6 +196,8 @@ pub(crate) struct Execution {
     /// Set once a continuous query has started.
     pub warning_sink: OnceLock<WarningSink>,
     started: Instant,
+    waits_for_transactions: AtomicBool,
+    spill: SpillMeter,
     tally: Mutex<Tally>,
     /// The error behind a failed callback, because SQLite passes on only text.
     failure: Mutex<Option<SqlError>>,
@@ -191,20 +213,39 @@ impl Execution {
             control,
             warning_sink: OnceLock::new(),
             started: Instant::now(),
+            waits_for_transactions: AtomicBool::new(false),
+            spill: SpillMeter::new(),
             tally: Mutex::default(),
             failure: Mutex::default(),
         })
     }
 
-    /// Fails if the statement was cancelled or has timed out.
-    pub fn check(&self) -> Result<()> {
+    /// Makes snapshots wait for open transactions, for a statement whose result ends at them.
+    pub fn wait_for_transactions(&self) {
+        self.waits_for_transactions.store(true, Relaxed);
+    }
+
+    /// Returns the time that a snapshot may wait for them. Most of a time limit is left for the scan.
+    pub fn transaction_wait(&self) -> Duration {
         match self.engine.limits {
-            _ if self.control.is_cancelled.load(Relaxed) => Err(SqlError::Cancelled),
-            Some(Limits { time, .. }) if self.started.elapsed() > time => {
-                Err(SqlError::LimitExceeded(format!("the query exceeded its time limit of {}", format::duration(time))))
-            }
-            _ => Ok(()),
+            _ if !self.waits_for_transactions.load(Relaxed) => Duration::ZERO,
+            Some(limits) => TRANSACTION_WAIT.min(limits.time.saturating_sub(self.started.elapsed()) / 4),
+            None => TRANSACTION_WAIT,
         }
+    }
+
+    /// Fails if the statement was cancelled, has timed out, or has written too much to temporary files.
+    pub fn check(&self) -> Result<()> {
+        if self.control.is_cancelled.load(Relaxed) {
+            return Err(SqlError::Cancelled);
+        }
+        let Some(Limits { time, disk_bytes, .. }) = self.engine.limits else { return Ok(()) };
+        let now = Instant::now();
+        if now - self.started > time {
+            let limit = format::duration(time);
+            return Err(SqlError::LimitExceeded(format!("the query exceeded its time limit of {limit}")));
+        }
+        self.spill.check(now, disk_bytes)
     }
 
     /// Blocks until a future is ready, or until [`Execution::check`] fails.
@@ -265,8 +306,8 @@ impl Execution {
         match (self.failure.lock().take(), self.engine.limits, error.sqlite_error_code()) {
             (Some(failure), ..) => failure,
             (None, Some(Limits { memory_bytes, .. }), Some(OutOfMemory)) => SqlError::LimitExceeded(format!(
-                "the query exceeded the memory limit of {}",
-                format::size(memory_bytes)
+                "the query exceeded the memory limit of {} for sorts, joins and values",
+                format::size(memory_bytes / 2)
             )),
             (None, Some(_), Some(TooBig)) => {
                 SqlError::LimitExceeded(format!("a value exceeded the size limit of {}", format::size(MAX_VALUE_BYTES)))

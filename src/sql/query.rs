@@ -20,7 +20,10 @@ impl Engine {
     pub fn run(&self, statement: &str, control: &Arc<Control>, sink: &mut dyn RowSink) -> Result<Summary> {
         let execution = Execution::new(self, control);
         let rows = match Statement::parse(statement, TimestampMs::now().0)? {
-            Statement::Select(query) => select(&Database::open(&execution, &query, false)?, &query.sql, sink)?,
+            Statement::Select(query) => {
+                execution.wait_for_transactions();
+                select(&Database::open(&execution, &query, false)?, &query.sql, sink)?
+            }
             Statement::Explain(query) => list(&explain(&Database::open(&execution, &query, true)?, &query.sql)?, sink),
             Statement::Describe(query) => {
                 list(&describe(&Database::open(&execution, &query, true)?, &query.sql)?, sink)

@@ -9,6 +9,7 @@ use crate::table_ref::ClusterTable;
 use crate::{Result, SqlError};
 use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics};
 use logbus_model::{ErrorCode, TimestampMs, Uuid};
+use logbus_ops::bounded::{Extents, Leaders, Outage};
 
 /// The offset of each partition, or the reason why it is unknown.
 pub type Offsets = BTreeMap<i32, Result<i64, ErrorCode>>;
@@ -18,42 +19,40 @@ pub type Offsets = BTreeMap<i32, Result<i64, ErrorCode>>;
 pub struct Snapshot {
     pub topic: String,
     pub topic_id: Uuid,
-    partitions: BTreeMap<i32, Result<Range<i64>, ErrorCode>>,
+    extents: Extents,
 }
 
 impl Snapshot {
     pub fn take(execution: &Execution, topic: &Topic) -> Result<Snapshot> {
-        let partitions = || topic.partitions.iter().map(|partition| partition.index);
-        let ends = list_offsets(execution, &topic.name, partitions(), OffsetAt::Latest, Isolation::ReadCommitted)?;
-        let known = partitions().filter(|partition| matches!(ends.get(partition), Some(Ok(_))));
-        let starts = list_offsets(execution, &topic.name, known, OffsetAt::Earliest, Isolation::ReadCommitted)?;
-        let range = |partition: i32, end: Result<i64, ErrorCode>| {
-            let (end, start) = (end?, starts.get(&partition).copied().unwrap_or(Err(ErrorCode::UnknownServerError))?);
-            Ok(start.min(end)..end)
-        };
-        let partitions = ends.iter().map(|(partition, end)| (*partition, range(*partition, *end))).collect();
-        Ok(Snapshot { topic: topic.name.clone(), topic_id: topic.id, partitions })
+        let partitions: Vec<At> = topic.partitions.iter().map(|each| (topic.name.clone(), each.index)).collect();
+        let (leaders, wait) = (Leaders::All(&execution.engine.cluster), execution.transaction_wait());
+        let extents = execution.wait(Extents::take(leaders, &partitions, Isolation::ReadCommitted, wait))??;
+        Ok(Snapshot { topic: topic.name.clone(), topic_id: topic.id, extents })
     }
 
     /// Returns the partitions whose offsets are known.
     pub fn available(&self) -> impl Iterator<Item = (At, Range<i64>)> {
-        self.partitions
-            .iter()
-            .filter_map(|(partition, range)| Some(((self.topic.clone(), *partition), range.clone().ok()?)))
+        self.extents.known().map(|(at, extent)| (at.clone(), extent.readable()))
     }
 
     /// Returns the number of offsets, which estimates the number of records.
     pub fn size(&self) -> i64 {
-        self.partitions.values().flatten().map(|range| range.end - range.start).sum()
+        self.extents.known().map(|(_, extent)| extent.readable()).map(|range| range.end - range.start).sum()
+    }
+
+    /// Returns the offsets within `bounds` that open transactions hold back.
+    pub fn held_back(&self, bounds: &Bounds) -> Vec<(At, Range<i64>)> {
+        let held = self.extents.held_back().filter(|(at, _)| bounds.has_partition(at.1.into()));
+        held.map(|(at, held)| (at.clone(), bounds.clamp(&held))).filter(|(_, held)| !held.is_empty()).collect()
     }
 
     /// Returns the range to fetch from each partition within `bounds`.
     pub fn ranges(&self, execution: &Execution, bounds: &Bounds) -> Result<Vec<(At, Range<i64>)>> {
         let mut ranges = BTreeMap::new();
-        for (partition, offsets) in self.partitions.iter().filter(|(index, _)| bounds.has_partition((**index).into())) {
-            match offsets {
-                Ok(offsets) => drop(ranges.insert(*partition, bounds.clamp(offsets))),
-                Err(code) => self.report_unavailable(execution, *partition, *code)?,
+        for ((_, partition), extent) in self.extents.iter().filter(|(at, _)| bounds.has_partition(at.1.into())) {
+            match extent {
+                Ok(extent) => drop(ranges.insert(*partition, bounds.clamp(&extent.readable()))),
+                Err(code) => self.report_unavailable(execution, *partition, code)?,
             }
         }
         if let Some(since) = bounds.since() {
@@ -85,11 +84,7 @@ impl Snapshot {
 
 /// Describes why the offsets of a partition are unknown.
 pub fn unavailable_reason(code: ErrorCode) -> &'static str {
-    match code {
-        ErrorCode::LeaderNotAvailable => "it has no leader",
-        ErrorCode::BrokerNotAvailable => "its leader does not respond",
-        other => other.message(),
-    }
+    Outage::reason(code)
 }
 
 /// Looks up one kind of offset in some partitions of a topic.

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use crate::execution::Execution;
 use crate::infer::{MAX_FIELDS, common_type};
+use crate::outline::Outliner;
+use crate::scan::{Scan, open_batch};
 use crate::snapshot::Snapshot;
 use crate::{Result, json};
-use logbus_ops::fetch::{Chunk, Fetcher, batch_error};
+use logbus_ops::fetch::{Chunk, batch_error};
 use logbus_records::{Decoder, Encoding, Part, SchemaInfo};
 use logbus_registry::RegistryError;
 use logbus_schema::{DataType, Field, Schema};
 use logbus_wire::batch::{Record, RecordsIter};
-use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 
 /// Number of offsets to sample at each end of a partition.
 const SAMPLE_OFFSETS: i64 = 100;
@@ -68,9 +69,9 @@ impl TopicSchema {
         let heads =
             heads.map(|(at, offsets)| (at, offsets.start..tail_start(&offsets).min(offsets.start + SAMPLE_OFFSETS)));
         for ranges in [tails.collect(), heads.collect()] {
-            let mut fetcher = Fetcher::new(&execution.engine.cluster, ranges);
-            while let Some(chunks) = execution.wait(fetcher.next())?? {
-                for_each_record(&chunks, &mut |record| {
+            let mut scan = Scan::sample(execution, ranges);
+            while let Some(chunks) = scan.next_chunks()? {
+                for_each_record(execution, &chunks, &mut |record| {
                     keys.add(decoder, topic, record);
                     values.add(decoder, topic, record);
                 })?;
@@ -97,13 +98,12 @@ impl TopicSchema {
     }
 }
 
-fn for_each_record(chunks: &[Chunk], visit: &mut dyn FnMut(&Record<'_>)) -> Result<()> {
-    let mut scratch = Vec::new();
+fn for_each_record(execution: &Execution, chunks: &[Chunk], visit: &mut dyn FnMut(&Record<'_>)) -> Result<()> {
     for chunk in chunks {
         for batch in &chunk.batches {
             let invalid = |source| batch_error(&chunk.at, batch.header.base_offset.0, source);
-            let records = RecordsIter::of(&batch.header, &batch.bytes, &mut scratch, DEFAULT_DECOMPRESSED_LIMIT);
-            for record in records.map_err(invalid)?.take(SAMPLE_OFFSETS as usize) {
+            let (header, body) = open_batch(execution, &chunk.at, batch, chunk.offsets.start)?;
+            for record in RecordsIter::new(&header, &body).take(SAMPLE_OFFSETS as usize) {
                 visit(&record.map_err(invalid)?);
             }
         }
@@ -144,12 +144,21 @@ struct Sample {
     schemas: Vec<(i64, SchemaInfo)>,
     objects: Vec<serde_json::Value>,
     object_bytes: usize,
+    outliner: Outliner,
     has_undecodable: bool,
 }
 
 impl Sample {
     fn new(part: Part) -> Sample {
-        Sample { part, count: 0, schemas: Vec::new(), objects: Vec::new(), object_bytes: 0, has_undecodable: false }
+        Sample {
+            part,
+            count: 0,
+            schemas: Vec::new(),
+            objects: Vec::new(),
+            object_bytes: 0,
+            outliner: Outliner::default(),
+            has_undecodable: false,
+        }
     }
 
     fn add(&mut self, decoder: &Decoder, topic: &str, record: &Record<'_>) {
@@ -170,7 +179,7 @@ impl Sample {
             }
         };
         if !has_fixed_fields && self.object_bytes < MAX_SAMPLE_BYTES {
-            let parsed = json::text(content.bytes).ok().and_then(|text| serde_json::from_str(text).ok());
+            let parsed = json::text(content.bytes).ok().and_then(|text| self.outliner.parse(text));
             if let Some(object) = parsed.filter(serde_json::Value::is_object) {
                 self.object_bytes += content.bytes.len();
                 self.objects.push(object);

@@ -80,7 +80,8 @@ pub(super) async fn run(
             Ok(page) => {
                 progress.records.extend(page.records.into_iter().map(to_row));
                 (progress.scanned, progress.remaining) = (progress.scanned + page.scanned, page.remaining);
-                progress.problem = page.missing.into_iter().chain(page.warnings).next().or(progress.problem.take());
+                let missing = Some(page.missing.join("; ")).filter(|missing| !missing.is_empty());
+                progress.problem = missing.or(page.warnings.into_iter().next()).or(progress.problem.take());
                 let goes_on = page.has_more && progress.records.len() < MAX_MATCHES;
                 position = page.cursor.filter(|_| goes_on).map(Position::After);
             }

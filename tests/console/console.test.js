@@ -328,6 +328,15 @@ describe("queries", () => {
     await assertSound("an error");
     expectFailedRequests();
   });
+
+  test("a daemon without queries has no link to them", async () => {
+    const { url } = await sandbox.admin(["-C", "production", "--no-queries"]);
+    await open(page, `${url}/#/c/production/topics/orders`);
+    await page.getByRole("link", { name: "Topics" }).first().waitFor();
+    assert.equal(await page.getByRole("link", { name: "Query" }).count(), 0);
+    await open(page, `${url}/#/c/production/query`);
+    await see("Queries are turned off");
+  });
 });
 
 describe("actions", () => {

@@ -7,6 +7,7 @@ mod connect;
 mod console;
 mod findings;
 mod forecasts;
+mod memory;
 mod metrics;
 mod records;
 mod rest;

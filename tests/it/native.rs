@@ -19,6 +19,7 @@ mod group_offsets;
 mod health;
 mod lag;
 mod large_cluster;
+mod left_out;
 mod manifest;
 mod memory;
 mod metrics;

@@ -35,6 +35,8 @@ struct SessionDocument {
     user: Option<String>,
     role: Option<Role>,
     can_read_records: bool,
+    /// Whether the daemon runs SQL queries.
+    has_queries: bool,
     can_sign_out: bool,
     methods: Vec<SignInMethod>,
     version: &'static str,
@@ -46,6 +48,7 @@ fn document(daemon: &Daemon, identity: Option<&Identity>, has_session: bool) -> 
         user: identity.and_then(|identity| identity.user.clone()),
         role: identity.map(|identity| identity.role),
         can_read_records: identity.is_some_and(|identity| identity.can_read_records),
+        has_queries: daemon.config().queries.is_enabled,
         can_sign_out: has_session,
         methods: methods(daemon),
         version: env!("CARGO_PKG_VERSION"),

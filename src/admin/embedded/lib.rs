@@ -31,7 +31,7 @@ pub use logbus_admin::{AllowedHosts, Problem, document};
 use audit::BrokerAudit;
 use auth::{ListenerAuthenticator, ListenerTls};
 use logbus_admin::actions::ActionRunner;
-use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling};
+use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling, QueryLimits};
 use logbus_broker::Broker;
 use logbus_client::Cluster;
 use logbus_connect::URL_CONFIG;
@@ -78,6 +78,7 @@ impl AdminState {
             authenticator: ListenerAuthenticator::from_broker(&broker),
             audit: Some(Arc::new(BrokerAudit(Arc::clone(&broker)))),
             tls: ListenerTls::from_broker(&broker),
+            queries: query_limits(&broker),
             node_metrics: Some(Arc::new(BrokerMetrics::new(broker))),
             ..DaemonConfig::default()
         })
@@ -113,6 +114,18 @@ impl AdminState {
     /// Returns whether the daemon serves HTTPS.
     pub const fn is_secured(&self) -> bool {
         self.0.tls.is_some()
+    }
+}
+
+/// Reads the limits of queries. The config table has checked their ranges.
+fn query_limits(Broker { config, .. }: &Broker) -> QueryLimits {
+    QueryLimits {
+        is_enabled: config.admin_query_enable(),
+        timeout: Duration::from_millis(config.admin_query_timeout_ms().unsigned_abs().into()),
+        max_scanned_bytes: config.admin_query_max_scan_bytes().unsigned_abs(),
+        max_memory_bytes: config.admin_query_max_memory_bytes().unsigned_abs(),
+        max_disk_bytes: config.admin_query_max_disk_bytes().unsigned_abs(),
+        max_running: u16::try_from(config.admin_query_max_running()).unwrap_or(u16::MAX),
     }
 }
 

@@ -74,7 +74,8 @@ pub(crate) struct QuerySummary {
     scanned_bytes: u64,
     /// The number of records that gave NULLs, because they could not be decoded.
     undecodable_records: u64,
-    /// The parts of the cluster that a partial result lacks, each with the reason.
+    /// The parts of the cluster that a partial result lacks, each with the reason. Committed records behind an open
+    /// transaction are listed even without `allow_partial`.
     missing: Vec<String>,
     warnings: Vec<String>,
     took_ms: u64,

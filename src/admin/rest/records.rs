@@ -269,7 +269,8 @@ async fn read(
     let (cluster, topic) = fetch_topic(state, base, &path.cluster_id, &path.topic_name).await?;
     find_partition(&topic, path.partition_id)?;
     let at = (path.topic_name.clone(), path.partition_id);
-    let read = read::read(&state.cluster, &at, from, Bounds { records, bytes: MAX_BYTES, time: READ_TIMEOUT }).await;
+    let read =
+        read::read_within(&state.cluster, &at, from, Bounds { records, bytes: MAX_BYTES, time: READ_TIMEOUT }).await;
     Ok((partition_place(&cluster, &at.0, at.1), read))
 }
 

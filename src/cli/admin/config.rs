@@ -44,6 +44,7 @@ pub(super) struct QuerySection {
     pub(super) timeout: Option<String>,
     pub(super) max_scan: Option<String>,
     pub(super) max_memory: Option<String>,
+    pub(super) max_disk: Option<String>,
     pub(super) max_running: Option<u16>,
 }
 

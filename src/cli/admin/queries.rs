@@ -20,9 +20,12 @@ pub(super) struct QueryArgs {
     /// Maximum size of the records that a query scans [default: 1GiB]
     #[arg(long, value_name = "SIZE", help_heading = "SQL queries")]
     query_max_scan: Option<String>,
-    /// Memory that all queries share for sorts and joins [default: 256MiB]
+    /// Memory that all queries share [default: 64MiB]
     #[arg(long, value_name = "SIZE", help_heading = "SQL queries")]
     query_max_memory: Option<String>,
+    /// Space that all queries share for temporary files, or 0 to sort and join only in memory [default: 1GiB]
+    #[arg(long, value_name = "SIZE", help_heading = "SQL queries")]
+    query_max_disk: Option<String>,
     /// Maximum number of queries that run at a time [default: 4]
     #[arg(long, value_name = "N", help_heading = "SQL queries")]
     query_max_running: Option<u16>,
@@ -46,11 +49,13 @@ impl QueryArgs {
         }
         let max_scan = size("max_scan", self.query_max_scan.or(file.max_scan), 1)?;
         let max_memory = size("max_memory", self.query_max_memory.or(file.max_memory), MIN_MEMORY_BYTES)?;
+        let max_disk = size("max_disk", self.query_max_disk.or(file.max_disk), 0)?;
         Ok(QueryLimits {
             is_enabled: !self.no_queries && file.enabled.unwrap_or(default.is_enabled),
             timeout,
             max_scanned_bytes: max_scan.unwrap_or(default.max_scanned_bytes),
             max_memory_bytes: max_memory.unwrap_or(default.max_memory_bytes),
+            max_disk_bytes: max_disk.unwrap_or(default.max_disk_bytes),
             max_running,
         })
     }

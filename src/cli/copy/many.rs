@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde::Serialize;
 use tokio::task::{JoinSet, LocalSet};
 
+use super::left_out::{self, Shown};
 use super::{Bar, CopyArgs, summary, table};
 use crate::connect::block_on;
 use crate::consume::stop_on_interrupt;
@@ -13,12 +14,12 @@ use crate::error::{CliError, Exit};
 use crate::groups::translated;
 use crate::note;
 use logbus_client::Cluster;
-use logbus_ops::copy::{self, Job, Prepared, Report, Resume, Route, Translation, Until};
+use logbus_ops::copy::{self, Job, Outcome, Prepared, Report, Resume, Route, Translation, Until};
 use logbus_ops::topic_patterns::is_pattern;
 
 #[derive(Serialize)]
 struct Copies<'a> {
-    topics: Vec<&'a Report>,
+    topics: Vec<Shown<'a>>,
     created: &'a [String],
     #[serde(flatten)]
     translation: &'a Translation,
@@ -44,19 +45,23 @@ impl CopyArgs {
                 );
             }
             let jobs = pairs.into_iter().map(|(from, to)| self.job_for(template, from, to, &created));
-            let copies = run_all(jobs.filter_map(Result::transpose).collect::<Result<_, _>>()?).await?;
-            let is_finished = !template.dry_run && copies.iter().all(|(_, report)| !report.interrupted);
+            let jobs = jobs.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+            let copies = run_all(jobs, self.common.saved_since(template)).await?;
+            let is_whole = |outcome: &Outcome| !outcome.report.interrupted && outcome.held_back.is_empty();
+            let is_finished = !template.dry_run && copies.iter().all(|(_, outcome)| is_whole(outcome));
             let translation = match self.translate_offsets.as_ref().filter(|_| is_finished) {
-                Some(groups) => copy::translate_offsets(&copies, groups).await?,
+                Some(groups) => {
+                    let reports = copies.iter().map(|(job, outcome)| (job.clone(), outcome.report.clone()));
+                    copy::translate_offsets(&reports.collect::<Vec<_>>(), groups).await?
+                }
                 None => Translation::default(),
             };
             Ok::<_, CliError>((created, copies, translation))
         })??;
-        self.show(&Copies {
-            topics: copies.iter().map(|(_, report)| report).collect(),
-            created: &created,
-            translation: &translation,
-        })
+        let outcomes: Vec<&Outcome> = copies.iter().map(|(_, outcome)| outcome).collect();
+        let topics = outcomes.iter().map(|outcome| Shown::new(outcome)).collect();
+        let exit = self.show(&Copies { topics, created: &created, translation: &translation })?;
+        Ok(exit.or(left_out::report(&outcomes, template, self.translate_offsets.is_some())))
     }
 
     /// Returns the job for one topic, or `None` for a dry run to a topic that does not exist yet.
@@ -84,16 +89,17 @@ impl CopyArgs {
 
     fn show(&self, copies: &Copies<'_>) -> Result<Exit, CliError> {
         let dry_run = self.common.dry_run;
+        let reports: Vec<&Report> = copies.topics.iter().map(|shown| shown.report).collect();
         let page = |wide| {
             let verb = if dry_run { "would create and fill" } else { "created" };
             let created = copies.created.iter().map(|name| format!("{verb} topic {name}\n"));
-            let copied = copies.topics.iter().map(|report| format!("{}: {}", report.from, summary(report, dry_run)));
+            let copied = reports.iter().map(|report| format!("{}: {}", report.from, summary(report, dry_run)));
             created.chain(copied).chain([translated::render(&copies.translation.groups, wide)]).collect()
         };
-        let names = || copies.topics.iter().map(|report| report.from.clone()).collect();
-        self.common.output.show_pages("copies", copies, names, page, |_, style| table(&copies.topics, style))?;
+        let names = || reports.iter().map(|report| report.from.clone()).collect();
+        self.common.output.show_pages("copies", copies, names, page, |_, style| table(&reports, style))?;
         note::warn(&copies.translation.warnings);
-        if copies.topics.iter().any(|report| report.interrupted) {
+        if reports.iter().any(|report| report.interrupted) {
             match self.common.resume() {
                 Some(_) => note!("run the same command again to resume"),
                 None => note!("this copy cannot be resumed: use --state or --group to save progress"),
@@ -112,19 +118,19 @@ impl CopyArgs {
 }
 
 /// Runs copies one after another or, if they never end, all at once.
-async fn run_all(jobs: Vec<Job>) -> Result<Vec<(Job, Report)>, CliError> {
+async fn run_all(jobs: Vec<Job>, since: Option<&str>) -> Result<Vec<(Job, Outcome)>, CliError> {
     let stop = stop_on_interrupt();
     if jobs.iter().any(|job| job.until == Until::Never) {
-        return LocalSet::new().run_until(follow_all(jobs, stop)).await;
+        return LocalSet::new().run_until(follow_all(jobs, since, stop)).await;
     }
     let mut copies = Vec::new();
     for job in jobs {
         let bar = Bar::new();
-        let report = copy::run(&job, &stop, |progress| bar.show(&progress)).await;
+        let outcome = copy::run_bounded(&job, since, &stop, |progress| bar.show(&progress)).await;
         bar.finish();
-        let report = report.map_err(|e| CliError::from(e).about(&job.from))?;
-        let interrupted = report.interrupted;
-        copies.push((job, report));
+        let outcome = outcome.map_err(|e| CliError::from(e).about(&job.from))?;
+        let interrupted = outcome.report.interrupted;
+        copies.push((job, outcome));
         if interrupted {
             break;
         }
@@ -132,16 +138,20 @@ async fn run_all(jobs: Vec<Job>) -> Result<Vec<(Job, Report)>, CliError> {
     Ok(copies)
 }
 
-async fn follow_all(jobs: Vec<Job>, stop: Arc<AtomicBool>) -> Result<Vec<(Job, Report)>, CliError> {
+async fn follow_all(
+    jobs: Vec<Job>,
+    since: Option<&str>,
+    stop: Arc<AtomicBool>,
+) -> Result<Vec<(Job, Outcome)>, CliError> {
     let mut tasks = JoinSet::new();
     for job in jobs {
-        let stop = Arc::clone(&stop);
+        let (since, stop) = (since.map(str::to_owned), Arc::clone(&stop));
         tasks.spawn_local(async move {
-            let report = copy::run(&job, &stop, |_| {}).await;
+            let outcome = copy::run_bounded(&job, since.as_deref(), &stop, |_| {}).await;
             // If one copy fails, the others save their progress and end too.
-            stop.fetch_or(report.is_err(), Ordering::AcqRel);
-            let report = report.map_err(|e| CliError::from(e).about(&job.from))?;
-            Ok((job, report))
+            stop.fetch_or(outcome.is_err(), Ordering::AcqRel);
+            let outcome = outcome.map_err(|e| CliError::from(e).about(&job.from))?;
+            Ok((job, outcome))
         });
     }
     tasks.join_all().await.into_iter().collect()

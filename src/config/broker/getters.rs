@@ -359,6 +359,42 @@ impl BrokerConfig {
         [self.list("logbus.admin.key.formats").join(","), self.list("logbus.admin.value.formats").join(",")]
     }
 
+    /// Whether the admin daemon runs SQL queries.
+    #[doc(hidden)]
+    pub fn admin_query_enable(&self) -> bool {
+        self.boolean("logbus.admin.query.enable")
+    }
+
+    /// Maximum running time of such a query, in milliseconds.
+    #[doc(hidden)]
+    pub fn admin_query_timeout_ms(&self) -> i32 {
+        self.int("logbus.admin.query.timeout.ms")
+    }
+
+    /// Maximum size of the batches that it scans.
+    #[doc(hidden)]
+    pub fn admin_query_max_scan_bytes(&self) -> i64 {
+        self.long("logbus.admin.query.max.scan.bytes")
+    }
+
+    /// Memory that all such queries share.
+    #[doc(hidden)]
+    pub fn admin_query_max_memory_bytes(&self) -> i64 {
+        self.long("logbus.admin.query.max.memory.bytes")
+    }
+
+    /// Space that they share for temporary files.
+    #[doc(hidden)]
+    pub fn admin_query_max_disk_bytes(&self) -> i64 {
+        self.long("logbus.admin.query.max.disk.bytes")
+    }
+
+    /// Maximum number of them that run at a time.
+    #[doc(hidden)]
+    pub fn admin_query_max_running(&self) -> i32 {
+        self.int("logbus.admin.query.max.running")
+    }
+
     /// Whether the admin daemon serves the Schema Registry API.
     pub fn schema_registry_enable(&self) -> bool {
         self.boolean("logbus.schema.registry.enable")

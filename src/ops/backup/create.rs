@@ -15,11 +15,12 @@ use super::pace::Pace;
 use super::snapshot::Snapshot;
 use super::writer::{Output, Writer};
 use super::{BackupError, OnProgress};
-use crate::fetch::{Chunk, Fetcher};
+use crate::bounded::{Omission, Reader};
+use crate::fetch::Chunk;
 use crate::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
 use crate::{OpsError, Result};
 use logbus_client::{Cluster, Topics};
-use logbus_model::{TimestampMs, format, plural};
+use logbus_model::TimestampMs;
 use logbus_registry::RegistryClient;
 
 /// The place to write a backup to.
@@ -169,8 +170,8 @@ impl Transfer {
         let total: u64 = ranges.iter().map(|(_, offsets)| offsets.end.abs_diff(offsets.start)).sum();
         // A checkpoint rewrites the manifest, whose size grows with the number of partitions.
         let checkpoint_interval = Duration::from_millis(1_000 + ranges.len() as u64);
-        let (mut fetcher, mut done) = (Fetcher::new(cluster, ranges), 0);
-        while let Some(chunks) = fetcher.next().await? {
+        let (mut reader, mut done) = (Reader::new(cluster, ranges), 0);
+        while let Some(chunks) = reader.next().await? {
             for chunk in chunks {
                 loop {
                     if stop.load(Ordering::Acquire) || self.writer.has_failed() {
@@ -206,6 +207,8 @@ impl Transfer {
         if chunk.was_deleted && has_begun {
             partition.missed.push((chunk.offsets.start, chunk.offsets.end));
             topic.missed_offsets += chunk.offsets.end - chunk.offsets.start;
+            *self.snapshot.deleted.entry(chunk.at.clone()).or_default() +=
+                chunk.offsets.end.abs_diff(chunk.offsets.start);
         }
         let before = (partition.records, partition.bytes);
         chunk.batches.iter().for_each(|batch| partition.add(batch));
@@ -226,14 +229,11 @@ fn report(
     added: BTreeMap<String, TopicReport>,
     took: Duration,
 ) -> CreateReport {
-    let Snapshot { warnings, mut omissions, .. } = snapshot;
+    let Snapshot { warnings, mut omissions, deleted, .. } = snapshot;
+    omissions.extend(Omission::deleted(&deleted).iter().map(Omission::to_string));
     let mut topics = Vec::new();
     for (name, added) in added {
         let Some(stored) = manifest.topics.get(&name) else { continue };
-        if added.missed_offsets > 0 {
-            let offsets = plural(format::grouped(added.missed_offsets), "offset");
-            omissions.push(format!("the cluster deleted {offsets} of topic {name} before they were backed up"));
-        }
         topics.push(TopicReport {
             topic: name,
             partitions: stored.partitions.len(),

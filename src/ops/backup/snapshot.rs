@@ -10,12 +10,13 @@ use super::BackupError;
 use super::create::CreateOptions;
 use super::manifest::{Manifest, Partition, StoredOffset};
 use crate::acls::{self, Filter};
+use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::cluster::Side;
 use crate::groups::translated::SourceOffsets;
 use crate::topics::{self, DescribedTopic};
 use crate::{OpsError, Result};
-use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt};
-use logbus_model::{ErrorCode, TimestampMs, format, plural};
+use logbus_client::{At, Cluster, Isolation};
+use logbus_model::{ErrorCode, TimestampMs};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 
@@ -28,6 +29,8 @@ pub(super) struct Snapshot {
     pub(super) new_partitions: BTreeSet<At>,
     /// Whether the end offset of some partition is unknown, so that the run cannot be complete.
     pub(super) lacks_partitions: bool,
+    /// The number of offsets in each partition that were deleted between their backup's end and this run.
+    pub(super) deleted: BTreeMap<At, u64>,
     pub(super) warnings: Vec<String>,
     /// Messages about things that should be in the backup, but are not.
     pub(super) omissions: Vec<String>,
@@ -109,27 +112,15 @@ impl Snapshot {
     }
 
     async fn add_ranges(&mut self, cluster: &Cluster, partitions: &[At], manifest: &mut Manifest) -> Result<()> {
-        let look_up = async |kind, isolation| {
-            let wanted: Vec<_> = partitions.iter().map(|at| (at.clone(), kind)).collect();
-            let found = cluster.list_offsets(wanted, isolation).await?;
-            let offsets = found.into_iter().map(|(at, result)| (at, result.map(|found| found.offset)));
-            Ok::<BTreeMap<_, _>, ClientError>(offsets.collect())
-        };
-        let starts = look_up(OffsetAt::Earliest, Isolation::ReadUncommitted).await?;
-        let high_watermarks = look_up(OffsetAt::Latest, Isolation::ReadUncommitted).await?;
-        let stable_ends = look_up(OffsetAt::Latest, Isolation::ReadCommitted).await?;
-        let mut held_back = 0;
-        for at in partitions {
+        let extents =
+            Extents::take(Leaders::All(cluster), partitions, Isolation::ReadCommitted, TRANSACTION_WAIT).await?;
+        let unknown =
+            Omission::unreachable(extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into()))));
+        self.lacks_partitions = !unknown.is_empty();
+        self.omissions.extend(unknown.iter().map(Omission::to_string));
+        for (at, Extent { start, end, high_watermark }) in extents.known() {
             let (topic, index) = at;
             let Some(stored) = manifest.partition_mut(at) else { continue };
-            let found = [&starts, &high_watermarks, &stable_ends]
-                .map(|offsets| offsets.get(at).copied().unwrap_or(Err(ErrorCode::UnknownServerError)));
-            let [Ok(start), Ok(high_watermark), Ok(end)] = found else {
-                let reason = found.iter().find_map(|result| result.err()).map_or("", |code| code.message());
-                self.omissions.push(format!("cannot back up {topic}-{index}: {reason}"));
-                self.lacks_partitions = true;
-                continue;
-            };
             if self.new_partitions.contains(at) {
                 stored.next_offset = start;
             } else if high_watermark < stored.next_offset {
@@ -137,12 +128,10 @@ impl Snapshot {
                 let message = format!("{topic}-{index} ends at offset {high_watermark}, but its backup at {next}");
                 return Err(diverged(topic, format!("{message}: the log was truncated")));
             }
-            held_back += (high_watermark - end).max(0);
             self.ranges.push((at.clone(), stored.next_offset..end.max(stored.next_offset)));
         }
-        if held_back > 0 {
-            let offsets = plural(format::grouped(held_back), "offset");
-            self.warnings.push(format!("open transactions hold back {offsets}, which a later run will back up"));
+        for held in Omission::held_back(extents.held_back()) {
+            self.warnings.push(format!("{}, which a later run will back up; {}", held.fact(), held.hint()));
         }
         Ok(())
     }

@@ -7,11 +7,14 @@ use crc_fast::CrcAlgorithm;
 
 use super::MAX_PARTITIONS;
 use super::requests::LogOffsets;
+use crate::bounded::Gap;
 use logbus_client::{StartAt, Topic};
 use logbus_model::{TimestampMs, base64_decode, base64_encode};
 
 /// The version of the encoding.
 const VERSION: i64 = 1;
+/// Starts a cursor that has [`Skipped`] before its version.
+const WITH_SKIPPED: i64 = 2;
 /// The encoding of an absent offset or partition.
 const NONE: i64 = -1;
 
@@ -47,6 +50,31 @@ impl Start {
     }
 }
 
+/// The records that the pages so far have passed over. No later page returns them, so each repeats the report.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Skipped {
+    /// The offsets behind open transactions when a backward read began.
+    pub(super) held_back: Gap,
+    pub(super) deleted: Gap,
+    /// Whether a search could not examine some record.
+    pub(super) has_uncompared: bool,
+}
+
+impl Skipped {
+    fn to_numbers(self) -> impl Iterator<Item = i64> {
+        let gap = |gap: Gap| [gap.first_partition.into(), gap.partitions.cast_signed(), gap.offsets.cast_signed()];
+        gap(self.held_back).into_iter().chain(gap(self.deleted)).chain([self.has_uncompared.into()])
+    }
+
+    fn from_numbers(numbers: &[i64; 7]) -> Option<Skipped> {
+        let gap = |numbers: &[i64]| {
+            let (partitions, offsets) = (numbers[1].cast_unsigned(), numbers[2].cast_unsigned());
+            Some(Gap { first_partition: numbers[0].try_into().ok()?, partitions, offsets })
+        };
+        Some(Skipped { held_back: gap(numbers)?, deleted: gap(&numbers[3..])?, has_uncompared: numbers[6] != 0 })
+    }
+}
+
 /// The position of a read in each of its partitions. Its text needs no escaping in a URL, and has about 2 to 7
 /// characters per partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +86,7 @@ pub struct Cursor {
     /// For each partition, the next offset to read or, going backward, the offset after it. `None` until the start has
     /// been looked up.
     pub(super) positions: Vec<Option<i64>>,
+    pub(super) skipped: Skipped,
 }
 
 fn checksum(topic: &Topic) -> i64 {
@@ -67,7 +96,7 @@ fn checksum(topic: &Topic) -> i64 {
 impl Cursor {
     pub(super) fn new(topic: &Topic, partition: Option<i32>, start: Start) -> Cursor {
         let count = if partition.is_some() { 1 } else { topic.partitions.len() };
-        Cursor { topic: checksum(topic), start, partition, positions: vec![None; count] }
+        Cursor { topic: checksum(topic), start, partition, positions: vec![None; count], skipped: Skipped::default() }
     }
 
     /// Returns the partition that is read, or `None` for all partitions.
@@ -113,6 +142,13 @@ impl Cursor {
     }
 
     fn from_numbers(numbers: &[i64]) -> Option<Cursor> {
+        let (skipped, numbers) = match numbers {
+            [WITH_SKIPPED, rest @ ..] => {
+                let (skipped, rest) = rest.split_first_chunk()?;
+                (Skipped::from_numbers(skipped)?, rest)
+            }
+            _ => (Skipped::default(), numbers),
+        };
         let &[VERSION, topic, kind, value @ 0..=i64::MAX, partition, count, ref deltas @ ..] = numbers else {
             return None;
         };
@@ -135,7 +171,7 @@ impl Cursor {
             position = position.wrapping_add(*delta);
             (position >= 0).then_some(position)
         });
-        Some(Cursor { topic, start, partition, positions: positions.collect() })
+        Some(Cursor { topic, start, partition, positions: positions.collect(), skipped })
     }
 }
 
@@ -151,6 +187,12 @@ impl fmt::Display for Cursor {
         };
         let (partition, count) = (self.partition.map_or(NONE, i64::from), self.positions.len() as i64);
         let mut bytes = Vec::new();
+        if self.skipped != Skipped::default() {
+            [WITH_SKIPPED]
+                .into_iter()
+                .chain(self.skipped.to_numbers())
+                .for_each(|number| write_varint(&mut bytes, number));
+        }
         for number in [VERSION, self.topic, kind, value.max(0), partition, count] {
             write_varint(&mut bytes, number);
         }
@@ -204,8 +246,11 @@ mod tests {
         fn a_cursor_survives_a_url_and_a_shortened_one_is_rejected(
             positions in prop::collection::vec(prop::option::of(0..=i64::MAX), 1..20),
             time in 0..=i64::MAX,
+            offsets in 0..3_u64,
         ) {
-            let cursor = Cursor { topic: 7, start: Start::At(StartAt::Time(TimestampMs(time))), partition: None, positions };
+            let mut skipped = Skipped { has_uncompared: offsets == 2, ..Skipped::default() };
+            skipped.deleted.add(4, offsets);
+            let cursor = Cursor { topic: 7, start: Start::At(StartAt::Time(TimestampMs(time))), partition: None, positions, skipped };
             let text = cursor.to_string();
             prop_assert!(text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b)));
             prop_assert_eq!(text.parse(), Ok(cursor));
@@ -216,7 +261,12 @@ mod tests {
     #[test]
     fn the_longest_cursor_fits_in_a_url() {
         let positions = (0..MAX_PARTITIONS).map(|n| Some(if n % 2 == 0 { i64::MAX } else { 0 })).collect();
-        assert!(Cursor { topic: 7, start: Start::Newest, partition: None, positions }.to_string().len() < 60_000);
+        assert!(
+            Cursor { topic: 7, start: Start::Newest, partition: None, positions, skipped: Skipped::default() }
+                .to_string()
+                .len()
+                < 60_000
+        );
     }
 
     #[test]

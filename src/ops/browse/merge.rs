@@ -12,6 +12,10 @@ use logbus_wire::batch::Record;
 
 /// The weight of a record or header, in addition to its content.
 const OVERHEAD_BYTES: usize = 100;
+/// Maximum number of headers of a record. A header can take two bytes in a batch, and takes a hundred here.
+const MAX_HEADERS: usize = 1_000;
+/// The size to which the name of a header is truncated.
+const MAX_HEADER_NAME_BYTES: usize = 1 << 10;
 
 /// The limits of a page.
 #[derive(Clone, Copy, Debug)]
@@ -86,13 +90,18 @@ impl PageRecord {
         let (key, value) =
             (record.key.map(|key| decode(Part::Key, key)), record.value.map(|value| decode(Part::Value, value)));
         let (mut headers, mut left) = (Vec::new(), limits.field_bytes);
-        for header in record.headers {
+        let mut unread = record.headers;
+        for header in unread.by_ref().take(MAX_HEADERS) {
             let value = header.value.map(|value| {
                 let shown = decoder.mask().apply_to_header(header.key, value);
                 Field::new(Content { bytes: &shown, encoding: Encoding::Plain }, value.len(), left)
             });
             left -= value.as_ref().map_or(0, |value| value.bytes.len());
-            headers.push((String::from_utf8_lossy(header.key).into_owned(), value));
+            let name = String::from_utf8_lossy(&header.key[..header.key.len().min(MAX_HEADER_NAME_BYTES)]);
+            headers.push((name.into_owned() + if header.key.len() > MAX_HEADER_NAME_BYTES { "…" } else { "" }, value));
+        }
+        if let more @ 1.. = unread.count() {
+            headers.push((format!("… and {more} more"), None));
         }
         let fields = [&key, &value].into_iter().chain(headers.iter().map(|(_, value)| value)).flatten();
         let mut weight = OVERHEAD_BYTES + fields.map(|field| (limits.weigh)(&field.bytes)).sum::<usize>();
@@ -109,6 +118,8 @@ pub(super) struct Merge {
     pub(super) limits: Limits,
     pub(super) is_backward: bool,
     pub(super) view: View,
+    /// Whether a search could not examine some record.
+    pub(super) has_uncompared: bool,
     records: BTreeMap<Rank, PageRecord>,
     weight: usize,
     /// The best rank that did not fit.
@@ -126,6 +137,7 @@ impl Merge {
             limits,
             is_backward,
             view: View::default(),
+            has_uncompared: false,
             records: BTreeMap::new(),
             weight: 0,
             cutoff: None,
@@ -140,14 +152,15 @@ impl Merge {
 
     /// Decodes a record, if the view selects it.
     pub(super) fn select(
-        &self,
+        &mut self,
         topic: &str,
         partition: i32,
         record: &Record<'_>,
         buffer: &mut Vec<u8>,
     ) -> Option<PageRecord> {
         let is_selected = self.view.selects(topic, record, buffer);
-        is_selected.then(|| PageRecord::new(topic, partition, record, &self.limits, &self.view.decoder))
+        self.has_uncompared |= is_selected.is_none();
+        is_selected?.then(|| PageRecord::new(topic, partition, record, &self.limits, &self.view.decoder))
     }
 
     /// Adds the next record of a partition, in the direction of the read. Returns whether more of them may fit.

@@ -1,15 +1,11 @@
 //! The requests to one leader. They are not retried: the next page tries again, with fresh metadata.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
-use logbus_client::{ClientError, Cluster, Connection, Isolation, OffsetAt, Target};
+use crate::bounded::{Extent, Extents, Leaders, Lookup};
+use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Target};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-
-/// The broker's time limit for looking up an offset in tiered storage.
-const LOOKUP_TIMEOUT_MS: i32 = 5_000;
 
 /// A leader's response.
 pub(super) enum Reply {
@@ -27,20 +23,17 @@ pub(super) struct LogOffsets {
     pub(super) at_time: Option<i64>,
 }
 
-type Lookup = HashMap<i32, Result<i64, ErrorCode>>;
-
 /// The offsets of a leader's partitions.
 pub(super) struct Offsets {
-    starts: Lookup,
-    ends: Lookup,
+    extents: Extents,
     at_time: Option<Lookup>,
 }
 
 impl Offsets {
-    pub(super) fn of(&self, partition: i32) -> Result<LogOffsets, ErrorCode> {
-        let get = |lookup: &Lookup| lookup.get(&partition).copied().unwrap_or(Err(ErrorCode::UnknownServerError));
-        let at_time = self.at_time.as_ref().map(get).transpose()?.filter(|offset| *offset >= 0);
-        Ok(LogOffsets { start: get(&self.starts)?, end: get(&self.ends)?, at_time })
+    pub(super) fn of(&self, at: &At) -> Result<(Extent, LogOffsets), ErrorCode> {
+        let extent = self.extents.of(at)?;
+        let at_time = self.at_time.as_ref().map(|found| found.of(at)).transpose()?.filter(|offset| *offset >= 0);
+        Ok((extent, LogOffsets { start: extent.start, end: extent.end, at_time }))
     }
 }
 
@@ -53,37 +46,17 @@ pub(super) async fn offsets(
     time: Option<TimestampMs>,
 ) -> Result<Reply, ClientError> {
     let connection = cluster.connection(Target::Broker(leader)).await?;
-    let lookup = |at| list_offsets(&connection, &topic, &partitions, at);
-    let (starts, ends) = tokio::try_join!(lookup(OffsetAt::Earliest), lookup(OffsetAt::Latest))?;
+    let (leader, isolation) = (Leaders::One(&connection), Isolation::ReadCommitted);
+    let partitions: Vec<At> = partitions.into_iter().map(|index| (topic.clone(), index)).collect();
+    // The page waits for transactions afterwards, so that this leader does not look unresponsive.
+    let extents = Extents::take(leader, &partitions, isolation, Duration::ZERO).await?;
     // This lookup comes last, so that finding nothing proves that no record before the end offset is late enough.
     let at_time = match time {
         // Negative timestamps have special meanings.
-        Some(time) => Some(lookup(OffsetAt::Time(TimestampMs(time.0.max(0)))).await?),
+        Some(time) => Some(leader.look_up(&partitions, OffsetAt::Time(TimestampMs(time.0.max(0))), isolation).await?),
         None => None,
     };
-    Ok(Reply::Offsets(Offsets { starts, ends, at_time }))
-}
-
-async fn list_offsets(
-    connection: &Connection,
-    topic: &str,
-    partitions: &[i32],
-    at: OffsetAt,
-) -> Result<Lookup, ClientError> {
-    let partition =
-        |&partition_index| ListOffsetsPartition { partition_index, timestamp: at.timestamp(), ..Default::default() };
-    let request = ListOffsetsRequest {
-        replica_id: -1,
-        isolation_level: Isolation::ReadCommitted as i8,
-        topics: vec![ListOffsetsTopic {
-            name: topic.to_owned(),
-            partitions: partitions.iter().map(partition).collect(),
-        }],
-        timeout_ms: LOOKUP_TIMEOUT_MS,
-    };
-    let found = connection.send(&request).await?.topics.into_iter().flat_map(|topic| topic.partitions);
-    let result = |code: ErrorCode, offset| if code.is_ok() { Ok(offset) } else { Err(code) };
-    Ok(found.map(|p| (p.partition_index, result(ErrorCode::from_code(p.error_code), p.offset))).collect())
+    Ok(Reply::Offsets(Offsets { extents, at_time }))
 }
 
 /// Fetches committed records without waiting for new ones.

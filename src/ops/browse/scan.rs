@@ -12,7 +12,7 @@ use logbus_wire::messages::fetch::{FetchPartition, PartitionData};
 
 /// The first fetch size. It holds two batches of the Java producer's default size.
 const MIN_FETCH_BYTES: usize = 32 << 10;
-const MAX_FETCH_BYTES: usize = 8 << 20;
+pub(super) const MAX_FETCH_BYTES: usize = 8 << 20;
 /// The factor by which fetch sizes and windows change.
 const GROWTH: u8 = 4;
 
@@ -29,8 +29,10 @@ pub(super) struct Scan {
     /// The number of offsets to fetch before the position, or `None` for a forward scan.
     window: Option<i64>,
     fetch_bytes: usize,
+    max_fetch_bytes: usize,
     /// Whether no batch is known to follow the position.
     is_at_tail: bool,
+    is_cut_short: bool,
 }
 
 impl Scan {
@@ -45,8 +47,19 @@ impl Scan {
             limit: if merge.is_backward { log.start } else { log.end },
             window: merge.is_backward.then_some(share as i64),
             fetch_bytes: (share << 10).max(MIN_FETCH_BYTES),
+            max_fetch_bytes: MAX_FETCH_BYTES,
             is_at_tail: position >= log.end,
+            is_cut_short: false,
         }
+    }
+
+    pub(super) fn with_max_fetch_bytes(self, max_fetch_bytes: usize) -> Scan {
+        Scan { fetch_bytes: self.fetch_bytes.min(max_fetch_bytes), max_fetch_bytes, ..self }
+    }
+
+    /// Returns whether a forward scan has found a record beyond the range of its search.
+    pub(super) const fn is_cut_short(&self) -> bool {
+        self.is_cut_short
     }
 
     pub(super) fn needs_data(&self, merge: &Merge) -> bool {
@@ -84,7 +97,7 @@ impl Scan {
     }
 
     fn grow_fetch(&mut self) {
-        self.fetch_bytes = (self.fetch_bytes * usize::from(GROWTH)).min(MAX_FETCH_BYTES);
+        self.fetch_bytes = (self.fetch_bytes * usize::from(GROWTH)).min(self.max_fetch_bytes);
     }
 
     /// Reads the response to [`Scan::next_fetch`]. `is_first` means that the broker ignored the fetch size if it had to,
@@ -114,7 +127,7 @@ impl Scan {
         let mut buffer = Vec::new();
         let next = for_each_record(&name, bytes, self.position, &aborted, |record| {
             if merge.view.ends_before(record) {
-                self.limit = record.offset.0;
+                (self.limit, self.is_cut_short) = (record.offset.0, true);
                 return false;
             }
             // A corrupt batch may follow, and the next page must not repeat this record.
@@ -157,7 +170,7 @@ impl Scan {
             last_records.into_iter().rev().all(|record| merge.offer(record));
             self.is_at_tail = false;
             self.cover(covered_from);
-        } else if reached == from || self.fetch_bytes < MAX_FETCH_BYTES {
+        } else if reached == from || self.fetch_bytes < self.max_fetch_bytes {
             self.grow_fetch();
         } else {
             self.window = Some(((self.position - reached) / 2).max(1));
@@ -168,7 +181,7 @@ impl Scan {
     /// Moves a backward scan to the start of a range that it has read completely.
     fn cover(&mut self, from: i64) {
         // At the largest fetch size the window is known to be nearly too large.
-        let factor = if self.fetch_bytes < MAX_FETCH_BYTES { GROWTH } else { 2 };
+        let factor = if self.fetch_bytes < self.max_fetch_bytes { GROWTH } else { 2 };
         self.window = Some((self.position - from).saturating_mul(factor.into()));
         self.position = from;
     }

@@ -1,5 +1,6 @@
 //! Selects and decodes the records of a page.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::Start;
@@ -61,7 +62,23 @@ impl View {
         })
     }
 
-    pub(super) fn selects(&self, topic: &str, record: &Record<'_>, buffer: &mut Vec<u8>) -> bool {
-        self.query.is_empty() || self.query.matches(&self.decoder, topic, record, buffer)
+    /// Returns the offsets that a read may return, as far as they are known without its records.
+    pub(super) const fn offsets_from(&self, start: i64) -> Range<i64> {
+        start..if let Some(Until::Offset(end)) = self.until { end } else { i64::MAX }
+    }
+
+    /// Returns whether the view shows a record, or `None` if a part that the search needs cannot be examined.
+    pub(super) fn selects(&self, topic: &str, record: &Record<'_>, buffer: &mut Vec<u8>) -> Option<bool> {
+        if self.query.is_empty() {
+            return Some(true);
+        }
+        let failures = self.decoder.failures();
+        let is_match = self.query.matches(&self.decoder, topic, record, buffer);
+        (is_match || self.decoder.failures() == failures).then_some(is_match)
+    }
+
+    /// Describes the field conditions that none of the searched values could meet.
+    pub(super) fn unusable_fields(&self) -> Vec<String> {
+        self.query.unusable_fields()
     }
 }

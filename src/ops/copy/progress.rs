@@ -38,6 +38,12 @@ impl CompletedOffsets {
         self.ranges.iter().flat_map(turn).collect()
     }
 
+    /// Returns the number of offsets below `end` that are not complete.
+    pub(super) fn pending_below(&self, end: i64) -> u64 {
+        let completed: i64 = self.ranges.iter().map(|(from, to)| end.min(*to) - end.min(*from)).sum();
+        u64::try_from(end.saturating_sub(self.next).saturating_sub(completed)).unwrap_or(0)
+    }
+
     /// Decodes the output of [`CompletedOffsets::run_lengths`].
     pub(super) fn from_run_lengths(next: i64, lengths: &[i64]) -> CompletedOffsets {
         let mut at = next;
@@ -146,6 +152,8 @@ mod tests {
             (done.run_lengths(), CompletedOffsets::from_run_lengths(3, &done.run_lengths())),
             (vec![2, 3, 1, 2], done.clone())
         );
+
+        assert_eq!([0, 4, 7, 11].map(|end| done.pending_below(end)), [0, 1, 2, 3]);
 
         let mut rest = OffsetTracker::new(done);
         let unknown: Vec<i64> = (3..11).filter(|&offset| !rest.is_processed(offset)).collect();

@@ -8,52 +8,89 @@ use super::copier::{Copier, CopyFlow};
 use super::job::{CopyProgress, Counts, Job, Report, Until};
 use super::progress::{CompletedOffsets, OffsetTracker};
 use super::route::{Partitioning, Route};
-use super::state::{self, Checkpoint};
+use super::state::{self, Checkpoint, Since};
 use super::tail::Tail;
+use crate::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::{OpsError, Result};
-use logbus_client::{
-    At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, Producer, StartAt, Topics,
-};
-use logbus_model::ErrorCode;
-use logbus_model::plural;
+use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, Producer, StartAt, Topics};
+use logbus_model::{ErrorCode, TimestampMs, plural};
 
 /// Maximum bytes per fetch. The limit keeps buffered records from dictating the rate.
 const FETCH_BYTES: i32 = 8 << 20;
 
-/// Copies until the end offsets are reached or `stop` is set. All sent records are acknowledged and checkpointed before
+/// The result of a copy, with the records that it could not read.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The counts and positions.
+    pub report: Report,
+    /// The acknowledged records that open transactions kept from this run. With any, the copy is not complete.
+    pub held_back: Vec<Omission>,
+    /// The deferred records that retention deleted before this run.
+    pub deleted: Vec<Omission>,
+}
+
+/// Copies until the last stable offsets are reached or `stop` is set. All sent records are acknowledged and checkpointed before
 /// it returns.
 ///
 /// # Errors
 /// Returns [`OpsError`] if a topic does not exist or has too few partitions, or if a cluster does not respond. The next
 /// run resumes from the last checkpoint.
-pub async fn run(job: &Job, stop: &AtomicBool, mut on_progress: impl FnMut(CopyProgress)) -> Result<Report> {
+pub async fn run(job: &Job, stop: &AtomicBool, on_progress: impl FnMut(CopyProgress)) -> Result<Report> {
+    Ok(run_bounded(job, None, stop, on_progress).await?.report)
+}
+
+/// Like [`run`], and also returns what the copy left out. `since` is the text that the filter's start time was parsed
+/// from. A run that resumes with the same text keeps the first run's time, even if the text is relative.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn run_bounded(
+    job: &Job,
+    since: Option<&str>,
+    stop: &AtomicBool,
+    mut on_progress: impl FnMut(CopyProgress),
+) -> Result<Outcome> {
     let started = Instant::now();
     check_not_self_copy(job).await?;
     let topic = job.source.topic(&job.from, true).await?;
     let id = if topic.id.is_zero() { String::new() } else { topic.id.to_string() };
     let known: Vec<i32> = topic.partitions.iter().map(|p| p.index).collect();
     let chosen = job.partitions.clone().unwrap_or(known);
-    let (mut counts, mut resumed) = (Counts::default(), None);
+    let extents = extents(job, &chosen).await?;
+    let end_offsets: BTreeMap<i32, i64> = extents.known().map(|(at, extent)| (at.1, extent.end)).collect();
+    let mut loaded = load_checkpoint(job, &id, &end_offsets).await?;
+    let deleted = deleted_since(job, loaded.as_ref(), &extents)?;
+    let since = since.zip(job.filter.since_ms).map(|(text, ms)| {
+        let saved = loaded.as_ref().and_then(|kept| kept.since.clone());
+        saved.filter(|saved| saved.text == text).unwrap_or_else(|| Since { text: text.to_owned(), ms })
+    });
+    let job = &starting_at(job, since.as_ref());
+    let (mut counts, resumed) = (Counts::default(), loaded.is_some());
     loop {
-        let end_offsets = ends(job, &chosen).await?;
-        let loaded = load_checkpoint(job, &id, &end_offsets).await?;
-        let resumed = *resumed.get_or_insert(loaded.is_some());
         let mut kept = loaded.unwrap_or_default();
         kept.id.clone_from(&id);
+        kept.since = since.clone().or(kept.since);
         // Look for duplicates only in the range that the killed run may have sent. A later dead letter can be identical
         // to a record that is already at its destination.
         let is_recovery = !job.dry_run && chosen.iter().any(|p| kept.in_flight_limits.contains_key(p));
         let end = |(p, end): (&i32, &i64)| (*p, kept.in_flight_limits.get(p).map_or(0, |open| *open.min(end)));
         let ends = match (is_recovery, job.until) {
             (true, _) => Some(end_offsets.iter().map(end).collect()),
-            (false, Until::End) => Some(end_offsets),
+            (false, Until::End) => Some(end_offsets.clone()),
             (false, Until::Never) => None,
         };
         let pass = Pass { partitions: &chosen, state: kept, ends, is_recovery, counts, started };
         let report = Report { resumed, ..run_pass(job, pass, stop, &mut on_progress).await? };
         if !is_recovery || report.interrupted || report.out_of_room || job.is_limit_reached(report.counts) {
-            return Ok(report);
+            let wants_all = job.until == Until::End && !job.is_limit_reached(report.counts);
+            return Ok(Outcome {
+                report,
+                held_back: Omission::held_back(extents.held_back().filter(|_| wants_all)),
+                deleted,
+            });
         }
+        loaded = load_checkpoint(job, &id, &end_offsets).await?;
         // The next pass reads the deferred records again, so do not count them twice.
         let Counts { read, filtered, unrouted, .. } = report.counts;
         let deferred = if job.keeps_rest { filtered + unrouted } else { 0 };
@@ -186,14 +223,35 @@ async fn load_checkpoint(job: &Job, id: &str, ends: &BTreeMap<i32, i64>) -> Resu
     })
 }
 
-async fn ends(job: &Job, chosen: &[i32]) -> Result<BTreeMap<i32, i64>> {
-    let all = chosen.iter().map(|&p| ((job.from.clone(), p), OffsetAt::Latest));
-    let mut ends = BTreeMap::new();
-    for (at, found) in job.source.list_offsets(all.collect::<Vec<_>>(), Isolation::ReadCommitted).await? {
-        let context = || format!("cannot get the end offset of {}-{}", at.0, at.1);
-        ends.insert(at.1, found.map_err(|code| ClientError::refused(context(), code, None))?.offset);
+async fn extents(job: &Job, chosen: &[i32]) -> Result<Extents> {
+    let partitions: Vec<At> = chosen.iter().map(|&p| (job.from.clone(), p)).collect();
+    let wait = if job.until == Until::End { TRANSACTION_WAIT } else { Duration::ZERO };
+    Ok(Extents::take(Leaders::All(&job.source), &partitions, Isolation::ReadCommitted, wait).await?.require_all()?)
+}
+
+/// Returns the offsets that retention has deleted since a checkpoint. Only deferred records may be lost that way.
+fn deleted_since(job: &Job, kept: Option<&Checkpoint>, extents: &Extents) -> Result<Vec<Omission>> {
+    let pending = |at: &At, start| Some((at.clone(), kept?.done.get(&at.1)?.pending_below(start)));
+    let deleted = Omission::deleted(&extents.known().filter_map(|(at, extent)| pending(at, extent.start)).collect());
+    match deleted.first() {
+        Some(deleted) if !job.keeps_rest => Err(OpsError::blocked(
+            format!("cannot resume the copy: {}", deleted.fact()),
+            "copy what remains with another --state or --group; --since leaves out what the destination has",
+        )),
+        _ => Ok(deleted),
     }
-    Ok(ends)
+}
+
+/// Returns the job with another start time.
+fn starting_at(job: &Job, since: Option<&Since>) -> Job {
+    let mut job = job.clone();
+    if let Some(&Since { ms, .. }) = since {
+        job.filter.since_ms = Some(ms);
+        if let StartAt::Time(start) = &mut job.start {
+            *start = TimestampMs(ms);
+        }
+    }
+    job
 }
 
 /// Rejects copying a topic into itself, which would never finish.

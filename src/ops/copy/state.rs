@@ -35,6 +35,13 @@ pub enum Resume {
     Group(String),
 }
 
+/// A start time as the user wrote it, and the instant that it meant in the first run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Since {
+    pub(super) text: String,
+    pub(super) ms: i64,
+}
+
 /// A checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Checkpoint {
@@ -49,6 +56,7 @@ pub(super) struct Checkpoint {
     pub(super) in_flight_limits: BTreeMap<i32, i64>,
     /// Log end offsets of the destination partitions before those records were sent.
     pub(super) ends: BTreeMap<At, i64>,
+    pub(super) since: Option<Since>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -64,6 +72,8 @@ struct StateFile {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     under_way: BTreeMap<i32, i64>,
     ends: Vec<EndOffsets>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    since: Option<Since>,
 }
 
 /// The metadata that a group commits with the offset of a partition.
@@ -78,6 +88,8 @@ struct OffsetMetadata {
     beyond: Vec<i64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ends: Vec<EndOffsets>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    since: Option<Since>,
 }
 
 impl OffsetMetadata {
@@ -98,7 +110,8 @@ impl Resume {
     pub(super) fn has_space(&self, done: &CompletedOffsets) -> bool {
         let mut beyond = done.run_lengths();
         beyond.extend([i64::MAX; 2]);
-        let note = OffsetMetadata { id: Uuid::ZERO.to_string(), under_way: Some(i64::MAX), beyond, ends: Vec::new() };
+        let note =
+            OffsetMetadata { id: Uuid::ZERO.to_string(), under_way: Some(i64::MAX), beyond, ..Default::default() };
         !matches!(self, Resume::Group(_)) || note.to_json().len() <= MAX_RANGE_BYTES
     }
 }
@@ -125,8 +138,13 @@ impl Checkpoint {
         let mut notes = BTreeMap::new();
         for (&partition, done) in &self.done {
             let under_way = self.in_flight_limits.get(&partition).copied();
-            let mut note =
-                OffsetMetadata { id: self.id.clone(), under_way, beyond: done.run_lengths(), ends: Vec::new() };
+            let mut note = OffsetMetadata {
+                id: self.id.clone(),
+                under_way,
+                beyond: done.run_lengths(),
+                ends: Vec::new(),
+                since: self.since.clone(),
+            };
             while let Some(next) = ends.next_if(|next| note.has_space_for(next)) {
                 note.ends.push(next);
             }
@@ -197,6 +215,7 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
                     state.in_flight_limits.extend(note.under_way.map(|end| (partition, end)));
                     state.ends.extend(by_partition(note.ends));
                     state.id = note.id;
+                    state.since = note.since.or(state.since);
                 }
             }
             Ok((!state.done.is_empty()).then_some(state))
@@ -224,6 +243,7 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         done,
         in_flight_limits: file.under_way,
         ends: by_partition(file.ends).collect(),
+        since: file.since,
     }))
 }
 
@@ -246,6 +266,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 beyond: turns.filter(|(_, turns)| !turns.is_empty()).collect(),
                 under_way: state.in_flight_limits.clone(),
                 ends: state.grouped_ends(),
+                since: state.since.clone(),
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
             replace_file(path, text.as_bytes(), FileClass::Durable)
@@ -281,7 +302,8 @@ mod tests {
         let done =
             BTreeMap::from([(0, CompletedOffsets { next: 5, ranges: vec![(7, 9)] }), (1, CompletedOffsets::default())]);
         let ends = BTreeMap::from([(("to".to_owned(), 0), 9)]);
-        let state = Checkpoint { id: "i".into(), done, in_flight_limits: BTreeMap::from([(0, 20)]), ends };
+        let since = Some(Since { text: "-5s".into(), ms: 7 });
+        let state = Checkpoint { id: "i".into(), done, in_flight_limits: BTreeMap::from([(0, 20)]), ends, since };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             assert_eq!(load(&resume, &cluster, "from").await.unwrap(), None);

@@ -86,9 +86,9 @@ pub(crate) fn append_record(builder: &mut BatchBuilder, offset_delta: i32, recor
 
 /// Returns the batches in `wanted` that a `read_committed` consumer sees, and the offset at which to fetch next.
 /// It checks only the CRCs of batches that it may drop or rewrite, so the result must pass [`verify`].
-pub(super) fn committed(at: &At, data: &PartitionData, wanted: &Range<i64>) -> Result<(Vec<Batch>, i64)> {
+pub(super) fn committed(at: &At, data: &PartitionData, wanted: &Range<i64>, trims: bool) -> Result<(Vec<Batch>, i64)> {
     let mut next = wanted.start;
-    let found = collect(data, wanted, &mut next).map_err(|source| batch_error(at, next, source))?;
+    let found = collect(data, wanted, trims, &mut next).map_err(|source| batch_error(at, next, source))?;
     Ok((found, next))
 }
 
@@ -99,7 +99,7 @@ pub(super) fn verify(at: &At, batches: &[Batch]) -> Result<()> {
     })
 }
 
-fn collect(data: &PartitionData, wanted: &Range<i64>, next: &mut i64) -> Result<Vec<Batch>, BatchError> {
+fn collect(data: &PartitionData, wanted: &Range<i64>, trims: bool, next: &mut i64) -> Result<Vec<Batch>, BatchError> {
     let Some(raw) = &data.records else { return Ok(Vec::new()) };
     let aborted = data.aborted_transactions.iter().flatten();
     let mut upcoming: BinaryHeap<_> = aborted.map(|txn| Reverse((txn.first_offset, txn.producer_id))).collect();
@@ -131,7 +131,7 @@ fn collect(data: &PartitionData, wanted: &Range<i64>, next: &mut i64) -> Result<
             }
         } else if header.record_count > 0 && !(header.is_transactional() && aborting.contains(&producer)) {
             // The log start offset can lie inside a batch. The records below it are deleted and must stay so.
-            found.extend(batch.starting_at(*next)?);
+            found.extend(if trims { batch.starting_at(*next)? } else { Some(batch) });
         }
         *next = header.next_offset().0.max(*next);
     }
@@ -163,7 +163,7 @@ mod tests {
             aborted.iter().map(|&(producer_id, first_offset)| AbortedTransaction { producer_id, first_offset });
         let (records, aborted_transactions) = (Some(log.concat().into()), Some(aborted.collect()));
         let data = PartitionData { records, aborted_transactions, ..Default::default() };
-        let (found, next) = committed(&("t".to_owned(), 0), &data, &wanted)?;
+        let (found, next) = committed(&("t".to_owned(), 0), &data, &wanted, true)?;
         verify(&("t".to_owned(), 0), &found)?;
         let offsets = |batch: &Batch| -> Vec<i64> {
             batch.records(&mut Vec::new()).unwrap().map(|record| record.unwrap().offset.0).collect()

@@ -92,11 +92,11 @@ fn a_runaway_query_ends_at_a_limit_and_the_daemon_keeps_serving() {
         assert!(reply.status == 422 && reply.body.contains(limit), "{request}: {}", reply.body);
     };
     assert_exceeds(json!({"statement": endless, "timeout_ms": 50}), "time limit");
-    for select in [
-        "group_concat(hex(zeroblob(500000))) FROM (SELECT n FROM numbers LIMIT 9)",
-        "randomblob(9), zeroblob(4e6) FROM numbers ORDER BY 1",
+    for (select, limit) in [
+        ("group_concat(hex(zeroblob(500000))) FROM (SELECT n FROM numbers LIMIT 9)", "MiB"),
+        ("randomblob(9), zeroblob(4e6) FROM numbers ORDER BY 1", "for temporary files"),
     ] {
-        assert_exceeds(json!({"statement": format!("{ENDLESS} SELECT {select}")}), "MiB");
+        assert_exceeds(json!({"statement": format!("{ENDLESS} SELECT {select}")}), limit);
     }
     assert_exceeds(json!({"statement": "SELECT instr(hex(zeroblob(2e5)), hex(zeroblob(1e5)) || '1')"}), "too large");
     let guarded = reader.post(PATH, &json!({"statement": "SELECT instr('ab', 'b'), 'Ab' LIKE 'a_', trim('xax', 'x')"}));

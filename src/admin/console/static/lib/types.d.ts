@@ -8,6 +8,7 @@ export interface Session {
   user: string | null;
   role: "viewer" | "operator" | "admin" | null;
   can_read_records: boolean;
+  has_queries: boolean;
   can_sign_out: boolean;
   methods: ("password" | "token" | "oidc")[];
   version: string;

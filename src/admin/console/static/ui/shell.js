@@ -138,7 +138,8 @@ function navigation(context, state) {
       badge,
     );
   };
-  return h("nav.sidebar", { "aria-label": "Sections" }, SECTIONS.map(item));
+  const sections = SECTIONS.filter(([id]) => id !== "query" || context.session.has_queries);
+  return h("nav.sidebar", { "aria-label": "Sections" }, sections.map(item));
 }
 
 /**

@@ -162,6 +162,10 @@ function exampleList(state, topic) {
 /** @param {Context} context */
 export function queryView(context) {
   const header = pageHeader({ title: "Query", note: "Read topics and cluster state with SQL, in SQLite's dialect." });
+  if (!context.session.has_queries) {
+    const text = ["Use ", h("code", null, "logbus sql"), " on the command line."];
+    return [header, h("div.card", null, empty("Queries are turned off on this daemon", text, "lock"))];
+  }
   if (!context.session.can_read_records) {
     const text = "Queries read records, which is a separate right. Ask the daemon's administrator for it.";
     return [header, h("div.card", null, empty("Not authorized", text, "lock"))];

@@ -159,7 +159,9 @@ export function topicView(context, topicName) {
   const known = source.data?.topic;
   const query = new URLSearchParams({ topic: topicName, sql: selectFrom(topicName) });
   const actions = known && [
-    context.session.can_read_records && h("a.button", { href: `${context.link("query")}?${query}` }, "Query"),
+    context.session.can_read_records &&
+      context.session.has_queries &&
+      h("a.button", { href: `${context.link("query")}?${query}` }, "Query"),
     actionButton(context, "Produce…", produce(topicName)),
     actionButton(context, "Add partitions…", addPartitions(known)),
     actionButton(context, "Elect leaders…", { type: "elect_leaders", topic: topicName }),

@@ -1,0 +1,91 @@
+//! The offsets at which `consume --until` and a search stop, and what they leave out on the way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::Until;
+use crate::error::{CliError, Exit};
+use crate::note;
+use logbus_client::{At, Cluster, Consumer, Isolation, OffsetAt, PartitionRecords};
+use logbus_model::TimestampMs;
+use logbus_ops::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT, hides_committed_records};
+
+/// The ends of a read.
+#[derive(Default)]
+pub struct Ends {
+    /// The offset to stop before in each partition. Empty without `--until`.
+    pub offsets: BTreeMap<At, i64>,
+    held_back: BTreeMap<At, Range<i64>>,
+    hides_committed_records: bool,
+    /// The next offset that is expected of each partition.
+    positions: BTreeMap<At, i64>,
+    deleted: BTreeMap<At, u64>,
+}
+
+impl Ends {
+    pub async fn find(cluster: &Cluster, all: &[At], until: Until, isolation: Isolation) -> Result<Ends, CliError> {
+        if let Until::Offset(offset) = until {
+            return Ok(Ends { offsets: all.iter().map(|at| (at.clone(), offset)).collect(), ..Ends::default() });
+        }
+        let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?.require_all()?;
+        let mut timed = BTreeMap::new();
+        if let Until::Time(ms) = until {
+            let wanted: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(TimestampMs(ms)))).collect();
+            // Uncommitted records count, because they tell whether the time lies before those that are held back.
+            timed = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
+        }
+        let mut ends = Ends::default();
+        for (at, extent) in extents.known() {
+            let by_time = timed.get(at).and_then(|found| Some(found.ok()?.offset)).filter(|offset| *offset >= 0);
+            let wanted = 0..by_time.unwrap_or(i64::MAX);
+            ends.offsets.insert(at.clone(), wanted.end.min(extent.end));
+            ends.held_back.extend(extent.held_back_in(&wanted).map(|held| (at.clone(), held)));
+        }
+        for (at, held) in &ends.held_back {
+            ends.hides_committed_records =
+                ends.hides_committed_records || hides_committed_records(cluster, at, held).await;
+        }
+        Ok(ends)
+    }
+
+    /// Notes the consumer's positions before a poll.
+    pub fn before_poll(&mut self, consumer: &Consumer) {
+        if !self.offsets.is_empty() {
+            self.positions = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+        }
+    }
+
+    /// Counts the offsets that the poll skipped because they were deleted, and closes a partition that has none left.
+    pub fn after_poll(&mut self, consumer: &mut Consumer, polled: &[PartitionRecords], open: &mut BTreeSet<At>) {
+        if self.offsets.is_empty() {
+            return;
+        }
+        let mut starts: BTreeMap<At, i64> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+        starts.extend(polled.iter().rev().map(|records| ((records.topic.clone(), records.partition), records.start())));
+        for (at, start) in starts {
+            let (Some(&expected), Some(&end)) = (self.positions.get(&at), self.offsets.get(&at)) else { continue };
+            if start.min(end) > expected {
+                *self.deleted.entry(at.clone()).or_default() += start.min(end).abs_diff(expected);
+            }
+            if start >= end && open.remove(&at) {
+                consumer.drop_partition(&at.0, at.1);
+            }
+        }
+    }
+
+    /// Prints what was left out. `is_satisfied` means that the user got as many records as they asked for.
+    pub fn report(&self, is_satisfied: bool) -> Exit {
+        let mut omissions = Omission::deleted(&self.deleted);
+        if !is_satisfied {
+            omissions.extend(Omission::held_back(self.held_back.iter().map(|(at, held)| (at, held.clone()))));
+        }
+        omissions.iter().for_each(warn);
+        if self.hides_committed_records && !is_satisfied { Exit::Partly } else { Exit::Done }
+    }
+}
+
+/// Prints an omission as a warning with a hint.
+pub fn warn(omission: &Omission) {
+    note::warn(&[omission.fact()]);
+    note!("hint: {}", omission.hint());
+}

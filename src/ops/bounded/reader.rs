@@ -1,0 +1,50 @@
+//! Fetches ranges of offsets, and keeps account of the ones that it did not get.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::Result;
+use crate::fetch::{Chunk, Fetcher};
+use logbus_client::{At, Cluster};
+
+/// Reads ranges of many partitions as committed batches, each partition in offset order.
+pub struct Reader {
+    fetcher: Fetcher,
+    /// The offsets of each partition that have not been returned yet.
+    unread: BTreeMap<At, Range<i64>>,
+}
+
+impl Reader {
+    /// Creates a reader. Each range must lie below the end of its partition's [`super::Extent`].
+    pub fn new(cluster: &Cluster, mut ranges: Vec<(At, Range<i64>)>) -> Reader {
+        ranges.retain(|(_, offsets)| !offsets.is_empty());
+        Reader { unread: ranges.iter().cloned().collect(), fetcher: Fetcher::new(cluster, ranges) }
+    }
+
+    /// Passes on whole batches, so that none is decompressed here. The caller skips the records before a chunk's range.
+    #[must_use]
+    pub fn with_whole_batches(self) -> Reader {
+        Reader { fetcher: self.fetcher.with_whole_batches(), ..self }
+    }
+
+    /// Returns the chunks of the next response, or `None` after the last one. Together they cover every offset, also
+    /// those that were deleted.
+    ///
+    /// # Errors
+    /// A retriable error comes only after all reachable partitions were read, and [`Reader::unread`] has the others.
+    pub async fn next(&mut self) -> Result<Option<Vec<Chunk>>> {
+        let chunks = self.fetcher.next().await?;
+        for Chunk { at, offsets, .. } in chunks.iter().flatten() {
+            match self.unread.get_mut(at) {
+                Some(unread) if offsets.end < unread.end => unread.start = offsets.end,
+                _ => drop(self.unread.remove(at)),
+            }
+        }
+        Ok(chunks)
+    }
+
+    /// Returns the ranges that have not been read.
+    pub const fn unread(&self) -> &BTreeMap<At, Range<i64>> {
+        &self.unread
+    }
+}
