@@ -2,6 +2,7 @@
 //! evaluates searches. Every frontend uses it, so they all show a record in the same way.
 
 mod cache;
+mod decimal;
 mod decoder;
 mod encoder;
 mod format;
@@ -20,6 +21,7 @@ mod source;
 mod tests;
 mod value;
 
+pub use decimal::Decimal;
 pub use decoder::{Content, Decoder, Encoding, LocalSchema};
 pub use encoder::Encoder;
 pub use format::scalar::{parse_hex, write_hex};

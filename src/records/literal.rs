@@ -6,6 +6,7 @@ use jiff::fmt::temporal::Pieces;
 use logbus_schema::{MAX_DEPTH, Tag};
 use serde_json::Value;
 
+use crate::Decimal;
 use crate::json::{Level, level};
 use crate::value::TypedValue;
 
@@ -26,7 +27,7 @@ pub enum Comparison {
 #[derive(Clone, Debug)]
 pub struct Literal {
     text: String,
-    number: Option<Number>,
+    number: Option<Decimal>,
     json: Option<Value>,
     timestamp: Option<Timestamp>,
     local: Option<DateTime>,
@@ -42,7 +43,7 @@ impl Literal {
         let is_time = text.contains(':') && text.bytes().all(|byte| matches!(byte, b'0'..=b':' | b'.'));
         Literal {
             text: text.to_owned(),
-            number: Number::parse(text),
+            number: Decimal::parse(text),
             json: serde_json::from_str(text).ok(),
             timestamp: text.parse().ok(),
             local: civil.as_ref().and_then(|pieces| Some(pieces.date().to_datetime(pieces.time()?))),
@@ -108,38 +109,5 @@ impl Literal {
             }
             _ => false,
         })
-    }
-}
-
-/// An exact number of any size: 0.`digits` times ten to the power of `exponent`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Number {
-    is_negative: bool,
-    /// Without leading or trailing zeros.
-    digits: String,
-    exponent: i64,
-}
-
-impl Number {
-    fn parse(text: &str) -> Option<Number> {
-        let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
-        let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let all = [whole, fraction].concat();
-        if all.is_empty() || !all.bytes().all(|byte| byte.is_ascii_digit()) {
-            return None;
-        }
-        let digits = all.trim_start_matches('0');
-        let exponent = i64::from(exponent.parse::<i32>().ok()?) + digits.len() as i64 - fraction.len() as i64;
-        Some(match digits.trim_end_matches('0') {
-            "" => Number::default(),
-            digits => Number { is_negative: text.starts_with('-'), digits: digits.to_owned(), exponent },
-        })
-    }
-
-    fn equals(&self, text: &str) -> bool {
-        // Most numbers differ in their digits, which can be checked without allocating.
-        let digits = text.bytes().filter(u8::is_ascii_digit).skip_while(|digit| *digit == b'0');
-        digits.take(self.digits.len()).eq(self.digits.bytes()) && Number::parse(text).as_ref() == Some(self)
     }
 }

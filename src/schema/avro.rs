@@ -10,6 +10,7 @@ mod decimal;
 mod decode;
 mod defaults;
 mod encode;
+mod fallbacks;
 mod logical;
 mod parse;
 mod print;
@@ -79,7 +80,7 @@ impl Schema {
         json: &mut Vec<u8>,
         tags: &mut Tags,
     ) -> Result<(), DataError> {
-        decode::decode(self, payload, output, json, tags)
+        decode::decode(self, self.root, payload, output, json, tags)
     }
 
     pub fn encode(

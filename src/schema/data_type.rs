@@ -38,7 +38,9 @@ pub enum DataType {
     Map(Box<DataType>, Box<DataType>),
     /// A record, message or object with known fields.
     Record(Vec<Field>),
-    /// A union, a recursive type, or a type that the schema leaves open.
+    /// An Avro union of several types other than null, with the name of each branch.
+    Union(Vec<(String, DataType)>),
+    /// A recursive type, or a type that the schema leaves open.
     Any,
 }
 
@@ -51,6 +53,17 @@ pub struct Field {
     pub data_type: DataType,
     /// Whether the value can be null or absent.
     pub is_nullable: bool,
+}
+
+/// How a reader fills a field that a record lacks, because it was written with an older schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fallback {
+    /// The name of the field.
+    pub field: String,
+    /// Its earlier names.
+    pub aliases: Vec<String>,
+    /// Its default, as decoded JSON.
+    pub default: Option<String>,
 }
 
 /// Bounds the expansion of types that refer to each other by index.

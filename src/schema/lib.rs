@@ -13,7 +13,7 @@ mod tags;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use data_type::{DataType, Field};
+pub use data_type::{DataType, Fallback, Field};
 pub use error::{DataError, InvalidSchema};
 use literals::Literals;
 #[doc(hidden)]
@@ -253,6 +253,12 @@ impl Schema {
             Parsed::Protobuf(schema) => schema.data_type(message),
             Parsed::Json(schema) => schema.data_type(),
         }
+    }
+
+    /// Returns the aliases and defaults of the top-level fields. Only Avro has them.
+    #[doc(hidden)]
+    pub fn fallbacks(&self) -> Vec<Fallback> {
+        if let Parsed::Avro(schema) = &self.0 { schema.fallbacks() } else { Vec::new() }
     }
 
     /// Appends a payload to `json` as one line of JSON. After an error, `json` is unchanged.

@@ -3,6 +3,7 @@
 use crate::table_ref::View;
 use crate::tokens::quote_name;
 use crate::{Format, TopicSchema};
+use logbus_records::Part;
 use logbus_schema::DataType;
 
 /// The indexes of the columns that can limit a fetch.
@@ -82,7 +83,12 @@ impl ColumnType {
             DataType::String | DataType::Bytes | DataType::Date | DataType::Time => ColumnType::Text,
             DataType::Timestamp | DataType::LocalTimestamp => ColumnType::Timestamp,
             DataType::Array(_) | DataType::Map(..) | DataType::Record(_) => ColumnType::Json,
-            DataType::Any => ColumnType::Any,
+            DataType::Union(branches)
+                if branches.iter().all(|(_, one)| matches!(one, DataType::Int | DataType::Long)) =>
+            {
+                ColumnType::Integer
+            }
+            DataType::Union(_) | DataType::Any => ColumnType::Any,
         }
     }
 }
@@ -137,13 +143,17 @@ impl Column {
 
 /// Returns the columns of a table. A field whose name is taken, in any case, gets the prefix `value_`.
 pub fn of(schema: &TopicSchema, view: &View) -> Vec<Column> {
-    let content = |format: &Format| if matches!(format, Format::Plain) { ColumnType::Text } else { ColumnType::Json };
+    let content = |format: &Format, part: Part| match (format, &schema.types.numbers[part as usize]) {
+        (_, Some(number)) => ColumnType::of(number),
+        (Format::Plain, None) => ColumnType::Text,
+        _ => ColumnType::Json,
+    };
     let mut fixed = vec![
         ("partition", ColumnType::Integer, Source::Partition),
         ("offset", ColumnType::Integer, Source::Offset),
         ("timestamp", ColumnType::Timestamp, Source::Timestamp),
-        ("key", content(&schema.key), Source::Key),
-        ("value", content(&schema.value), Source::Value),
+        ("key", content(&schema.key, Part::Key), Source::Key),
+        ("value", content(&schema.value, Part::Value), Source::Value),
         ("headers", ColumnType::Json, Source::Headers),
     ];
     match view {

@@ -133,8 +133,8 @@ fn run(
 ) -> Result<Outcome> {
     let database = Database::open(execution, query, false)?;
     let table = shape::check(&database, query)?;
-    let bounds = literal_bounds(table, 0, &query_plan(&database, &query.sql)?);
-    let columns = database.prepare(&query.sql)?.columns();
+    let bounds = literal_bounds(table, 0, &query_plan(&database, &database.sql)?);
+    let columns = database.columns.clone();
     let job = named.map(|named| named.job(table, query, &columns, options)).transpose()?;
     let is_from_start = job.is_some() || options.from_beginning || bounds.has_start();
     let poller = Poller::new(table, bounds, is_from_start, options.idle_timeout)?;
@@ -142,7 +142,7 @@ fn run(
     let mut pipeline = Pipeline {
         execution,
         poller,
-        operator: Operator::new(&database, table, &query.sql)?,
+        operator: Operator::new(&database, table, &database.sql)?,
         output: Output { job, sink, rows: 0, limit },
         warned: (Vec::new(), None),
     };

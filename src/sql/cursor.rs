@@ -83,6 +83,7 @@ impl<'a> Cursor<'a> {
                 let record = RecordsIter::new(&batch.header, &batch.body[start..]).next().transpose();
                 let record = record.map_err(|source| batch_error(&at(), batch.header.base_offset.0, source))?;
                 if let Some(record) = record.filter(|record| record.offset.0 < batch.end_offset) {
+                    self.contents.check_absent_fields(batch.partition, &record)?;
                     batch.current = start..start + record.size_in_bytes;
                     batch.remaining -= 1;
                     self.table.is_at_tombstone.store(record.value.is_none(), Relaxed);
@@ -173,9 +174,7 @@ impl<'a> Cursor<'a> {
             Source::Timestamp if record.timestamp.0 == -1 => Value::Null,
             Source::Timestamp => Value::Integer(record.timestamp.0),
             Source::IsTombstone => Value::Integer(record.value.is_none().into()),
-            Source::Key => self.contents.key(partition, &record)?,
-            Source::Value => self.contents.value(partition, &record)?,
-            Source::Field(_) => self.contents.field(partition, &record, index)?,
+            Source::Key | Source::Value | Source::Field(_) => self.contents.column(partition, &record, index)?,
             Source::Headers => {
                 headers_json(record.headers, self.table.execution.engine.decoder.mask(), &mut self.scratch);
                 Value::from_bytes(&self.scratch)

@@ -18,9 +18,10 @@ use crate::statement::Query;
 use crate::table::{Input, TopicTable};
 use crate::table_ref::{ClusterTable, TableRef, View};
 use crate::tokens::{Kind, quote_name, tokenize};
+use crate::typing::TypedQuery;
 use crate::{
     ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, hidden_fields, memory, registry_outage,
-    slow_functions, vtab,
+    slow_functions, typing, value_type, vtab,
 };
 
 /// Number of SQLite instructions between checks for cancellation.
@@ -31,6 +32,10 @@ pub struct Database {
     connection: Connection,
     pub execution: Arc<Execution>,
     pub tables: Vec<Arc<TopicTable>>,
+    /// The query with the conversions that its types need.
+    pub sql: String,
+    /// The columns of its result.
+    pub columns: Vec<ResultColumn>,
     /// Whether the running SQL is our own, and not the user's.
     is_trusted: Arc<AtomicBool>,
     is_dry_run: bool,
@@ -41,8 +46,15 @@ impl Database {
     pub fn open(execution: &Arc<Execution>, query: &Query, is_dry_run: bool) -> Result<Database> {
         let is_trusted = Arc::new(AtomicBool::new(false));
         let connection = connect(execution, Arc::clone(&is_trusted))?;
-        let mut database =
-            Database { connection, execution: Arc::clone(execution), tables: Vec::new(), is_trusted, is_dry_run };
+        let mut database = Database {
+            connection,
+            execution: Arc::clone(execution),
+            tables: Vec::new(),
+            sql: String::new(),
+            columns: Vec::new(),
+            is_trusted,
+            is_dry_run,
+        };
         for (name, table) in &query.tables {
             match table {
                 TableRef::Topic(topic, view) => database.add_topic(name, topic, view.clone(), query)?,
@@ -61,7 +73,23 @@ impl Database {
             }
         }
         database.check_columns(&query.sql)?;
+        database.add_types(query)?;
         Ok(database)
+    }
+
+    fn add_types(&mut self, query: &Query) -> Result<()> {
+        // The names and types of the result are those of the query as it was written.
+        let mut columns = self.prepare(&query.sql)?.columns();
+        let TypedQuery { sql, path_kinds } = typing::rewrite(query, &self.tables, &self.execution)?;
+        for (column, kind) in columns.iter_mut().zip(path_kinds) {
+            if query.is_insert && kind == Some(value_type::Kind::Boolean) {
+                column.kind = ColumnType::Boolean;
+            }
+        }
+        // It may read other columns, and the tables learn that from its plan.
+        self.prepare(&sql)?;
+        (self.sql, self.columns) = (sql, columns);
+        Ok(())
     }
 
     /// Reports the columns of a prepared statement that may not be what the user means.
@@ -216,7 +244,7 @@ pub struct Prepared<'a> {
 
 impl Prepared<'_> {
     /// Returns the columns of the result. A repeated name gets a number: `key`, `key_2`.
-    pub fn columns(&self) -> Vec<ResultColumn> {
+    fn columns(&self) -> Vec<ResultColumn> {
         // For each name that is taken, the last number that was appended to it.
         let mut taken: BTreeMap<String, usize> = BTreeMap::new();
         let unique = |column: rusqlite::Column<'_>| {

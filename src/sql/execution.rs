@@ -11,6 +11,8 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::runtime::Handle;
 
+use crate::conversion::ConversionState;
+use crate::seen_schemas::SeenSchemas;
 use crate::spill::SpillMeter;
 use crate::{Result, SqlError, WarningSink};
 use logbus_client::{At, Cluster};
@@ -128,6 +130,8 @@ pub(crate) struct Tally {
     pub first_undecodable: Option<String>,
     /// Number of JSON paths that were applied to other text.
     pub not_json: u64,
+    /// Number of values that `epoch_ms` could not read.
+    pub not_time: u64,
     /// Number of offsets in each partition that retention deleted before they were read.
     pub deleted: BTreeMap<At, u64>,
     held_back: BTreeMap<At, Range<i64>>,
@@ -167,6 +171,9 @@ impl Tally {
         if self.not_json > 0 {
             warnings.push(format!("{} gave NULL because the data was not JSON", count(self.not_json, "path lookup")));
         }
+        if self.not_time > 0 {
+            warnings.push(format!("epoch_ms gave NULL for {} in no known time format", count(self.not_time, "value")));
+        }
         let held_back = Omission::held_back(self.held_back.iter().map(|(at, offsets)| (at, offsets.clone())));
         warnings.extend(held_back.iter().chain(&Omission::deleted(&self.deleted)).map(Omission::to_string));
         if self.late > 0 {
@@ -195,6 +202,8 @@ pub(crate) struct Execution {
     pub control: Arc<Control>,
     /// Set once a continuous query has started.
     pub warning_sink: OnceLock<WarningSink>,
+    pub schemas: SeenSchemas,
+    pub conversions: ConversionState,
     started: Instant,
     waits_for_transactions: AtomicBool,
     spill: SpillMeter,
@@ -212,6 +221,8 @@ impl Execution {
             engine,
             control,
             warning_sink: OnceLock::new(),
+            schemas: SeenSchemas::default(),
+            conversions: ConversionState::default(),
             started: Instant::now(),
             waits_for_transactions: AtomicBool::new(false),
             spill: SpillMeter::new(),

@@ -26,8 +26,9 @@ fn text(text: impl Into<String>) -> Value<'static> {
 }
 
 /// Lists the ranges that a query would fetch. The database must be a dry run.
-pub fn explain(database: &Database, sql: &str) -> Result<Listing> {
+pub fn explain(database: &Database) -> Result<Listing> {
     use ColumnType::{Integer, Text};
+    let sql = &database.sql;
     let copied = copy_tables(database, sql)?;
     // Only a run evaluates conditions that are not literals.
     let _ = database.prepare(sql)?.for_each_row(&mut |_| Ok(ControlFlow::Break(())))?;
@@ -61,9 +62,9 @@ pub fn explain(database: &Database, sql: &str) -> Result<Listing> {
 }
 
 /// Lists the columns of a query that selects everything from one table.
-pub fn describe(database: &Database, sql: &str) -> Result<Listing> {
+pub fn describe(database: &Database) -> Listing {
     let mut listing = Listing::new(&["column", "type", "source"].map(|name| (name, ColumnType::Text)));
-    for ResultColumn { name, kind } in database.prepare(sql)?.columns() {
+    for ResultColumn { name, kind } in database.columns.clone() {
         let source = database.tables.first().and_then(|table| {
             Some(match &table.columns.iter().find(|column| column.name == name)?.source {
                 Source::Key => format_name(&table.schema.key),
@@ -75,7 +76,7 @@ pub fn describe(database: &Database, sql: &str) -> Result<Listing> {
         });
         listing.rows.push(vec![text(name), text(kind.name()), text(source.unwrap_or_else(|| "cluster".to_owned()))]);
     }
-    Ok(listing)
+    listing
 }
 
 fn format_name(format: &Format) -> String {

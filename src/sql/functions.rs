@@ -3,6 +3,7 @@
 pub mod math;
 mod percentile;
 mod regexp;
+pub mod typed;
 
 use std::sync::Arc;
 
@@ -10,10 +11,10 @@ use rusqlite::Connection;
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value as SqliteValue, ValueRef};
 
-use crate::Value;
 use crate::copies::layout::{LOOKUP_KEY, lookup_key};
 use crate::execution::Execution;
 use crate::json::{self, NotJson, Step};
+use crate::{Value, number};
 use logbus_ops::times::rfc3339;
 
 /// The subtype by which SQLite's JSON functions recognize JSON text.
@@ -26,6 +27,7 @@ pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite
         let (execution, flags) = (Arc::clone(execution), flags | FunctionFlags::SQLITE_RESULT_SUBTYPE);
         connection.create_scalar_function(name, 2, flags, move |context| {
             let Some(found) = extract(context, &execution)? else { return Ok((SqliteValue::Null, None)) };
+            let found = if name == "->" { found } else { execution.schemas.unwrap_scalar(found) };
             let is_json = name == "->" || (name == "json_extract" && found.starts_with(['{', '[']));
             let value = if is_json { Value::Text(found.into()) } else { json::to_value(found) };
             Ok((value.into(), is_json.then_some(JSON_SUBTYPE)))
@@ -42,7 +44,22 @@ pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite
         &(Arc::new(move |error| for_errors.abort(error)) as _),
     )?;
     connection.create_scalar_function(LOOKUP_KEY, 1, flags, |context| Ok(lookup_key(context.get_raw(0))))?;
-    connection.create_scalar_function("epoch_ms", 1, flags, |context| Ok(Value::from(context.get_raw(0)).as_time()))?;
+    typed::register(connection, flags, execution)?;
+    connection.create_scalar_function("to_number", 1, flags, |context| {
+        Ok(SqliteValue::from(match Value::from(context.get_raw(0)) {
+            Value::Text(text) => number::parse(&text).unwrap_or(Value::Null),
+            Value::Blob(_) => Value::Null,
+            number => number,
+        }))
+    })?;
+    let for_tally = Arc::clone(execution);
+    connection.create_scalar_function("epoch_ms", 1, flags, move |context| {
+        let time = Value::from(context.get_raw(0)).as_time();
+        if time.is_none() && context.get_raw(0) != ValueRef::Null {
+            for_tally.update(|tally| tally.not_time += 1);
+        }
+        Ok(time)
+    })?;
     connection.create_scalar_function("iso_time", 1, flags, |context| {
         Ok(Value::from(context.get_raw(0)).as_time().map(rfc3339))
     })
@@ -55,13 +72,20 @@ fn extract<'a>(context: &'a Context<'_>, execution: &Execution) -> rusqlite::Res
         return Ok(None);
     }
     let path = context.get_or_create_aux(1, |path| match Value::from(path) {
-        Value::Integer(index) => Ok(vec![Step::Item(index)]),
+        Value::Integer(index) => Ok((vec![Step::Item(index)], None)),
         Value::Text(path) => {
-            json::parse_path(&path).ok_or_else(|| format!("`{path}` is not a JSON path such as $.a[0].b"))
+            let steps =
+                json::parse_path(&path).ok_or_else(|| format!("`{path}` is not a JSON path such as $.a[0].b"))?;
+            Ok((steps, json::parse_short_path(&path)))
         }
         _ => Err("a JSON path must be text or an integer".to_owned()),
     })?;
-    Ok(json::text(bytes).and_then(|text| json::extract(text, &path)).unwrap_or_else(|NotJson| {
+    let at = |text, steps| json::extract_through(text, steps, &|object| execution.schemas.wrapped(object));
+    let found = json::text(bytes).and_then(|text| match (at(text, &path.0)?, &path.1) {
+        (None, Some(nested)) => at(text, nested),
+        (found, _) => Ok(found),
+    });
+    Ok(found.unwrap_or_else(|NotJson| {
         execution.update(|tally| tally.not_json += 1);
         None
     }))

@@ -13,7 +13,7 @@ pub fn common_type(samples: &[&Value]) -> DataType {
     let all = |test: fn(&Value) -> bool| !present.is_empty() && present.iter().all(|value| test(value));
     if all(Value::is_boolean) {
         DataType::Boolean
-    } else if all(Value::is_i64) {
+    } else if all(|value| value.is_i64() || value.is_u64()) {
         DataType::Long
     } else if all(Value::is_number) {
         DataType::Double

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::Value;
+use crate::{Value, number};
 
 /// The error for text that is not JSON, or not of the expected type.
 #[derive(Debug, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub fn to_value(json: &str) -> Value<'_> {
             Value::Text(unescaped.map_or(Cow::Borrowed(&json[1..=inner.len()]), Cow::Owned))
         }
         [b'{' | b'[', ..] => Value::Text(json.into()),
-        _ => json.parse().map(Value::Integer).or_else(|_| json.parse().map(Value::Real)).unwrap_or(Value::Null),
+        _ => number::parse(json).unwrap_or(Value::Null),
     }
 }
 
@@ -125,13 +125,28 @@ pub fn parse_path(path: &str) -> Option<Vec<Step>> {
     Some(steps)
 }
 
+/// Parses a path as masks and searches write it, such as `card.number`. Returns `None` if it is only a name.
+pub fn parse_short_path(path: &str) -> Option<Vec<Step>> {
+    parse_path(&format!("$.{path}")).filter(|steps| steps.len() > 1 && !path.starts_with('$'))
+}
+
 /// Returns the JSON text at a path. Of members with the same name, the last one counts.
-pub fn extract<'a>(mut json: &'a str, path: &[Step]) -> Result<Option<&'a str>, NotJson> {
+pub fn extract<'a>(json: &'a str, path: &[Step]) -> Result<Option<&'a str>, NotJson> {
+    extract_through(json, path, &|_| None)
+}
+
+/// Like [`extract`], and looks inside an object that lacks a step if `wrapped` returns its contents.
+pub fn extract_through<'a>(
+    mut json: &'a str,
+    mut path: &[Step],
+    wrapped: &dyn Fn(&'a str) -> Option<&'a str>,
+) -> Result<Option<&'a str>, NotJson> {
     let validated = |json| serde_json::from_str::<&RawValue>(json).map(RawValue::get).map_err(|_| NotJson);
     if path.is_empty() {
         return validated(json).map(Some);
     }
-    for step in path {
+    let mut has_unwrapped = false;
+    while let [step, rest @ ..] = path {
         let mut found = None;
         match (step, json.trim_ascii_start().as_bytes().first()) {
             (Step::Member(wanted), Some(b'{')) => {
@@ -144,8 +159,13 @@ pub fn extract<'a>(mut json: &'a str, path: &[Step]) -> Result<Option<&'a str>, 
             }
             _ => validated(json).map(drop)?,
         }
-        let Some(inner) = found else { return Ok(None) };
-        json = inner;
+        // The wrappers of unions do not nest, so this also ends for hostile data.
+        let is_inside = found.is_none() && !std::mem::replace(&mut has_unwrapped, true);
+        match (found, is_inside.then(|| wrapped(json)).flatten()) {
+            (Some(inner), _) => (json, path, has_unwrapped) = (inner, rest, false),
+            (None, Some(inner)) => json = inner,
+            (None, None) => return Ok(None),
+        }
     }
     Ok(Some(json))
 }

@@ -5,16 +5,19 @@
 //! 1. `statement` classifies it, and replaces table functions such as `latest('orders')` with table names.
 //! 2. `database` prepares it on a new SQLite connection, and adds each table that SQLite reports as missing. The columns
 //!    come from `topic_schema`, and `snapshot` fixes the end offsets.
-//! 3. `copies` copies the topics that the plan would scan more than once into temporary tables.
-//! 4. `vtab` turns conditions into `bounds`, and reads records through `cursor`, which decodes them on demand.
+//! 3. `typing` adds the conversions that keep SQLite from comparing text with numbers.
+//! 4. `copies` copies the topics that the plan would scan more than once into temporary tables.
+//! 5. `vtab` turns conditions into `bounds`, and reads records through `cursor`, which decodes them on demand.
 //!
 //! `continuous` runs the same statement for each fetch response or closed window. All calls block, so they need a
 //! thread outside the async runtime.
 
 mod bounds;
+mod checks;
 mod cluster_tables;
 mod columns;
 mod continuous;
+mod conversion;
 mod copies;
 mod cursor;
 mod database;
@@ -26,11 +29,13 @@ mod hidden_fields;
 mod infer;
 mod json;
 mod memory;
+mod number;
 mod outline;
 mod query;
 mod registry_outage;
 mod rows;
 mod scan;
+mod seen_schemas;
 mod slow_functions;
 mod snapshot;
 mod spill;
@@ -38,8 +43,11 @@ mod statement;
 mod stored_columns;
 mod table;
 mod table_ref;
+mod time;
 pub mod tokens;
 mod topic_schema;
+mod typing;
+mod value_type;
 mod vtab;
 
 pub use columns::ColumnType;

@@ -22,12 +22,10 @@ impl Engine {
         let rows = match Statement::parse(statement, TimestampMs::now().0)? {
             Statement::Select(query) => {
                 execution.wait_for_transactions();
-                select(&Database::open(&execution, &query, false)?, &query.sql, sink)?
+                select(&Database::open(&execution, &query, false)?, sink)?
             }
-            Statement::Explain(query) => list(&explain(&Database::open(&execution, &query, true)?, &query.sql)?, sink),
-            Statement::Describe(query) => {
-                list(&describe(&Database::open(&execution, &query, true)?, &query.sql)?, sink)
-            }
+            Statement::Explain(query) => list(&explain(&Database::open(&execution, &query, true)?)?, sink),
+            Statement::Describe(query) => list(&describe(&Database::open(&execution, &query, true)?), sink),
             Statement::Insert { .. } => {
                 let hint = "run it with `logbus sql --name NAME`; the name lets it resume after a crash";
                 return Err(SqlError::invalid("INSERT runs only as a named continuous query", hint));
@@ -46,9 +44,9 @@ impl Engine {
     }
 }
 
-fn select(database: &Database, sql: &str, sink: &mut dyn RowSink) -> Result<u64> {
-    let mut rows = 0;
-    if sink.start(&database.prepare(sql)?.columns()).is_continue() {
+fn select(database: &Database, sink: &mut dyn RowSink) -> Result<u64> {
+    let (sql, mut rows) = (&database.sql, 0);
+    if sink.start(&database.columns).is_continue() {
         copy_tables(database, sql)?;
         let _ = database.prepare(sql)?.for_each_row(&mut |row| {
             rows += 1;

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use rusqlite::types::{Value as SqliteValue, ValueRef};
 
-use crate::{ColumnType, json};
+use crate::{ColumnType, json, number, time};
 use logbus_model::base64_encode;
 
 /// The name of the only member of the JSON object that holds binary data.
@@ -20,6 +20,8 @@ pub enum Value<'a> {
     Integer(i64),
     /// A floating-point number.
     Real(f64),
+    /// The digits of a number that neither of those can hold. In SQLite it is a blob, which no column converts.
+    Exact(Cow<'a, str>),
     /// Text.
     Text(Cow<'a, str>),
     /// Bytes that are not valid UTF-8.
@@ -72,9 +74,10 @@ impl<'a> Value<'a> {
             Value::Integer(ms) => Some(*ms),
             Value::Real(ms) => Some(*ms as i64),
             Value::Text(text) => {
-                let local = || jiff::tz::Offset::UTC.to_timestamp(text.parse().ok()?).ok();
-                text.parse().ok().or_else(local).map(jiff::Timestamp::as_millisecond)
+                let time = time::parse(text).or_else(|| time::parse_any(text));
+                time.map(jiff::Timestamp::as_millisecond).or_else(|| number::parse(text)?.as_time())
             }
+            Value::Exact(ms) => ms.parse::<f64>().ok().map(|ms| ms as i64),
             Value::Null | Value::Blob(_) => None,
         }
     }
@@ -89,6 +92,7 @@ impl<'a> Value<'a> {
             }
             Value::Integer(number) => serde_json::to_writer(out, number),
             Value::Real(number) => serde_json::to_writer(out, number),
+            Value::Exact(digits) => return out.extend(digits.bytes()),
             Value::Text(text) if kind != ColumnType::Text && json::is_container(text) => {
                 // Valid JSON has line breaks only between tokens, and a row must stay on one line.
                 return out.extend(text.bytes().filter(|byte| !matches!(byte, b'\n' | b'\r')));
@@ -121,7 +125,9 @@ impl<'a> From<ValueRef<'a>> for Value<'a> {
             ValueRef::Integer(number) => Value::Integer(number),
             ValueRef::Real(number) => Value::Real(number),
             ValueRef::Text(bytes) => Value::from_bytes(bytes),
-            ValueRef::Blob(bytes) => Value::Blob(bytes),
+            ValueRef::Blob(bytes) => {
+                number::exact_digits(bytes).map_or(Value::Blob(bytes), |digits| Value::Exact(digits.into()))
+            }
         }
     }
 }
@@ -132,6 +138,7 @@ impl<'a> From<&'a Value<'_>> for ValueRef<'a> {
             Value::Null => ValueRef::Null,
             Value::Integer(number) => ValueRef::Integer(*number),
             Value::Real(number) => ValueRef::Real(*number),
+            Value::Exact(digits) => ValueRef::Blob(digits.as_bytes()),
             Value::Text(text) => ValueRef::Text(text.as_bytes()),
             Value::Blob(bytes) => ValueRef::Blob(bytes),
         }
@@ -144,6 +151,7 @@ impl From<Value<'_>> for SqliteValue {
             Value::Null => SqliteValue::Null,
             Value::Integer(number) => SqliteValue::Integer(number),
             Value::Real(number) => SqliteValue::Real(number),
+            Value::Exact(digits) => SqliteValue::Blob(digits.into_owned().into_bytes()),
             Value::Text(text) => SqliteValue::Text(text.into_owned()),
             Value::Blob(bytes) => SqliteValue::Blob(bytes.to_vec()),
         }

@@ -53,6 +53,8 @@ pub enum Statement {
 #[derive(Debug, Default, PartialEq)]
 pub struct Query {
     pub sql: String,
+    /// Whether the rows become records.
+    pub is_insert: bool,
     /// The tables that replace table functions, by their names in `sql`.
     pub tables: Vec<(String, TableRef)>,
     /// The calls in the statement that depend on the clock.
@@ -106,7 +108,10 @@ impl Statement {
             ("INSERT", [into, rest @ ..]) if into.is("INTO") => {
                 let start = rest.iter().skip(1).position(|token| token.is_any(&["SELECT", "WITH"]));
                 let (target, select) = rest.split_at(start.map_or(rest.len(), |start| start + 1));
-                Ok(Statement::Insert { target: topic_name(text, target)?, query: query(select)? })
+                Ok(Statement::Insert {
+                    target: topic_name(text, target)?,
+                    query: Query { is_insert: true, ..query(select)? },
+                })
             }
             _ => query(tokens).map(Statement::Select),
         }
@@ -147,7 +152,7 @@ impl Query {
             };
             let replacement = match Call::parse(&name.text.to_ascii_lowercase(), &arguments, now_ms)? {
                 None => continue,
-                Some(Call::Time(ms)) => format!("({})", query.resolve_time(name.text, &arguments, ms, times)),
+                Some(Call::Time(ms)) => format!("epoch_ms({})", query.resolve_time(name.text, &arguments, ms, times)),
                 Some(Call::Table(table)) => query.add_table(table, has_alias(after_call)),
             };
             query.sql.extend([&text[copied_to..name.span.start], &replacement]);
@@ -291,7 +296,7 @@ mod tests {
         let query = select("SELECT 'latest(''a'')' FROM LATEST('a') JOIN latest('a') b, groups() WHERE t > ago('1m');");
         assert_eq!(
             query.sql,
-            r#"SELECT 'latest(''a'')' FROM "a #1" AS "a" JOIN "a #1" b, "groups #2" AS "groups" WHERE t > (40000)"#
+            r#"SELECT 'latest(''a'')' FROM "a #1" AS "a" JOIN "a #1" b, "groups #2" AS "groups" WHERE t > epoch_ms(40000)"#
         );
         assert_eq!(query.tables[0].1, TableRef::Topic("a".into(), View::Latest));
     }
@@ -306,7 +311,10 @@ mod tests {
     fn describe_and_insert_take_topic_names_without_quotes() {
         assert_eq!(select("describe shop.orders-v1").sql, r#"SELECT * FROM "shop.orders-v1""#);
         let parsed = Statement::parse("INSERT INTO a.b-c SELECT 1", 0).unwrap();
-        assert_eq!(parsed, Statement::Insert { target: "a.b-c".into(), query: select("SELECT 1") });
+        assert_eq!(
+            parsed,
+            Statement::Insert { target: "a.b-c".into(), query: Query { is_insert: true, ..select("SELECT 1") } }
+        );
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use parking_lot::Mutex;
 
 use crate::bounds::{Bounds, Comparison};
+use crate::checks::Checks;
 use crate::columns::{self, Column, ColumnSet};
 use crate::execution::Execution;
 use crate::snapshot::Snapshot;
@@ -33,6 +34,7 @@ pub struct TopicTable {
     pub key_hashers: [RandomState; 2],
     /// The candidate scans. SQLite refers to them by index.
     pub scans: Mutex<Vec<Scan>>,
+    pub checks: Mutex<Checks>,
     pub input: Mutex<Input>,
     /// Whether the cursor that moved last is at a record without a value.
     pub is_at_tombstone: AtomicBool,
@@ -96,6 +98,7 @@ impl TopicTable {
             execution: Arc::clone(execution),
             key_hashers: Default::default(),
             scans: Mutex::default(),
+            checks: Mutex::default(),
             input: Mutex::new(input),
             is_at_tombstone: AtomicBool::new(false),
         })

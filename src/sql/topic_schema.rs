@@ -8,11 +8,12 @@ use crate::infer::{MAX_FIELDS, common_type};
 use crate::outline::Outliner;
 use crate::scan::{Scan, open_batch};
 use crate::snapshot::Snapshot;
+use crate::value_type::{Kind, ValueType};
 use crate::{Result, json};
 use logbus_ops::fetch::{Chunk, batch_error};
 use logbus_records::{Decoder, Encoding, Part, SchemaInfo};
 use logbus_registry::RegistryError;
-use logbus_schema::{DataType, Field, Schema};
+use logbus_schema::{DataType, Fallback, Field, Schema, SchemaType};
 use logbus_wire::batch::{Record, RecordsIter};
 
 /// Number of offsets to sample at each end of a partition.
@@ -42,6 +43,12 @@ pub enum Format {
     },
 }
 
+impl Format {
+    fn data_type(&self) -> Option<DataType> {
+        if let Format::Schema { schema, message, .. } = self { Some(schema.data_type(message)) } else { None }
+    }
+}
+
 /// The formats and fields of a topic.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -56,6 +63,19 @@ pub struct TopicSchema {
     pub has_undecodable: bool,
     /// The failure of the registry, if fields may be missing because of it.
     pub(crate) registry_error: Option<RegistryError>,
+    pub(crate) types: PartTypes,
+    /// The aliases and defaults of the fields, from the most recently used schema first.
+    pub(crate) fallbacks: Vec<Fallback>,
+}
+
+/// The types of the parts of a topic's records.
+#[derive(Clone, Debug)]
+pub(crate) struct PartTypes {
+    pub key: ValueType,
+    pub value: ValueType,
+    pub headers: ValueType,
+    /// The types of the keys and of the values, where those are decoded to numbers.
+    pub numbers: [Option<DataType>; 2],
 }
 
 impl TopicSchema {
@@ -81,12 +101,19 @@ impl TopicSchema {
         if values.count == 0 {
             schemas.extend(declared_schema(execution, topic)?);
         }
-        let types = schemas.iter().map(|format| match format {
-            Format::Schema { schema, message, .. } => schema.data_type(message),
-            _ => DataType::Any,
+        let key_schemas = keys.schemas(decoder, topic);
+        let ((key_type, key_number), (value_type, value_number)) = (keys.types(&key_schemas), values.types(&schemas));
+        let headers = ValueType::map_of(Kind::Text);
+        let types = PartTypes { key: key_type, value: value_type, headers, numbers: [key_number, value_number] };
+        let declared: Vec<DataType> = schemas.iter().filter_map(Format::data_type).collect();
+        declared.iter().for_each(|data_type| execution.schemas.add(data_type));
+        let fields =
+            merge_fields(declared.into_iter().chain([common_type(&values.objects.iter().collect::<Vec<_>>())]));
+        let fallbacks = schemas.iter().flat_map(|format| match format {
+            Format::Schema { schema, .. } => schema.fallbacks(),
+            _ => Vec::new(),
         });
-        let fields = merge_fields(types.chain([common_type(&values.objects.iter().collect::<Vec<_>>())]));
-        let key = keys.format(keys.schemas(decoder, topic));
+        let (key, fallbacks) = (keys.format(key_schemas), fallbacks.collect());
         let registry_error = decoder.registry_error().filter(|_| values.has_undecodable);
         Ok(TopicSchema {
             key,
@@ -94,6 +121,8 @@ impl TopicSchema {
             fields,
             has_undecodable: values.has_undecodable,
             registry_error,
+            types,
+            fallbacks,
         })
     }
 }
@@ -125,7 +154,11 @@ fn declared_schema(execution: &Execution, topic: &str) -> Result<Option<Format>>
 /// Returns the fields of all records among `types`. The first type of a name wins.
 fn merge_fields(types: impl Iterator<Item = DataType>) -> Vec<Field> {
     let mut merged: Vec<Field> = Vec::new();
-    for data_type in types {
+    let branches = |data_type| match data_type {
+        DataType::Union(branches) => branches.into_iter().map(|(_, branch)| branch).collect(),
+        other => vec![other],
+    };
+    for data_type in types.flat_map(branches) {
         let DataType::Record(fields) = data_type else { continue };
         for field in fields {
             if merged.len() < MAX_FIELDS && merged.iter().all(|known| known.name != field.name) {
@@ -143,6 +176,8 @@ struct Sample {
     /// Each schema, with the highest timestamp among its records.
     schemas: Vec<(i64, SchemaInfo)>,
     objects: Vec<serde_json::Value>,
+    /// The other decoded values that have no fixed type.
+    scalars: Vec<serde_json::Value>,
     object_bytes: usize,
     outliner: Outliner,
     has_undecodable: bool,
@@ -155,6 +190,7 @@ impl Sample {
             count: 0,
             schemas: Vec::new(),
             objects: Vec::new(),
+            scalars: Vec::new(),
             object_bytes: 0,
             outliner: Outliner::default(),
             has_undecodable: false,
@@ -166,25 +202,42 @@ impl Sample {
         self.count += 1;
         let mut buffer = Vec::new();
         let content = decoder.decode(topic, self.part, data, record.headers, &mut buffer);
+        let is_decoded = matches!(content.encoding, Encoding::Decoded(_));
         let has_fixed_fields = match content.encoding {
             Encoding::Plain => false,
             Encoding::Undecodable(..) => return self.has_undecodable = true,
             Encoding::Decoded(info) => {
-                let is_json = info.kind == Some(logbus_schema::SchemaType::Json);
+                let is_fixed = matches!(info.kind, Some(SchemaType::Avro | SchemaType::Protobuf));
                 match self.schemas.iter_mut().find(|(_, known)| *known == info) {
                     Some((newest, _)) => *newest = record.timestamp.0.max(*newest),
                     None => self.schemas.push((record.timestamp.0, info)),
                 }
-                !is_json
+                is_fixed
             }
         };
         if !has_fixed_fields && self.object_bytes < MAX_SAMPLE_BYTES {
             let parsed = json::text(content.bytes).ok().and_then(|text| self.outliner.parse(text));
-            if let Some(object) = parsed.filter(serde_json::Value::is_object) {
+            if let Some(value) = parsed.filter(|value: &serde_json::Value| value.is_object() || is_decoded) {
                 self.object_bytes += content.bytes.len();
-                self.objects.push(object);
+                if value.is_object() { self.objects.push(value) } else { self.scalars.push(value) }
             }
         }
+    }
+
+    /// Returns the type of the decoded values, and their number type if they are all numbers.
+    fn types(&self, schemas: &[Format]) -> (ValueType, Option<DataType>) {
+        let (mut value_type, samples) = (ValueType::default(), self.objects.iter().chain(&self.scalars));
+        // The sample knows more than a JSON schema, such as which strings are times.
+        let is_sampled = |format: &&Format| {
+            self.count > 0 && matches!(format, Format::Schema { schema, .. } if schema.kind() == SchemaType::Json)
+        };
+        let declared: Vec<DataType> =
+            schemas.iter().filter(|format| !is_sampled(format)).filter_map(Format::data_type).collect();
+        declared.iter().for_each(|data_type| value_type.add_declared(data_type));
+        samples.for_each(|sample| value_type.add_sample(sample));
+        let root = declared.into_iter().next().unwrap_or_else(|| common_type(&self.scalars.iter().collect::<Vec<_>>()));
+        let is_number = value_type.kind == Kind::Number && !matches!(root, DataType::Decimal(_) | DataType::Any);
+        (value_type, is_number.then_some(root))
     }
 
     /// Returns the schemas, the most recently used first.

@@ -17,11 +17,11 @@ use rusqlite::vtab::{
 };
 use rusqlite::{Connection, Result};
 
+use crate::Value;
 use crate::bounds::{Bounds, Comparison};
-use crate::columns::{Column, ColumnSet, TIMESTAMP};
+use crate::columns::{Column, ColumnSet};
 use crate::cursor::Cursor;
 use crate::table::{Scan, TopicTable};
-use crate::{SqlError, Value};
 
 /// Any scan is so costly that the planner prefers a topic as the outer loop of a join.
 const SCAN_ROWS: i64 = 100_000_000;
@@ -81,10 +81,7 @@ unsafe impl VTab for VirtualTable {
             let (column @ 0.., Some(comparison), is_usable) = constraint else { continue };
             let (column, literal) = (column as usize, info.rhs_value(index)?.map(Value::from));
             match literal {
-                Some(value) => {
-                    check_time(&self.table, column, &value)?;
-                    scan.bounds.narrow(column, comparison, &[value]);
-                }
+                Some(value) => scan.bounds.narrow(column, comparison, &[value]),
                 None if comparison == Comparison::Equal && !info.is_in_constraint(index)? => {
                     scan.join_columns.push(column)
                 }
@@ -120,20 +117,6 @@ fn comparison(operator: &IndexConstraintOp) -> Option<Comparison> {
     })
 }
 
-/// Refuses to compare a time with text. SQLite sorts every number before any text, so the result would be wrong.
-fn check_time(table: &TopicTable, column: usize, value: &Value<'_>) -> Result<()> {
-    let column = table.columns.get(column).filter(|column| column.kind == table.columns[TIMESTAMP].kind);
-    match (column, value) {
-        (Some(column), Value::Text(text)) if text.parse::<f64>().is_err() => {
-            Err(table.execution.abort(SqlError::invalid(
-                format!("{} is a number of milliseconds, but is compared with the text '{text}'", column.name),
-                "write epoch_ms('2026-11-22 14:00') or ago('1h')",
-            )))
-        }
-        _ => Ok(()),
-    }
-}
-
 #[repr(C)]
 struct VirtualCursor<'a> {
     base: sqlite3_vtab_cursor,
@@ -150,7 +133,6 @@ unsafe impl VTabCursor for VirtualCursor<'_> {
             scan.conditions.into_iter().zip(arguments.iter()).enumerate()
         {
             let values = if is_list { list(arguments, index)? } else { vec![Value::from(value)] };
-            values.iter().try_for_each(|value| check_time(self.table, column, value))?;
             bounds.narrow(column, comparison, &values);
         }
         let cursor = Cursor::open(self.table, &bounds, scan.used).map_err(|error| self.table.execution.abort(error))?;

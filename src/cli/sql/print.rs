@@ -130,7 +130,7 @@ impl Printer {
             if let Some((end, _)) = text.char_indices().nth(MAX_CELL_CHARS).filter(|_| is_shortened) {
                 text.replace_range(end.., "…");
             }
-            *has_numbers |= matches!(value, Value::Integer(_) | Value::Real(_))
+            *has_numbers |= matches!(value, Value::Integer(_) | Value::Real(_) | Value::Exact(_))
                 && !matches!(column.kind, ColumnType::Timestamp | ColumnType::Boolean);
             *width = text.chars().count().max(*width);
             self.buffered_bytes += text.len();
@@ -187,7 +187,7 @@ fn exact(kind: ColumnType, value: &Value<'_>) -> String {
         (ColumnType::Boolean, Value::Integer(number @ (0 | 1))) => (*number == 1).to_string(),
         (_, Value::Integer(number)) => number.to_string(),
         (_, Value::Real(number)) => format!("{number:?}"),
-        (_, Value::Text(text)) => text.to_string(),
+        (_, Value::Text(text) | Value::Exact(text)) => text.to_string(),
         (_, Value::Blob(bytes)) => format!("base64:{}", base64_encode(bytes)),
     }
 }
@@ -208,8 +208,13 @@ impl RowSink for Printer {
                 self.text.push(b'\n');
             }
             Format::Yaml => {
-                let mut json = Vec::new();
-                write_json_object(self.columns.iter().zip(values), &mut json);
+                // The JSON parser would round a number beyond 64 bits.
+                let quoted = values.iter().map(|value| match value {
+                    Value::Exact(digits) if digits.parse::<u64>().is_err() => Value::Text(digits.clone()),
+                    other => other.clone(),
+                });
+                let (values, mut json) = (quoted.collect::<Vec<_>>(), Vec::new());
+                write_json_object(self.columns.iter().zip(&values), &mut json);
                 match serde_json::from_slice(&json) {
                     Ok(row) => self.text.extend(yaml::write(&serde_json::Value::Array(vec![row])).bytes()),
                     Err(error) => self.failure = Some(CliError::failed(format!("cannot print a row as YAML: {error}"))),

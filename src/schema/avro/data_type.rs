@@ -34,10 +34,16 @@ impl Schema {
             (_, Kind::Map(values)) => expansion
                 .nested(id, |inner| DataType::Map(DataType::String.into(), self.convert(*values, inner).into())),
             (_, Kind::Union(branches)) => {
-                let mut present = branches.iter().filter(|branch| !self.is_nullable(branch.type_id));
-                match (present.next(), present.next()) {
-                    (Some(only), None) => self.convert(only.type_id, expansion),
-                    _ => DataType::Any,
+                let present = branches.iter().map(|branch| branch.type_id).filter(|branch| !self.is_nullable(*branch));
+                match present.collect::<Vec<_>>()[..] {
+                    [] => DataType::Any,
+                    [only] => self.convert(only, expansion),
+                    ref several => {
+                        expansion.add_fields(several.len());
+                        let named =
+                            |id: &TypeId| (self.types[*id].branch_name().to_owned(), self.convert(*id, expansion));
+                        DataType::Union(several.iter().map(named).collect())
+                    }
                 }
             }
             (_, Kind::Record(record)) => expansion.nested(id, |inner| {

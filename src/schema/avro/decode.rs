@@ -16,6 +16,7 @@ type Decoded<T = ()> = Result<T, Box<DataError>>;
 
 pub fn decode(
     schema: &Schema,
+    root: TypeId,
     payload: &[u8],
     Output { style, max_bytes }: Output,
     json: &mut Vec<u8>,
@@ -31,7 +32,7 @@ pub fn decode(
         out: json,
         tags,
     };
-    decoder.value(schema.root, 0).and_then(|()| decoder.check_room(0)).map_err(|error| *error)?;
+    decoder.value(root, 0).and_then(|()| decoder.check_room(0)).map_err(|error| *error)?;
     match decoder.input.0.len() {
         0 => Ok(()),
         rest => Err(DataError::new(format!(

@@ -38,6 +38,29 @@ pub fn encode(
     encoder.value(schema.root, value, notation, 0)
 }
 
+/// Encodes defaults, which share one limit.
+#[derive(Default)]
+pub struct Defaults {
+    values: usize,
+    bytes: usize,
+}
+
+impl Defaults {
+    pub fn encode(&mut self, schema: &Schema, id: TypeId, default: &Value) -> Result<Vec<u8>, DataError> {
+        let (literals, mut payload) = (&Literals::default(), Vec::new());
+        let mut encoder = Encoder {
+            types: &schema.types,
+            literals,
+            out: &mut payload,
+            default_values: self.values,
+            default_bytes: self.bytes,
+        };
+        let encoded = encoder.value(id, default, Notation::Default, 0);
+        (self.values, self.bytes) = (encoder.default_values, encoder.default_bytes);
+        encoded.map(|()| payload)
+    }
+}
+
 struct Encoder<'a> {
     literals: &'a Literals<'a>,
     types: &'a [Type],

@@ -47,6 +47,7 @@ pub struct Job<'a> {
     has_restored: bool,
     is_outdated: bool,
     mapper: RecordMapper,
+    has_rounded_time: bool,
     producer: Producer,
     phase: Phase,
     unsent: Vec<OutputRecord>,
@@ -128,6 +129,7 @@ impl<'a> Job<'a> {
                 window_ms: table.tumble().map(|tumble| tumble.size_ms),
             },
             mapper,
+            has_rounded_time: false,
             producer: Producer::new(execution.engine.cluster.clone(), config),
             phase: Phase::New,
             unsent: Vec::new(),
@@ -190,6 +192,13 @@ impl<'a> Job<'a> {
             let hint = "change the statement, and start it again with the same name";
             SqlError::failed(format!("cannot write a row to {}: {reason}", self.identity.target), hint)
         })?;
+        if record.has_rounded_time && !std::mem::replace(&mut self.has_rounded_time, true) {
+            let note = format!(
+                "cut a time to milliseconds; give {} a schema with a finer timestamp type",
+                self.identity.target
+            );
+            self.table.execution.update(|tally| tally.notes.push(note));
+        }
         self.unsent.push(record);
         self.uncommitted_rows += 1;
         if self.unsent.len() < SEND_RECORDS { Ok(()) } else { self.send() }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::columns::{Column, Source};
 use crate::rows::BASE64;
-use crate::{ColumnType, Result, ResultColumn, SqlError, Value, json, write_json_object};
+use crate::{ColumnType, Result, ResultColumn, SqlError, Value, json, time, write_json_object};
 use logbus_model::base64_decode;
 use logbus_ops::times::rfc3339;
 use logbus_records::framing::header_name;
@@ -18,6 +18,8 @@ pub struct OutputRecord {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
     pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// Whether a time lost its digits after the milliseconds.
+    pub has_rounded_time: bool,
 }
 
 /// Assigns the columns of a result to the parts of a record.
@@ -33,6 +35,8 @@ pub struct RecordMapper {
     encoders: [Option<Encoder>; 2],
     /// The columns that go into timestamp fields of the target's schema, and whether each field is a local time.
     times: Vec<(usize, bool)>,
+    /// The columns of type TIMESTAMP.
+    source_times: Vec<usize>,
 }
 
 impl RecordMapper {
@@ -70,6 +74,9 @@ impl RecordMapper {
                 fields,
                 encoders,
                 times: Vec::new(),
+                source_times: (0..columns.len())
+                    .filter(|index| columns[*index].kind == ColumnType::Timestamp)
+                    .collect(),
             }),
         }
     }
@@ -90,13 +97,32 @@ impl RecordMapper {
     /// Returns the record for a row, or the reason why there is none. A tombstone stays one if the row has its key
     /// and no field.
     pub fn map(&self, row: &[Value<'_>], is_from_tombstone: bool) -> Result<OutputRecord, String> {
+        // A time from a schema arrives as text with all its digits, which the target may not have room for.
+        let has_exact_times = self.times.iter().any(|(index, _)| matches!(row[*index], Value::Text(_)));
+        match self.map_with(row, is_from_tombstone, true) {
+            Err(_) if has_exact_times => self.map_with(row, is_from_tombstone, false),
+            result => result,
+        }
+    }
+
+    fn map_with(&self, row: &[Value<'_>], is_from_tombstone: bool, keeps_digits: bool) -> Result<OutputRecord, String> {
         let part = |index: Option<usize>| index.and_then(|index| bytes(&row[index]));
+        let mut has_rounded_time = false;
         let mut value = part(self.value);
         let is_tombstone =
             is_from_tombstone && self.key.is_some() && self.fields.iter().all(|index| row[*index] == Value::Null);
         if self.value.is_none() && !is_tombstone {
-            // The encoder would take a number in the field's own unit, which may not be milliseconds.
             let mut row = Cow::Borrowed(row);
+            for &index in self.fields.iter().filter(|index| self.source_times.contains(index)) {
+                let is_kept = keeps_digits && self.times.iter().any(|(other, _)| *other == index);
+                if let (Value::Text(text), false) = (&row[index], is_kept)
+                    && let Some(exact) = time::parse(text)
+                {
+                    has_rounded_time |= exact.subsec_nanosecond() % 1_000_000 != 0;
+                    row.to_mut()[index] = Value::Integer(exact.as_millisecond());
+                }
+            }
+            // The encoder would take a number in the field's own unit, which may not be milliseconds.
             for &(index, is_local) in &self.times {
                 if let Value::Integer(ms) = row[index] {
                     let text = rfc3339(ms);
@@ -126,6 +152,7 @@ impl RecordMapper {
             key: encode(Part::Key, part(self.key))?,
             value: encode(Part::Value, value)?,
             headers,
+            has_rounded_time,
         })
     }
 }

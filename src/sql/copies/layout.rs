@@ -27,7 +27,9 @@ pub fn lookup_key(value: ValueRef<'_>) -> SqliteValue {
 /// Returns whether SQLite may convert a value when it stores it in a column of this type.
 pub fn is_converted(value: &Value<'_>, kind: ColumnType) -> bool {
     match (value, kind) {
-        (Value::Null | Value::Blob(_), _) | (_, ColumnType::Any) | (Value::Real(_), ColumnType::Real) => false,
+        (Value::Null | Value::Blob(_) | Value::Exact(_), _)
+        | (_, ColumnType::Any)
+        | (Value::Real(_), ColumnType::Real) => false,
         (Value::Text(_), _) => kind.is_numeric() && number(value.into()) != SqliteValue::Null,
         (Value::Integer(_), _) => !kind.is_numeric() || kind == ColumnType::Real,
         (Value::Real(real), _) => !kind.is_numeric() || real.fract() == 0.0,

@@ -4,6 +4,7 @@ mod formats;
 mod masks;
 mod records;
 mod sql;
+mod sql_types;
 mod subjects;
 
 use serde_json::Value;

@@ -147,7 +147,7 @@ fn statements_that_would_mislead_or_write_are_refused() {
         ("", "SELECT * FROM Orders", "topic Orders does not exist"),
         ("", "SELECT * FROM shop.payments", "double quotes: \"shop.payments\""),
         ("", "SELECT \"amuont\" FROM orders", "no such column"),
-        ("", "SELECT * FROM orders WHERE timestamp > '2026-01-01'", "epoch_ms("),
+        ("", "SELECT * FROM orders WHERE timestamp > 'noon'", "is used as a time"),
         ("", "WITH t AS (SELECT 1) DELETE FROM \"groups #1\" WHERE 1 IN (SELECT 1 FROM groups())", "not authorized"),
         ("", "INSERT INTO out SELECT * FROM orders", "--name"),
         ("--follow", "SELECT count(*) FROM orders", "aggregate without windows"),

@@ -22,7 +22,7 @@ fn logical_types_are_typed_columns_and_survive_an_insert() {
         sandbox.out(&format!("topics create {topic}"));
         sandbox.out(&format!("schemas register {topic}-value -f sale.avsc"));
     }
-    let large = r#"{"paid":true,"at":"2026-12-01T10:00:00.123000Z","price":"100.00"}"#;
+    let large = r#"{"paid":true,"at":"2026-12-01T10:00:00.123456Z","price":"100.00"}"#;
     sandbox.feed(0, "produce sales --schema-registry @R", &format!("{}\n{large}\n", large.replace("100.00", "20.50")));
     let query = |statement| sandbox.feed(0, "sql --schema-registry @R -o json", statement).out;
     assert_eq!(

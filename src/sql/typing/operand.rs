@@ -1,0 +1,201 @@
+//! An expression as SQL, with what is known about its values.
+
+use std::fmt::Write as _;
+
+use sqlite3_parser::ast::Expr;
+
+use super::Typer;
+use crate::conversion::Conversion;
+use crate::functions::typed::{CONVERT, SORT_KEY};
+use crate::value_type::{Kind, ValueType};
+use crate::{Result, Value};
+
+/// Maximum number of characters of an expression in a message.
+const MAX_LABEL_CHARS: usize = 80;
+
+/// The place where the values of a column are computed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// A column of a topic's table.
+    Column { table: usize, column: usize },
+    /// A result column of a subquery, by the address of its expression.
+    Expression(usize),
+}
+
+/// What is known about the values of an expression.
+#[derive(Clone, Debug)]
+pub struct Typing<'a> {
+    pub kind: Kind,
+    /// Whether every value has that kind, and SQLite compares such values correctly. A field is never certain, because
+    /// a record outside the sample may hold anything.
+    pub is_certain: bool,
+    /// The types inside the value, if it is a part of a key or value.
+    pub value_type: Option<&'a ValueType>,
+    pub origins: Vec<Origin>,
+    /// Whether SQLite converts text to a number before it compares it with this column.
+    pub has_numeric_affinity: bool,
+    /// Whether it has a `COLLATE`, which a function around it would hide.
+    pub is_collated: bool,
+}
+
+impl<'a> Typing<'a> {
+    pub const fn uncertain(kind: Kind) -> Typing<'a> {
+        Typing {
+            kind,
+            is_certain: false,
+            value_type: None,
+            origins: Vec::new(),
+            has_numeric_affinity: false,
+            is_collated: false,
+        }
+    }
+
+    pub fn certain(kind: Kind) -> Typing<'a> {
+        Typing { is_certain: true, ..Typing::uncertain(kind) }
+    }
+
+    /// Returns the typing of a part of a key or value.
+    pub fn of_part(value_type: Option<&'a ValueType>) -> Typing<'a> {
+        let kind = value_type.map(|found| found.kind).filter(|kind| *kind != Kind::Null);
+        Typing { value_type, ..Typing::uncertain(kind.unwrap_or(Kind::Any)) }
+    }
+
+    /// Returns the typing of an expression that has the values of either.
+    #[must_use]
+    pub fn or(&self, other: &Typing<'a>) -> Typing<'a> {
+        let (ours, theirs) = (self.kind, other.kind);
+        let is_alike = ours == Kind::Null || theirs == Kind::Null || ours.is_numeric() == theirs.is_numeric();
+        Typing {
+            is_certain: self.is_certain && other.is_certain && is_alike,
+            value_type: self.value_type.or(other.value_type).filter(|ours| other.value_type.is_none_or(|v| v == *ours)),
+            origins: [&self.origins[..], &other.origins].concat(),
+            is_collated: self.is_collated || other.is_collated,
+            ..Typing::uncertain(ours.or(theirs))
+        }
+    }
+
+    /// Returns the typing of a function that returns some of these values.
+    #[must_use]
+    pub fn computed(&self) -> Typing<'a> {
+        Typing { origins: Vec::new(), has_numeric_affinity: false, ..self.clone() }
+    }
+
+    pub const fn is_number(&self) -> bool {
+        self.is_certain && self.kind.is_numeric()
+    }
+
+    pub const fn is_text(&self) -> bool {
+        self.is_certain && self.kind.is_text()
+    }
+}
+
+/// The syntactic form of an operand, where it matters.
+#[derive(Clone, Debug)]
+pub enum Form<'a> {
+    Literal(Value<'static>),
+    /// A column, with the ID of its table in the `FROM` clause.
+    Column(usize),
+    /// Several expressions in parentheses.
+    Row(Vec<Operand<'a>>),
+    /// A subquery in parentheses with several columns.
+    Select(Vec<Typing<'a>>),
+    Other,
+}
+
+/// An expression.
+#[derive(Clone, Debug)]
+pub struct Operand<'a> {
+    pub sql: String,
+    pub typing: Typing<'a>,
+    pub form: Form<'a>,
+    /// The expression as the user wrote it, unless that is `sql`.
+    pub written: Option<&'a Expr<'a>>,
+}
+
+impl<'a> Operand<'a> {
+    pub const fn new(sql: String, typing: Typing<'a>) -> Operand<'a> {
+        Operand { sql, typing, form: Form::Other, written: None }
+    }
+
+    pub fn literal(value: Value<'static>, kind: Kind) -> Operand<'a> {
+        let sql = match &value {
+            Value::Null => "NULL".to_owned(),
+            Value::Integer(number) => number.to_string(),
+            Value::Real(number) if number.is_nan() => "NULL".to_owned(),
+            Value::Real(number) if number.is_infinite() => format!("{}e999", number.signum()),
+            Value::Real(number) => format!("{number:?}"),
+            Value::Text(text) => quote_text(text),
+            Value::Exact(digits) => blob_literal(digits.as_bytes()),
+            Value::Blob(bytes) => blob_literal(bytes),
+        };
+        let is_certain = !matches!(value, Value::Exact(_));
+        Operand {
+            sql,
+            typing: Typing { is_certain, ..Typing::uncertain(kind) },
+            form: Form::Literal(value),
+            written: None,
+        }
+    }
+
+    pub const fn kind(&self) -> Kind {
+        self.typing.kind
+    }
+
+    /// Returns the text of a string literal.
+    pub fn text(&self) -> Option<&str> {
+        if let Form::Literal(Value::Text(text)) = &self.form { Some(text) } else { None }
+    }
+
+    /// Returns the expression for a message.
+    pub fn label(&self) -> String {
+        let mut label = self.written.map_or_else(|| self.sql.clone(), |written| written.to_string().replace(" (", "("));
+        if let Some((end, _)) = label.char_indices().nth(MAX_LABEL_CHARS) {
+            label.replace_range(end.., "…");
+        }
+        label
+    }
+
+    /// Returns a call of one of the functions that take a conversion.
+    pub fn call(&self, function: &str, conversion: Conversion, label: &str) -> String {
+        format!("{function}({}, {}, {})", self.sql, conversion as usize, quote_text(label))
+    }
+
+    pub fn sort_key(&self, conversion: Conversion, label: &str) -> String {
+        self.call(SORT_KEY, conversion, label)
+    }
+}
+
+impl<'a> Typer<'a> {
+    /// Returns the SQL of a converted operand. A literal stays a literal, so that it can limit a fetch.
+    pub(super) fn convert(&self, operand: &Operand<'a>, conversion: Conversion) -> Result<String> {
+        let Form::Literal(value) = &operand.form else {
+            let is_null = operand.kind() == Kind::Null;
+            return Ok(if is_null { operand.sql.clone() } else { operand.call(CONVERT, conversion, &operand.label()) });
+        };
+        let converted = conversion.apply(value, &|| operand.label().into(), self.execution)?;
+        Ok(converted.map_or_else(|| operand.sql.clone(), |value| Operand::literal(value, Kind::Any).sql))
+    }
+
+    /// Returns the SQL of an operand of arithmetic.
+    pub(super) fn number(&self, operand: &Operand<'a>, conversion: Conversion) -> Result<String> {
+        match (&operand.form, operand.kind()) {
+            _ if operand.typing.is_number() => Ok(operand.sql.clone()),
+            // Nobody expects arithmetic to keep twenty digits of pi.
+            (Form::Literal(Value::Exact(digits)), _) if digits.contains('.') => Ok(digits.to_string()),
+            (_, Kind::Time | Kind::Instant | Kind::IsoText) => self.convert(operand, Conversion::Milliseconds),
+            _ => self.convert(operand, conversion),
+        }
+    }
+}
+
+fn quote_text(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+fn blob_literal(bytes: &[u8]) -> String {
+    let hex = bytes.iter().fold(String::new(), |mut hex, byte| {
+        let _ = write!(hex, "{byte:02x}");
+        hex
+    });
+    format!("x'{hex}'")
+}

@@ -1,0 +1,392 @@
+//! Types a select, and converts what it sorts and groups by.
+
+use sqlite3_parser::ast::{
+    As, CommonTableExpr, Distinctness, Expr, Materialized, OneSelect, Operator, ResultColumn, Select, SortedColumn,
+};
+
+use super::expression::{numbered_column, row_sql};
+use super::operand::{Form, Operand, Origin, Typing};
+use super::scope::{NamedColumn, Relation, Scope};
+use super::{Plain, Typer, optional, unquote};
+use crate::columns::Source;
+use crate::tokens::{Kind as TokenKind, quote_name};
+use crate::value_type::Kind;
+use crate::{ColumnType, Result, Value};
+
+/// A column of a select's result.
+pub struct Output<'a> {
+    name: String,
+    /// Whether `ORDER BY` prefers it to a column of a table with the same name.
+    has_alias: bool,
+    operand: Operand<'a>,
+}
+
+/// A select without compound operators, `ORDER BY` and `LIMIT`.
+#[derive(Default)]
+struct Core<'a> {
+    sql: String,
+    outputs: Vec<Output<'a>>,
+    sampled: Vec<usize>,
+    is_incomplete: bool,
+}
+
+impl<'a> Core<'a> {
+    fn relation(&self) -> Relation<'a> {
+        let column =
+            |output: &Output<'a>| NamedColumn { name: output.name.clone(), typing: output.operand.typing.clone() };
+        Relation {
+            columns: self.outputs.iter().map(column).collect(),
+            sampled: self.sampled.clone(),
+            is_incomplete: self.is_incomplete,
+        }
+    }
+
+    /// Returns the columns that a position or an alias can refer to.
+    fn known_outputs(&self) -> &[Output<'a>] {
+        if self.is_incomplete { &[] } else { &self.outputs }
+    }
+}
+
+impl<'a> Typer<'a> {
+    /// Returns the SQL and the columns of a select. `defines` is the common table expression whose body it is.
+    pub(super) fn select(
+        &mut self,
+        select: &'a Select<'a>,
+        defines: Option<&'a CommonTableExpr<'a>>,
+    ) -> Result<(String, Relation<'a>)> {
+        let (scopes, common_tables) = (self.scopes.len(), self.common_tables.len());
+        let result = self.nested(|typer| typer.select_in_scope(select, defines));
+        self.scopes.truncate(scopes);
+        self.common_tables.truncate(common_tables);
+        result
+    }
+
+    fn select_in_scope(
+        &mut self,
+        select: &'a Select<'a>,
+        defines: Option<&'a CommonTableExpr<'a>>,
+    ) -> Result<(String, Relation<'a>)> {
+        let tables = select.with.iter().flat_map(|with| with.ctes);
+        let mut definitions = tables.map(|table| self.common_table(table)).collect::<Result<Vec<_>>>()?;
+        let mut core = self.core(&select.body.select)?;
+        let terms = select.order_by.unwrap_or_default();
+        let order = match &select.body.compounds {
+            None => self.order_by(terms, core.known_outputs(), false)?,
+            Some(compounds) => {
+                if let Some(table) = defines {
+                    let mut relation = renamed(core.relation(), table);
+                    // A recursive step may give other types than the first rows have.
+                    relation.columns.iter_mut().for_each(|column| match column.typing.kind {
+                        Kind::Null => column.typing = Typing::uncertain(Kind::Any),
+                        _ => column.typing = Typing { is_certain: false, ..column.typing.computed() },
+                    });
+                    self.common_tables.push((unquote(table.tbl_name.0), relation));
+                }
+                for compound in compounds {
+                    self.scopes.pop();
+                    let next = self.core(&compound.select)?;
+                    core.sql = format!("{} {} {}", core.sql, compound.operator, next.sql);
+                    core.is_incomplete |= next.is_incomplete;
+                    core.sampled.extend(next.sampled);
+                    merge_outputs(&mut core.outputs, &next.outputs);
+                }
+                // SQLite requires a recursive select to be the compound itself.
+                let name = defines.map(|table| unquote(table.tbl_name.0).to_ascii_lowercase());
+                let may_recurse = name.is_some_and(|name| core.sql.to_ascii_lowercase().contains(&name));
+                self.order_compound(&mut core, terms, may_recurse, &mut definitions)?
+            }
+        };
+        let mut limit = self.clause("LIMIT", select.limit.map(|limit| &limit.expr))?;
+        limit += &self.clause("OFFSET", select.limit.and_then(|limit| limit.offset.as_ref()))?;
+        let with = match &select.with {
+            _ if definitions.is_empty() => String::new(),
+            Some(with) if with.recursive => format!("WITH RECURSIVE {} ", definitions.join(", ")),
+            _ => format!("WITH {} ", definitions.join(", ")),
+        };
+        Ok((format!("{with}{}{order}{limit}", core.sql), core.relation()))
+    }
+
+    /// Returns the definition of a common table expression, and puts it in scope.
+    fn common_table(&mut self, table: &'a CommonTableExpr<'a>) -> Result<String> {
+        let (sql, relation) = self.select(table.select, Some(table))?;
+        self.common_tables.push((unquote(table.tbl_name.0), renamed(relation, table)));
+        let names = table.columns.map(|columns| row_sql(columns.iter().map(|column| column.col_name.to_string())));
+        let hint = match table.materialized {
+            Materialized::Any => "",
+            Materialized::Yes => "MATERIALIZED",
+            Materialized::No => "NOT MATERIALIZED",
+        };
+        Ok(format!("{}{} AS {hint} ({sql})", table.tbl_name, names.unwrap_or_default()))
+    }
+
+    /// Types one select, and leaves its scope open for `ORDER BY`.
+    fn core(&mut self, select: &'a OneSelect<'a>) -> Result<Core<'a>> {
+        self.scopes.push(Scope::default());
+        let (distinctness, columns, from, filter, groups, having, windows) = match select {
+            OneSelect::Values(rows) => return self.values(rows.iter().map(|row| &row[..]).collect()),
+            OneSelect::Select { distinctness, columns, from, where_clause, group_by, having, window_clause } => {
+                (distinctness, columns, from, where_clause, group_by, having, window_clause)
+            }
+        };
+        let from = from.as_ref().map_or(Ok(String::new()), |from| self.join(from).map(|sql| format!(" FROM {sql}")))?;
+        let (mut core, mut printed, mut aliases) = (Core::default(), Vec::new(), Vec::new());
+        let is_distinct = *distinctness == Some(Distinctness::Distinct);
+        for column in *columns {
+            let ResultColumn::Expr(expr, alias) = column else {
+                let table = if let ResultColumn::TableStar(table) = column { Some(unquote(table.0)) } else { None };
+                self.expand_star(table.as_deref(), &mut core);
+                printed.push(Plain(column).to_string());
+                continue;
+            };
+            let mut operand = self.result_column(expr, is_distinct)?;
+            let name = match (alias, expr) {
+                (Some(As::As(name) | As::Elided(name)), _)
+                | (None, Expr::Name(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name)) => {
+                    unquote(name.0)
+                }
+                (None, Expr::Id(name)) => unquote(name.0),
+                (None, _) => self.quoted_spelling(expr).unwrap_or_default(),
+            };
+            if self.query.is_insert && self.depth == 1 {
+                self.keep_for_insert(&mut operand, &name, !is_distinct && groups.is_none());
+            }
+            // A new alias could hide another column from `ORDER BY`, so a plain column gets none.
+            let needs_alias = alias.is_some() || !name.is_empty() && operand.sql != expr.to_string();
+            printed.push(if needs_alias {
+                format!("{} AS {}", operand.sql, quote_name(&name))
+            } else {
+                operand.sql.clone()
+            });
+            aliases
+                .extend(alias.as_ref().map(|_| NamedColumn { name: name.clone(), typing: operand.typing.computed() }));
+            core.outputs.push(Output { name, has_alias: alias.is_some(), operand });
+        }
+        self.scope().aliases = aliases;
+        let (filter, groups) =
+            (self.clause("WHERE", *filter)?, self.group_by("GROUP BY", *groups, core.known_outputs())?);
+        let having = self.clause("HAVING", *having)?;
+        core.sql =
+            format!("SELECT{} {}{from}{filter}{groups}{having}", optional(distinctness.as_ref()), printed.join(", "));
+        for (index, window) in windows.unwrap_or_default().iter().enumerate() {
+            let keyword = if index == 0 { " WINDOW" } else { "," };
+            core.sql = format!("{}{keyword} {} AS {}", core.sql, window.name, self.window(&window.window)?);
+        }
+        Ok(core)
+    }
+
+    fn values(&mut self, rows: Vec<&'a [Expr<'a>]>) -> Result<Core<'a>> {
+        let (mut core, mut printed) = (Core::default(), Vec::new());
+        for row in rows {
+            let mut outputs = Vec::new();
+            for (number, expr) in (1..).zip(row) {
+                let operand = self.result_column(expr, false)?;
+                outputs.push(Output { name: format!("column{number}"), has_alias: true, operand });
+            }
+            printed.push(row_sql(outputs.iter().map(|output| output.operand.sql.clone())));
+            if core.outputs.is_empty() { core.outputs = outputs } else { merge_outputs(&mut core.outputs, &outputs) }
+        }
+        Ok(Core { sql: format!("VALUES {}", printed.join(", ")), ..core })
+    }
+
+    fn result_column(&mut self, expr: &'a Expr<'a>, is_distinct: bool) -> Result<Operand<'a>> {
+        let mut operand = self.expression(expr)?;
+        // These conversions give a value of the expected kind, which can stand for the equal ones.
+        if is_distinct
+            && (matches!(operand.kind(), Kind::Number | Kind::Text | Kind::Digits))
+            && let Some(sql) = self.groupable(&operand)?
+        {
+            operand = Operand { sql, typing: operand.typing.computed(), form: Form::Other, ..operand };
+        }
+        if !matches!(operand.form, Form::Column(_)) {
+            let origin = Origin::Expression(std::ptr::from_ref(expr).addr());
+            for conversion in self.at_origins.get(&origin).into_iter().flatten() {
+                operand = Operand { sql: self.convert(&operand, *conversion)?, form: Form::Other, ..operand };
+            }
+            operand.typing.origins = vec![origin];
+        }
+        Ok(operand)
+    }
+
+    /// Changes a column of `INSERT` so that the new record gets the value that the source has.
+    fn keep_for_insert(&mut self, operand: &mut Operand<'a>, name: &str, is_one_record: bool) {
+        if ["key", "value", "headers", "timestamp"].iter().any(|part| name.eq_ignore_ascii_case(part)) {
+            return;
+        }
+        if let Some(Expr::Binary(_, Operator::ArrowRight, _)) = operand.written {
+            operand.sql = format!("({}) ->> '$'", operand.sql);
+        }
+        // A column of type TIMESTAMP has only milliseconds, and the value has the rest.
+        if let (Form::Column(id), &[Origin::Column { table, column }], true) =
+            (&operand.form, &operand.typing.origins[..], is_one_record)
+            && let column = &self.tables[table].columns[column]
+            && let (Source::Field(field), ColumnType::Timestamp) = (&column.source, column.kind)
+            && let Some(from) = self.scope().tables.iter().find(|from| from.id == *id)
+            && from
+                .relation
+                .find("value")
+                .is_some_and(|value| matches!(value.typing.origins[..], [Origin::Column { .. }]))
+            && !from.relation.sampled.is_empty()
+        {
+            let field = Operand::literal(Value::Text(field.clone().into()), Kind::Text).sql;
+            operand.sql = format!("coalesce({}.value ->> {field}, {})", quote_name(&from.name), operand.sql);
+        }
+    }
+
+    fn expand_star(&mut self, only: Option<&str>, core: &mut Core<'a>) {
+        let scope = &*self.scope();
+        for table in scope.tables.iter().filter(|table| only.is_none_or(|only| table.name.eq_ignore_ascii_case(only))) {
+            core.is_incomplete |= table.relation.is_incomplete;
+            core.sampled.extend(&table.relation.sampled);
+            for NamedColumn { name, typing } in &table.relation.columns {
+                let is_merged =
+                    |merged: &[String]| only.is_none() && merged.iter().any(|other| other.eq_ignore_ascii_case(name));
+                if is_merged(&table.merged) {
+                    continue;
+                }
+                let operand = match scope.find(None, name) {
+                    // It cannot be named, so it is not converted.
+                    _ if name.is_empty()
+                        || !table.relation.find(name).is_some_and(|first| std::ptr::eq(&first.typing, typing)) =>
+                    {
+                        Operand::new(String::new(), typing.clone())
+                    }
+                    Some((typing, _)) if scope.tables.iter().any(|other| is_merged(&other.merged)) => {
+                        Operand::new(quote_name(name), typing)
+                    }
+                    _ => Operand::new(format!("{}.{}", quote_name(&table.name), quote_name(name)), typing.clone()),
+                };
+                core.outputs.push(Output { name: name.clone(), has_alias: true, operand });
+            }
+        }
+        core.is_incomplete |= core.outputs.is_empty();
+    }
+
+    /// Returns the name by which the query refers to a column without an alias, such as `"sum(amount)"`.
+    fn quoted_spelling(&self, expr: &Expr<'_>) -> Option<String> {
+        let compact = |text: &str| text.split_whitespace().collect::<String>().to_ascii_lowercase();
+        let spelling = compact(&expr.to_string());
+        let names =
+            self.tokens.iter().filter(|token| token.kind == TokenKind::QuotedName).map(|token| token.unquoted());
+        (self.depth > 1).then(|| names.into_iter().find(|name| compact(name) == spelling))?
+    }
+
+    /// Returns a `GROUP BY` or `PARTITION BY` clause.
+    pub(super) fn group_by(
+        &mut self,
+        keyword: &str,
+        terms: Option<&'a [Expr<'a>]>,
+        outputs: &[Output<'a>],
+    ) -> Result<String> {
+        let mut printed = Vec::new();
+        for term in terms.unwrap_or_default() {
+            let operand = self.expression(term)?;
+            let meant = at_position(term, outputs).map_or(&operand, |output| &output.operand);
+            printed.push(self.groupable(meant)?.filter(|_| !meant.sql.is_empty()).unwrap_or(operand.sql.clone()));
+        }
+        Ok(if printed.is_empty() { String::new() } else { format!(" {keyword} {}", printed.join(", ")) })
+    }
+
+    /// Returns an `ORDER BY` clause. Its terms may refer to `outputs`.
+    pub(super) fn order_by(
+        &mut self,
+        terms: &'a [SortedColumn<'a>],
+        outputs: &[Output<'a>],
+        needs_number: bool,
+    ) -> Result<String> {
+        let mut printed = Vec::new();
+        for term in terms {
+            let output = at_position(&term.expr, outputs)
+                .or_else(|| by_name(&term.expr, outputs).filter(|output| output.has_alias));
+            let sql = match output {
+                Some(output) => {
+                    let key = self.sortable(&output.operand, needs_number)?.filter(|_| !output.operand.sql.is_empty());
+                    key.unwrap_or_else(|| term.expr.to_string())
+                }
+                None => {
+                    let operand = self.expression(&term.expr)?;
+                    self.sortable(&operand, needs_number)?.unwrap_or(operand.sql)
+                }
+            };
+            printed.push(sql + &direction(term));
+        }
+        Ok(order_clause(&printed))
+    }
+
+    /// Returns the `ORDER BY` of a compound select. SQLite allows only its columns there, so a conversion needs another
+    /// select around it.
+    fn order_compound(
+        &mut self,
+        core: &mut Core<'a>,
+        terms: &'a [SortedColumn<'a>],
+        may_recurse: bool,
+        definitions: &mut Vec<String>,
+    ) -> Result<String> {
+        let (outputs, mut plain, mut keys) = (core.known_outputs(), Vec::new(), Vec::new());
+        let mut needs_keys = false;
+        for term in terms {
+            let (expr, collation) = match &term.expr {
+                Expr::Collate(expr, name) => (*expr, format!(" COLLATE {name}")),
+                expr => (expr, String::new()),
+            };
+            let is_same = |output: &&Output<'a>| output.operand.written == Some(expr);
+            let output =
+                at_position(expr, outputs).or_else(|| by_name(expr, outputs)).or_else(|| outputs.iter().find(is_same));
+            let Some(index) = output.and_then(|output| outputs.iter().position(|other| std::ptr::eq(other, output)))
+            else {
+                plain.push(Plain(term).to_string());
+                continue;
+            };
+            let column = Operand { sql: numbered_column(index), form: Form::Other, ..outputs[index].operand.clone() };
+            let key = self.sortable(&column, false)?.filter(|_| collation.is_empty());
+            needs_keys |= key.is_some();
+            plain.push(format!("{}{collation}{}", index + 1, direction(term)));
+            keys.push(format!("{}{collation}{}", key.unwrap_or(column.sql), direction(term)));
+        }
+        if !needs_keys || may_recurse || keys.len() < terms.len() {
+            return Ok(order_clause(&plain));
+        }
+        let (table, definition) = self.numbered_table(outputs.len(), &format!("({})", core.sql));
+        let named = |(index, output): (usize, &Output<'_>)| {
+            format!("{} AS {}", numbered_column(index), quote_name(&output.name))
+        };
+        core.sql =
+            format!("SELECT {} FROM {table}", outputs.iter().enumerate().map(named).collect::<Vec<_>>().join(", "));
+        definitions.push(definition);
+        Ok(order_clause(&keys))
+    }
+}
+
+fn merge_outputs<'a>(outputs: &mut [Output<'a>], others: &[Output<'a>]) {
+    for (output, other) in outputs.iter_mut().zip(others) {
+        (output.operand.typing, output.operand.form) = (output.operand.typing.or(&other.operand.typing), Form::Other);
+    }
+}
+
+/// Gives the columns the names that a common table expression lists.
+fn renamed<'a>(mut relation: Relation<'a>, table: &CommonTableExpr<'_>) -> Relation<'a> {
+    let Some(names) = table.columns else { return relation };
+    if relation.is_incomplete {
+        return Relation::unknown();
+    }
+    relation.columns.iter_mut().zip(names).for_each(|(column, name)| column.name = unquote(name.col_name.0));
+    Relation { sampled: Vec::new(), ..relation }
+}
+
+fn at_position<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
+    outputs.get(usize::try_from(term.is_integer()?).ok()?.checked_sub(1)?)
+}
+
+fn by_name<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
+    let Expr::Id(name) = term else { return None };
+    let name = unquote(name.0);
+    let named = || outputs.iter().filter(|output| output.name.eq_ignore_ascii_case(&name));
+    named().find(|output| output.has_alias).or_else(|| named().next())
+}
+
+fn direction(term: &SortedColumn<'_>) -> String {
+    optional(term.order.as_ref()) + &optional(term.nulls.as_ref())
+}
+
+fn order_clause(terms: &[String]) -> String {
+    if terms.is_empty() { String::new() } else { format!(" ORDER BY {}", terms.join(", ")) }
+}
