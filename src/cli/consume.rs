@@ -142,7 +142,11 @@ impl Args {
             return Ok(Exit::Partly);
         }
         if !unusable.is_empty() {
-            note!("hint: read a record without --field to see its fields and their values");
+            if query.fields.is_empty() {
+                note!("hint: read a record with -f json and without --key to see its key");
+            } else {
+                note!("hint: read a record without --field to see its fields and their values");
+            }
             return Ok(Exit::Partly);
         }
         if (decoder.has_schemas() || decoder.has_formats())
@@ -189,7 +193,7 @@ impl Args {
                 ends = Ends::find(&cluster, &all, until, config.isolation).await?;
             }
             let wanted = chosen.iter().map(|p| ((self.topic.clone(), *p), from)).collect();
-            Consumer::assign(cluster, config, wanted).await?
+            Consumer::assign(cluster, config, wanted).await.map_err(ends::offset_error)?
         };
         let mut printer = Printer {
             format: &self.format,

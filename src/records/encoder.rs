@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::format::{Base, msgpack};
 use crate::framing::{self, Frame, apicurio};
+use crate::json::clamp_numbers;
 use crate::{Format, LocalSchema};
 
 /// Encodes JSON with one schema.
@@ -76,7 +77,12 @@ impl Encoder {
 
     /// Encodes one JSON document.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, DataError> {
-        let value: Value = serde_json::from_slice(json).map_err(|error| {
+        let parsed = match serde_json::from_slice(json) {
+            // The payload is the text itself, so the parsed value is only validated.
+            Err(_) if self.schema.kind() == SchemaType::Json => serde_json::from_slice(&clamp_numbers(json)),
+            parsed => parsed,
+        };
+        let value: Value = parsed.map_err(|error| {
             DataError::new(format!("invalid JSON: {}", error.to_string().replace(" at line 1 column", " at column")))
         })?;
         let mut payload = self.prefix.clone();

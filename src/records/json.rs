@@ -119,6 +119,34 @@ pub fn contains_object(data: &[u8]) -> bool {
     data.split(|byte| *byte == b'{').skip(1).any(|rest| matches!(rest.trim_ascii_start(), [b'"' | b'\'' | b'\\', ..]))
 }
 
+/// Returns the texts in double quotes that a colon follows, as the names in a fragment of JSON are.
+pub fn member_names(data: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+    let pieces = || data.split(|byte| *byte == b'"');
+    let names = pieces().zip(pieces().skip(1)).filter(|(_, after)| after.trim_ascii_start().starts_with(b":"));
+    // In JSON that was in a string, backslashes precede the quotes.
+    names.map(|(name, _)| {
+        String::from_utf8_lossy(&name[..name.iter().rposition(|byte| *byte != b'\\').map_or(0, |at| at + 1)])
+    })
+}
+
+/// Returns a copy in which each number beyond the range of doubles is the nearest double.
+pub fn clamp_numbers(json: &[u8]) -> Vec<u8> {
+    let (mut out, mut rest, mut in_string) = (Vec::with_capacity(json.len()), json, false);
+    while let Some(first) = rest.first() {
+        let length = match first {
+            b'\\' => rest.len().min(2),
+            b'0'..=b'9' if !in_string => rest.iter().take_while(|byte| b"0123456789.eE+-".contains(byte)).count(),
+            _ => 1,
+        };
+        in_string ^= *first == b'"';
+        let (token, after) = rest.split_at(length);
+        let is_too_large = str::from_utf8(token).is_ok_and(|text| text.parse() == Ok(f64::INFINITY));
+        out.extend_from_slice(if is_too_large { b"1.7976931348623157e308" } else { token });
+        rest = after;
+    }
+    out
+}
+
 /// Returns whether data is not text. Binary formats are often valid UTF-8, but have control characters.
 pub fn is_binary(data: &[u8]) -> bool {
     data.iter().any(|byte| *byte < b' ' && !b"\t\n\r\x1b".contains(byte)) || str::from_utf8(data).is_err()

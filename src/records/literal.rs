@@ -1,5 +1,8 @@
 //! Compares what the user typed with a value, in the type of that value.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
@@ -33,6 +36,8 @@ pub struct Literal {
     local: Option<DateTime>,
     date: Option<Date>,
     time: Option<Time>,
+    /// The maximum recorded [`Comparison`], or 0 before the first.
+    best: Arc<AtomicU8>,
 }
 
 impl Literal {
@@ -49,6 +54,7 @@ impl Literal {
             local: civil.as_ref().and_then(|pieces| Some(pieces.date().to_datetime(pieces.time()?))),
             date: civil.filter(|pieces| pieces.time().is_none()).map(|pieces| pieces.date()),
             time: text.parse().ok().filter(|_| is_time),
+            best: Arc::default(),
         }
     }
 
@@ -59,6 +65,18 @@ impl Literal {
 
     pub(crate) const fn is_number(&self) -> bool {
         self.number.is_some()
+    }
+
+    /// Notes the result for one record of a search.
+    pub(crate) fn record(&self, comparison: Comparison) {
+        // A write for each record would make the threads of a search contend.
+        if self.best() < comparison as u8 {
+            self.best.fetch_max(comparison as u8, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn best(&self) -> u8 {
+        self.best.load(Ordering::Relaxed)
     }
 
     /// Compares with a value and, if it is an array, with its items.

@@ -12,7 +12,7 @@ use serde_json::Value;
 use self::patterns::{Patterns, Progress};
 use crate::Part;
 use crate::framing::{Frame, header_name};
-use crate::json::{Level, contains_object, document, is_binary, level, trim};
+use crate::json::{Level, contains_object, document, is_binary, level, member_names, trim};
 use crate::value::{MAX_EMBEDDING, TypedValue};
 
 /// The config with the fields to hide, separated by commas.
@@ -110,7 +110,10 @@ impl Mask {
             Some(json) if serde_json::from_str::<serde::de::IgnoredAny>(json).is_ok() => {
                 self.rewrite(text, &mut Tags::default(), progress, depth, embedding)
             }
-            _ => return contains_object(text).then(withheld),
+            _ => {
+                let has_fields = contains_object(text) || member_names(text).any(|name| self.patterns.may_hide(&name));
+                return (has_fields || is_printable_protobuf(text)).then(withheld);
+            }
         };
         rewritten.unwrap_or_else(|Unreadable| Some(withheld()))
     }
@@ -137,6 +140,24 @@ impl Mask {
 /// Returns whether one of Kafka's serializers for booleans and numbers may have written the data.
 const fn has_size_of_number(data: &[u8]) -> bool {
     matches!(data.len(), 1 | 2 | 4 | 8)
+}
+
+/// Returns whether text is a whole Protobuf message whose first field is a string or a message. Its tag is a line feed,
+/// whereas the other printable tags are letters and digits that start ordinary text.
+fn is_printable_protobuf(mut data: &[u8]) -> bool {
+    let starts_with_first_field = data.starts_with(b"\n");
+    while let (true, [tag, next, rest @ ..]) = (starts_with_first_field, data) {
+        let length = match tag & 7 {
+            0 => 0,
+            1 => 7,
+            2 => usize::from(*next),
+            5 => 3,
+            _ => return false,
+        };
+        let Some(after) = rest.get(length..) else { return false };
+        data = after;
+    }
+    starts_with_first_field && data.is_empty()
 }
 
 /// The JSON is invalid or too deep.
@@ -173,7 +194,11 @@ impl Writer<'_> {
                 self.out.push(']');
             }
             Level::Object(members) => {
-                let enter = if tag == Some(Tag::Wrapper) { Patterns::enter_branch } else { Patterns::enter_field };
+                let enter = match members.len() {
+                    _ if tag == Some(Tag::Wrapper) => Patterns::enter_branch,
+                    1 => Patterns::enter_only_member,
+                    _ => Patterns::enter_field,
+                };
                 self.out.push('{');
                 for (index, (name, member)) in members.into_iter().enumerate() {
                     self.out.extend((index > 0).then_some(','));
@@ -237,6 +262,32 @@ mod tests {
         );
         assert_eq!(masked(r#"{"card.number": 1}"#).unwrap(), r#"{"card.number":"[hidden]"}"#);
         assert_eq!((masked(r#"{"number": 1}"#), masked("plain text")), (None, None));
+    }
+
+    #[test]
+    fn an_object_with_one_member_may_be_the_wrapper_of_a_union() {
+        for json in [
+            r#"{"card":{"com.x.Debit":{"number":"hunter2"}}}"#,
+            r#"{"card":{"string":"{\"number\":\"hunter2\"}"}}"#,
+            r#"{"card":{"array":[{"Debit":{"number":{"string":"hunter2"},"cvc":1}}]}}"#,
+        ] {
+            assert!(masked(json).is_some_and(|json| json.contains(HIDDEN) && !json.contains("hunter2")), "{json}");
+        }
+        assert_eq!(masked(r#"{"card":{"id":1,"bank":{"number":2}}}"#), None);
+    }
+
+    #[test]
+    fn withholds_fragments_with_a_hidden_name_and_printable_protobuf() {
+        for text in [
+            r#""password":"hunter2"}"#,
+            r#"1, "number" : "hunter2"}}"#,
+            r#"{"log":"cut off: \"password\":\"hunter2\"}"}"#,
+            r#"\"password\":\"hunter2\"}"#,
+            "\n\thunter2!! 7",
+        ] {
+            assert!(masked(text).is_some_and(|text| text.contains(Mask::WITHHELD)), "{text}");
+        }
+        assert_eq!((masked(r#"Get "http://shop": timeout"#), masked("\nplain text")), (None, None));
     }
 
     #[test]

@@ -1,8 +1,6 @@
 //! The conditions of a record search.
 
 use std::cell::RefCell;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use logbus_schema::Tags;
 use logbus_wire::batch::Record;
@@ -107,9 +105,11 @@ impl Query {
             && (self.fields.is_empty() || value.is_some_and(|value| self.has_fields(decoder, &value, tags)))
     }
 
-    /// Describes each field condition that could not be compared with any of the values so far.
+    /// Describes each condition that could not be compared with any of the keys or values so far.
     pub fn unusable_fields(&self) -> Vec<String> {
-        self.fields.iter().filter_map(FieldCondition::problem).collect()
+        let key = self.key.iter().filter(|key| key.best() == Comparison::WrongType as u8);
+        let key = key.map(|key| format!("`{}` is not valid for the type of the keys", key.text()));
+        key.chain(self.fields.iter().filter_map(FieldCondition::problem)).collect()
     }
 
     fn has_fields(&self, decoder: &Decoder, value: &Content<'_>, tags: &Tags) -> bool {
@@ -147,7 +147,7 @@ impl Query {
             if best != Comparison::Equal && !is_json() && may_have_fields() {
                 return Err(UNREADABLE);
             }
-            field.record(best);
+            field.wanted.record(best);
             match best {
                 Comparison::Equal => {}
                 _ if is_masked && result != Ok(false) => result = Err(MASKED),
@@ -161,15 +161,19 @@ impl Query {
 /// Returns whether a key, or the key in a windowed one, equals the literal.
 fn is_key(decoder: &Decoder, wanted: &Literal, key: &Content<'_>, tags: &Tags) -> bool {
     let (data, text) = (key.bytes, wanted.text().as_bytes());
+    if key.encoding == Encoding::Plain {
+        wanted.record(Comparison::Different);
+    }
     match &key.encoding {
         Encoding::Decoded(info) => str::from_utf8(data).is_ok_and(|json| {
             let whole = TypedValue::new(json, tags);
-            let mut is_equal = wanted.compare(whole) == Comparison::Equal;
+            let mut best = wanted.compare(whole);
             if info.format().is_some_and(|format| format.window.is_some()) {
-                let compare = |(), inner| is_equal |= wanted.compare(whole.child(inner)) == Comparison::Equal;
+                let compare = |(), inner| best = best.max(wanted.compare(whole.child(inner)));
                 find_members(json, |name| (name == "key").then_some(()), compare);
             }
-            is_equal
+            wanted.record(best);
+            best == Comparison::Equal
         }),
         _ if data == text => true,
         Encoding::Undecodable(..) => false,
@@ -199,30 +203,21 @@ pub struct FieldCondition {
     name: String,
     path: FieldPath,
     wanted: Literal,
-    /// The maximum [`Comparison`] so far, or 0 before the first value.
-    best: Arc<AtomicU8>,
 }
 
 impl FieldCondition {
     fn new(name: &str, wanted: &str) -> Result<FieldCondition, String> {
         let path = FieldPath::parse(name).map_err(|cause| format!("invalid path `{name}`: {cause}"))?;
-        Ok(FieldCondition { name: name.to_owned(), path, wanted: Literal::new(wanted), best: Arc::default() })
-    }
-
-    fn record(&self, comparison: Comparison) {
-        // A write for each record would make the threads of a search contend.
-        if self.best.load(Ordering::Relaxed) < comparison as u8 {
-            self.best.fetch_max(comparison as u8, Ordering::Relaxed);
-        }
+        Ok(FieldCondition { name: name.to_owned(), path, wanted: Literal::new(wanted) })
     }
 
     fn was_compared(&self) -> bool {
-        self.best.load(Ordering::Relaxed) >= Comparison::Different as u8
+        self.wanted.best() >= Comparison::Different as u8
     }
 
     fn problem(&self) -> Option<String> {
         let (name, wanted) = (&self.name, self.wanted.text());
-        match self.best.load(Ordering::Relaxed) {
+        match self.wanted.best() {
             best if best == Comparison::Absent as u8 => {
                 Some(format!("none of the searched values has the field {name}"))
             }

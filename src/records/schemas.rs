@@ -106,11 +106,7 @@ impl Failures {
     fn optional<T>(&mut self, result: Result<T, RegistryError>) -> Result<Option<T>, String> {
         match result {
             Err(RegistryError::Refused { status: 501, .. }) => Ok(None),
-            Err(error)
-                if error.is_unavailable() || matches!(error, RegistryError::Refused { status: 408 | 429, .. }) =>
-            {
-                Err(self.record(error))
-            }
+            Err(error) if error.is_unavailable() => Err(self.record(error)),
             result => Ok(result.ok()),
         }
     }

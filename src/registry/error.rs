@@ -78,10 +78,10 @@ impl RegistryError {
         matches!(self, RegistryError::Refused { code: 40401..=40409, .. })
     }
 
-    /// Returns whether the registry did not respond, or could not reach its store.
+    /// Returns whether the registry did not respond, is overloaded, or could not reach its store.
     pub const fn is_unavailable(&self) -> bool {
         use RegistryError::{OutcomeUnknown, Refused, Unreachable};
-        matches!(self, Unreachable(_) | OutcomeUnknown { .. } | Refused { status: 500.., .. })
+        matches!(self, Unreachable(_) | OutcomeUnknown { .. } | Refused { status: 408 | 429 | 500.., .. })
     }
 
     /// Returns a hint on what the operator can do.

@@ -6,9 +6,9 @@ use std::ops::Range;
 use super::Until;
 use crate::error::{CliError, Exit};
 use crate::note;
-use logbus_client::{At, Cluster, Consumer, Isolation, OffsetAt, PartitionRecords};
-use logbus_model::TimestampMs;
-use logbus_ops::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT, hides_committed_records};
+use logbus_client::{At, ClientError, Cluster, Consumer, Isolation, OffsetAt, PartitionRecords};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_ops::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_WAIT, hides_committed_records};
 
 /// The ends of a read.
 #[derive(Default)]
@@ -27,7 +27,8 @@ impl Ends {
         if let Until::Offset(offset) = until {
             return Ok(Ends { offsets: all.iter().map(|at| (at.clone(), offset)).collect(), ..Ends::default() });
         }
-        let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?.require_all()?;
+        let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?;
+        let extents = extents.require_all().map_err(offset_error)?;
         let mut timed = BTreeMap::new();
         if let Until::Time(ms) = until {
             let wanted: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(TimestampMs(ms)))).collect();
@@ -84,8 +85,36 @@ impl Ends {
     }
 }
 
+/// Converts the error of an offset lookup. An offline partition is unreachable, and not a refusal.
+pub fn offset_error(error: ClientError) -> CliError {
+    match error {
+        ClientError::Refused {
+            subject,
+            code: code @ (ErrorCode::LeaderNotAvailable | ErrorCode::BrokerNotAvailable),
+            ..
+        } => CliError::failed(format!("{subject}: {}", Outage::reason(code)))
+            .with_exit(Exit::Unreachable)
+            .with_hint("`logbus health` shows the cause; --partitions reads the others"),
+        other => other.into(),
+    }
+}
+
 /// Prints an omission as a warning with a hint.
 pub fn warn(omission: &Omission) {
     note::warn(&[omission.fact()]);
     note!("hint: {}", omission.hint());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offline_partition_is_unreachable() {
+        let error = offset_error(ClientError::refused("cannot read u-1", ErrorCode::LeaderNotAvailable, None));
+        assert_eq!(
+            (error.to_string().as_str(), error.exit()),
+            ("cannot read u-1: it has no leader", Exit::Unreachable)
+        );
+    }
 }

@@ -277,7 +277,8 @@ impl Encoders {
     /// Returns whether the data is sent as the bytes that its line has kept.
     pub fn keeps_original(&self, part: Part, data: &Data<'_>) -> bool {
         let Data::Decoded(decoded) = data else { return false };
-        let gets_new_id = self.converts[part as usize] || self.is_explicit(part) && self.registry.is_some();
+        let has_id = self.registry.is_some() && !decoded.schema.format().is_ok_and(Format::is_bare);
+        let gets_new_id = self.converts[part as usize] || self.is_explicit(part) && has_id;
         decoded.unedited.is_some() && !gets_new_id && !self.replaces_format(part, decoded)
     }
 

@@ -48,6 +48,18 @@ impl Patterns {
         (!is_complete).then(|| merged(named, progress))
     }
 
+    /// Returns whether a field of this name is hidden at some path.
+    pub fn may_hide(&self, name: &str) -> bool {
+        let is_last =
+            |segment: &str| self.0.iter().filter_map(|globs| globs.last()).any(|glob| glob_matches(glob, segment));
+        segments(&name.to_lowercase()).any(is_last)
+    }
+
+    /// Enters the only member of an object, which may be a field or the branch of a union in Avro's JSON encoding.
+    pub fn enter_only_member(&self, progress: &Progress, name: &str) -> Option<Progress> {
+        self.enter_field(progress, name).map(|next| merged(next, progress))
+    }
+
     /// Returns the progress after one more name, and whether a pattern ends there.
     fn advance(&self, progress: &Progress, name: &str) -> (Progress, bool) {
         let (mut next, mut is_complete) = (Progress::new(), false);
