@@ -164,9 +164,11 @@ impl<'a> Session<'a> {
             None => self.engine.run(statement, &control, &mut printer),
         };
         *self.running.lock() = None;
+        let warned = std::mem::take(&mut printer.warned);
         let printed = printer.finish(result.is_ok());
         print_warnings(&self.engine.decoder);
-        let summary = result?;
+        let mut summary = result?;
+        summary.warnings.retain(|warning| !warned.contains(warning));
         printed?;
         Ok(self.report(&summary))
     }

@@ -18,7 +18,7 @@ use self::read::{Failure, Parsed, Reader};
 use self::warnings::Warnings;
 use crate::cache::Cache;
 use crate::schemas::{Schemas, TopicSchemas};
-use crate::{Format, FormatRules, Mask, Part, SchemaInfo, Source};
+use crate::{Encoder, Format, FormatRules, Mask, Part, SchemaInfo, Source};
 
 /// A schema from a file, and the Protobuf message in it.
 #[derive(Clone, Debug)]
@@ -145,6 +145,18 @@ impl Decoder {
         self.formats.iter().any(|rules| !rules.is_empty())
     }
 
+    /// Returns the format that was chosen or configured for a topic, which is `auto` if there is none.
+    #[doc(hidden)]
+    pub fn format(&self, topic: &str, part: Part) -> Format {
+        self.chosen[part as usize].unwrap_or_else(|| self.formats[part as usize].of(topic))
+    }
+
+    /// Returns an encoder for the schema from a file, if there is one.
+    #[doc(hidden)]
+    pub fn file_encoder(&self, part: Part) -> Option<Encoder> {
+        self.files[part as usize].clone().map(Encoder::bare)
+    }
+
     /// Returns the fields that are hidden.
     pub const fn mask(&self) -> &Mask {
         &self.mask
@@ -199,7 +211,13 @@ impl Decoder {
 
     /// Takes the causes of failures that have occurred for the first time since the last call.
     pub fn take_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut self.warnings.lock().unread)
+        self.warnings.lock().take()
+    }
+
+    /// Withdraws the warnings about keys or values that have not been taken.
+    #[doc(hidden)]
+    pub fn withdraw_warnings(&self, part: Part) {
+        self.warnings.lock().withdraw(part);
     }
 
     /// Decodes a key or a value. The result borrows from `data` or from `buffer`.

@@ -10,6 +10,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use logbus_offline::dump::CoordinatorTopic;
+use logbus_schema::DataType;
 
 pub use self::rules::{FORMAT_CONFIGS, FormatRules};
 use self::scalar::Scalar;
@@ -130,6 +131,15 @@ impl Format {
     /// Returns whether the JSON is always a string, which people read and type without quotes.
     pub const fn is_string(self) -> bool {
         self.window.is_none() && matches!(self.base, Base::Text | Base::Scalar(Scalar::Hex | Scalar::Uuid))
+    }
+
+    /// Returns the type of the data, if that is a number.
+    pub const fn number_type(self) -> Option<DataType> {
+        match (self.window, self.base) {
+            (None, Base::Scalar(Scalar::Short | Scalar::Integer | Scalar::Long)) => Some(DataType::Long),
+            (None, Base::Scalar(Scalar::Float | Scalar::Double)) => Some(DataType::Double),
+            _ => None,
+        }
     }
 
     /// Returns whether a schema, if there is one, describes the whole JSON.

@@ -2,7 +2,7 @@
 
 use crate::table_ref::View;
 use crate::tokens::quote_name;
-use crate::{Format, TopicSchema};
+use crate::{Format, TopicSchema, time};
 use logbus_records::Part;
 use logbus_schema::DataType;
 
@@ -116,11 +116,20 @@ pub struct Column {
     pub name: String,
     pub kind: ColumnType,
     pub source: Source,
+    /// Whether it has times as text, which SQLite must compare as instants.
+    pub has_times: bool,
 }
 
 impl Column {
     pub fn untyped(name: String, source: Source) -> Column {
-        Column { name, kind: ColumnType::Any, source }
+        Column { name, kind: ColumnType::Any, source, has_times: false }
+    }
+
+    /// Returns the definition in `CREATE TABLE`.
+    pub fn define(&self, is_hidden: bool) -> String {
+        let hidden = if is_hidden { " HIDDEN" } else { "" };
+        let collation = if self.has_times { format!(" COLLATE {}", time::COLLATION) } else { String::new() };
+        format!("{}{hidden}{collation}", self.kind.define(&self.name))
     }
 
     /// Returns the name under which a named query stores the type. Such a name must keep its meaning.
@@ -167,18 +176,19 @@ pub fn of(schema: &TopicSchema, view: &View) -> Vec<Column> {
             ("window_end", ColumnType::Timestamp, Source::WindowEnd),
         ]),
     }
-    let mut columns: Vec<Column> =
-        fixed.into_iter().map(|(name, kind, source)| Column { name: name.to_owned(), kind, source }).collect();
+    let mut columns: Vec<Column> = fixed
+        .into_iter()
+        .map(|(name, kind, source)| Column { kind, ..Column::untyped(name.to_owned(), source) })
+        .collect();
     for field in schema.fields.iter().filter(|field| !field.name.contains('\0')) {
         let mut name = field.name.clone();
         while name.is_empty() || columns.iter().any(|column| column.name.eq_ignore_ascii_case(&name)) {
             name.insert_str(0, "value_");
         }
-        columns.push(Column {
-            name,
-            kind: ColumnType::of(&field.data_type),
-            source: Source::Field(field.name.clone()),
-        });
+        let kind = ColumnType::of(&field.data_type);
+        let has_times =
+            !kind.is_numeric() && schema.types.value.member(&field.name).is_some_and(|found| found.kind.is_time_text());
+        columns.push(Column { name, kind, source: Source::Field(field.name.clone()), has_times });
     }
     columns
 }

@@ -14,6 +14,7 @@ mod poller;
 mod record;
 mod shape;
 mod start;
+mod target;
 mod windows;
 
 use std::ops::ControlFlow;

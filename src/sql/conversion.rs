@@ -15,8 +15,11 @@ use crate::{Result, SqlError, Value, number, time};
 const MAX_QUOTED_CHARS: usize = 40;
 /// The most digits that a program prints for a double.
 const MAX_DOUBLE_DIGITS: usize = 17;
+/// The digits of the milliseconds from 2001 to 2286. Other text may be a year, a date without dashes, or seconds.
+const MILLISECOND_DIGITS: usize = 13;
 /// The last Julian day that SQLite's date functions accept.
 const MAX_JULIAN_DAY: f64 = 5_373_484.5;
+const NAME_FORMAT: &str = "if it is a binary number, name its format with --key-format or --value-format";
 
 /// A conversion. NULL always stays NULL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,13 +38,25 @@ pub enum Conversion {
     Time,
     /// To whole milliseconds.
     Milliseconds,
+    /// Like `Milliseconds`, with a warning for a date, whose differences are expected in days.
+    Difference,
     /// Like `Time`, but other text stays unchanged.
     TimeOrText,
     /// To text.
     Text,
+    /// Like `Text`, for a test of equality with digits. It warns of what may be a binary number.
+    Digits,
+    /// Like `Text`, and a time gets its [`time::canonical`] text.
+    TimeText,
+    /// Like `TimeText`, for a test of equality with a time. It warns of a number.
+    EqualTime,
+    /// Like `TimeText`, for a sort. It warns of anything else.
+    SortedTime,
+    /// Like `SortedTime`, for `<` and `>`. It refuses a number, and turns a word into NULL.
+    ComparedTime,
     /// To a number, only if the text is how that number is printed.
     Group,
-    /// Fails if the values with this label include both numbers and text.
+    /// Fails if the values with this label include both numbers and text. Times become canonical.
     Uniform,
     /// Prepares a numeric column for a join with another: SQLite itself converts the text that it can.
     JoinedWithNumber,
@@ -51,6 +66,8 @@ pub enum Conversion {
     TextInJoin,
     /// Checks the operand of a cast to INTEGER.
     Cast,
+    /// Reads the names of NaN and the infinities, which a cast would turn into 0.
+    CastToReal,
     /// Checks the argument of a date function.
     JulianDay,
 }
@@ -65,7 +82,7 @@ pub struct ConversionState {
 
 impl Conversion {
     /// The conversions by their number in SQL.
-    pub const ALL: [Conversion; 16] = {
+    pub const ALL: [Conversion; 23] = {
         use Conversion::*;
         [
             Number,
@@ -75,14 +92,21 @@ impl Conversion {
             IntegerArithmetic,
             Time,
             Milliseconds,
+            Difference,
             TimeOrText,
             Text,
+            Digits,
+            TimeText,
+            EqualTime,
+            SortedTime,
+            ComparedTime,
             Group,
             Uniform,
             JoinedWithNumber,
             JoinedWithText,
             TextInJoin,
             Cast,
+            CastToReal,
             JulianDay,
         ]
     };
@@ -98,9 +122,15 @@ impl Conversion {
         let site = Site { conversion: self, value, label, execution };
         match (self, value) {
             (_, Value::Null) => Ok(None),
-            (Text, _) => Ok(number::text(value).map(|text| Value::Text(text.into()))),
-            (Uniform, _) => site.check_uniform().map(|()| None),
-            (Milliseconds, Value::Real(ms)) => Ok(Some(Value::Integer(*ms as i64))),
+            (Text, _) => Ok(as_text(value)),
+            (Digits, _) => Ok(site.of_digits()),
+            (TimeText | EqualTime | SortedTime | ComparedTime, _) => {
+                canonical_time(value).map_or_else(|| site.of_no_time(), |time| Ok(Some(time)))
+            }
+            (Uniform, _) => site.check_uniform().map(|()| canonical_time(value)),
+            (Cast | CastToReal, Value::Text(text)) if is_not_finite(text) => Ok(text.parse().ok().map(Value::Real)),
+            (CastToReal, _) => Ok(None),
+            (Milliseconds | Difference, Value::Real(ms)) => Ok(Some(Value::Integer(*ms as i64))),
             (JulianDay, Value::Integer(day)) if *day as f64 > MAX_JULIAN_DAY => Err(site.fail(
                 "but a date function reads a number as a Julian day",
                 "write iso_time({}) for milliseconds, or add the modifier 'unixepoch' for seconds",
@@ -113,6 +143,20 @@ impl Conversion {
     }
 }
 
+fn as_text(value: &Value<'_>) -> Option<Value<'static>> {
+    number::text(value).map(|text| Value::Text(text.into()))
+}
+
+fn canonical_time(value: &Value<'_>) -> Option<Value<'static>> {
+    let Value::Text(text) = value else { return None };
+    time::parse(text).map(|time| Value::Text(time::canonical(time).into()))
+}
+
+/// JSON has no such numbers, so they are decoded to strings. SQLite turns NaN into NULL.
+fn is_not_finite(text: &str) -> bool {
+    matches!(text, "NaN" | "Infinity" | "-Infinity")
+}
+
 /// One application of a conversion.
 struct Site<'a, 'l> {
     conversion: Conversion,
@@ -122,13 +166,53 @@ struct Site<'a, 'l> {
 }
 
 impl Site<'_, '_> {
+    fn of_digits(&self) -> Option<Value<'static>> {
+        let binary = match self.value {
+            Value::Text(text) if text.contains(|c: char| c < ' ' && !c.is_whitespace()) => text.as_bytes(),
+            Value::Blob(bytes) => bytes,
+            _ => &[],
+        };
+        if matches!(binary.len(), 2 | 4 | 8) {
+            self.warn("which equals no digits", NAME_FORMAT);
+        }
+        as_text(self.value)
+    }
+
+    /// Handles a value that is compared with times as text, and is none.
+    fn of_no_time(&self) -> Result<Option<Value<'static>>> {
+        use Conversion::*;
+        const AS_TIME: &str = "write iso_time({}) if it is milliseconds";
+        const AS_TEXT: &str = "remove it with nullif, or write {} COLLATE BINARY to compare characters";
+        let is_number = !matches!(self.value, Value::Text(_) | Value::Blob(_));
+        // Text such as '2026-11' or '2026-11-22/a' has its place among the times.
+        let starts_with_year = matches!(self.value, Value::Text(text)
+            if text.len() >= 4 && text.bytes().take(4).all(|byte| byte.is_ascii_digit())
+                && matches!(text.as_bytes().get(4), None | Some(b'-')));
+        match self.conversion {
+            ComparedTime if is_number => return Err(self.fail("but is compared with a time as text", AS_TIME)),
+            EqualTime if is_number => self.warn("which equals no time as text", AS_TIME),
+            ComparedTime if !starts_with_year => {
+                self.warn("which is not a time, so the comparison is NULL", AS_TEXT);
+                return Ok(Some(Value::Null));
+            }
+            ComparedTime | SortedTime => self.warn("which is not a time, and is ordered as text", AS_TEXT),
+            _ => {}
+        }
+        Ok(as_text(self.value))
+    }
+
     fn of_text(&self, text: &str) -> Result<Option<Value<'static>>> {
         use Conversion::*;
         let is_text = matches!(self.value, Value::Text(_));
-        if let Some(time) =
-            matches!(self.conversion, Time | TimeOrText | Milliseconds).then(|| time::parse(text)).flatten()
+        if let Some(time) = matches!(self.conversion, Time | TimeOrText | Milliseconds | Difference)
+            .then(|| time::parse(text))
+            .flatten()
         {
-            let is_whole = self.conversion == Milliseconds;
+            if self.conversion == Difference && text.len() == "2026-11-22".len() {
+                let hint = "write julianday({}) on both sides for days, or epoch_ms({}) for milliseconds";
+                self.warn("and a difference of dates is in milliseconds", hint);
+            }
+            let is_whole = matches!(self.conversion, Milliseconds | Difference);
             return Ok(Some(if is_whole { Value::Integer(time.as_millisecond()) } else { time::milliseconds(time) }));
         }
         let Some(number) = number::parse(text) else {
@@ -136,13 +220,19 @@ impl Site<'_, '_> {
                 (Group | TimeOrText | JoinedWithNumber | Cast, _) => Ok(None),
                 (Boolean, _) if text.eq_ignore_ascii_case("true") => Ok(Some(Value::Integer(1))),
                 (Boolean, _) if text.eq_ignore_ascii_case("false") => Ok(Some(Value::Integer(0))),
-                // JSON has no such numbers, so they are decoded to strings. SQLite turns NaN into NULL.
-                (Number | NumberOrText | Arithmetic | IntegerArithmetic, "NaN" | "Infinity" | "-Infinity") => {
+                (Number | NumberOrText | Arithmetic | IntegerArithmetic, _) if is_not_finite(text) => {
                     Ok(text.parse().ok().map(Value::Real))
                 }
                 _ => self.of_other(),
             };
         };
+        let whole_digits = text.trim_ascii().bytes().take_while(u8::is_ascii_digit).count();
+        if self.conversion == Time && is_text && whole_digits != MILLISECOND_DIGITS && number != Value::Integer(0) {
+            return Err(self.fail(
+                "which is neither a time in ISO 8601 nor 13 digits of milliseconds",
+                "write a date as '2026-11-22', or to_number({}) for milliseconds and to_number({}) * 1000 for seconds",
+            ));
+        }
         let Value::Exact(digits) = &number else {
             return Ok(match self.conversion {
                 TimeOrText | JoinedWithNumber | JoinedWithText | TextInJoin | Cast if is_text => None,
@@ -155,7 +245,7 @@ impl Site<'_, '_> {
                 "which does not fit in a 64-bit integer",
                 "write CAST({} AS REAL) to round it, or CAST({} AS TEXT) for its digits",
             )),
-            Arithmetic | IntegerArithmetic | Time | Milliseconds => {
+            Arithmetic | IntegerArithmetic | Time | Milliseconds | Difference => {
                 if digits.trim_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit).count() > MAX_DOUBLE_DIGITS {
                     self.warn(
                         "and was rounded to 15 digits for arithmetic",
@@ -180,10 +270,14 @@ impl Site<'_, '_> {
             Value::Text(text) if !text.contains(char::is_control) => {
                 "write to_number({}), which is NULL for other text, or compare with text"
             }
-            _ => "if it is a binary number, name its format with --key-format or --value-format",
+            _ => NAME_FORMAT,
         };
         match self.conversion {
-            Time | Milliseconds => Err(self.fail(
+            Time | Milliseconds | Difference if (self.label)().starts_with('\'') => Err(self.fail(
+                "but is used as a time",
+                "write a whole date or time, such as '2026-11-01' or '2026-11-01 14:00', or ago('1h')",
+            )),
+            Time | Milliseconds | Difference => Err(self.fail(
                 "but is used as a time",
                 "write epoch_ms({}), which is NULL for other text; a time is ISO 8601, milliseconds or ago('1h')",
             )),

@@ -185,7 +185,7 @@ pub struct Copy<'a> {
 impl<'a> Copy<'a> {
     /// Creates the table, and the view that takes the topic's place. `filter` is the view's condition.
     pub fn create(database: &'a Database, table: &'a TopicTable, used: ColumnSet, filter: &str) -> Result<Copy<'a>> {
-        let definitions: Vec<String> = table.columns.iter().map(|column| column.kind.define(&column.name)).collect();
+        let definitions: Vec<String> = table.columns.iter().map(|column| column.define(false)).collect();
         let (rows, view, visible) = (rows_table(table), quote_name(&table.name), table.visible_columns());
         let layout = Layout {
             rows: rows.clone(),

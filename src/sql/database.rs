@@ -10,7 +10,6 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, Statement, params_from_iter};
 
-use crate::columns::Source;
 use crate::error::sqlite_message;
 use crate::execution::{Execution, MAX_VALUE_BYTES};
 use crate::snapshot::{Snapshot, find_topic, require_topic};
@@ -23,6 +22,7 @@ use crate::{
     ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, hidden_fields, memory, registry_outage,
     slow_functions, typing, value_type, vtab,
 };
+use logbus_records::Part;
 
 /// Number of SQLite instructions between checks for cancellation.
 const CHECK_INSTRUCTIONS: i32 = 1_000;
@@ -97,14 +97,16 @@ impl Database {
         let (tokens, mut warnings) = (tokenize(sql), BTreeSet::new());
         for table in &self.tables {
             let used = table.used();
-            let reads_values =
-                table.columns_in(used).any(|(_, column)| matches!(column.source, Source::Value | Source::Field(_)));
-            if let Some(error) = table.schema.registry_error.clone().filter(|_| reads_values) {
+            if let Some(error) = table.schema.registry_error.clone().filter(|_| table.reads(Part::Value)) {
                 registry_outage::report(&self.execution, error)?;
             }
             warnings.extend(hidden_fields::warnings(&table.snapshot.topic, &table.columns, used, &tokens));
         }
         self.execution.update(|tally| tally.notes.extend(warnings));
+        // The sample has decoded keys, whether or not the statement needs them.
+        if !self.tables.iter().any(|table| table.reads(Part::Key)) {
+            self.execution.engine.decoder.withdraw_warnings(Part::Key);
+        }
         Ok(())
     }
 

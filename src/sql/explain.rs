@@ -64,6 +64,13 @@ pub fn explain(database: &Database) -> Result<Listing> {
 /// Lists the columns of a query that selects everything from one table.
 pub fn describe(database: &Database) -> Listing {
     let mut listing = Listing::new(&["column", "type", "source"].map(|name| (name, ColumnType::Text)));
+    for snapshot in database.tables.iter().map(|table| &table.snapshot) {
+        if let Some((partition, reason)) = snapshot.unavailable().next() {
+            let note =
+                format!("fields may be missing, because {}-{partition} was not sampled: {reason}", snapshot.topic);
+            database.execution.update(|tally| tally.notes.push(note));
+        }
+    }
     for ResultColumn { name, kind } in database.columns.clone() {
         let source = database.tables.first().and_then(|table| {
             Some(match &table.columns.iter().find(|column| column.name == name)?.source {

@@ -14,7 +14,7 @@ use rusqlite::types::{Value as SqliteValue, ValueRef};
 use crate::copies::layout::{LOOKUP_KEY, lookup_key};
 use crate::execution::Execution;
 use crate::json::{self, NotJson, Step};
-use crate::{Value, number};
+use crate::{Value, number, time};
 use logbus_ops::times::rfc3339;
 
 /// The subtype by which SQLite's JSON functions recognize JSON text.
@@ -45,6 +45,7 @@ pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite
     )?;
     connection.create_scalar_function(LOOKUP_KEY, 1, flags, |context| Ok(lookup_key(context.get_raw(0))))?;
     typed::register(connection, flags, execution)?;
+    connection.create_collation(time::COLLATION, time::compare)?;
     connection.create_scalar_function("to_number", 1, flags, |context| {
         Ok(SqliteValue::from(match Value::from(context.get_raw(0)) {
             Value::Text(text) => number::parse(&text).unwrap_or(Value::Null),

@@ -91,6 +91,8 @@ impl<'a> Value<'a> {
                 serde_json::to_writer(out, &(*number == 1))
             }
             Value::Integer(number) => serde_json::to_writer(out, number),
+            Value::Real(f64::INFINITY) => serde_json::to_writer(out, "Infinity"),
+            Value::Real(f64::NEG_INFINITY) => serde_json::to_writer(out, "-Infinity"),
             Value::Real(number) => serde_json::to_writer(out, number),
             Value::Exact(digits) => return out.extend(digits.bytes()),
             Value::Text(text) if kind != ColumnType::Text && json::is_container(text) => {

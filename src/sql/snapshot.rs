@@ -35,6 +35,11 @@ impl Snapshot {
         self.extents.known().map(|(at, extent)| (at.clone(), extent.readable()))
     }
 
+    /// Returns the other partitions, each with the reason.
+    pub fn unavailable(&self) -> impl Iterator<Item = (i32, &'static str)> {
+        self.extents.iter().filter_map(|((_, partition), extent)| Some((*partition, unavailable_reason(extent.err()?))))
+    }
+
     /// Returns the number of offsets, which estimates the number of records.
     pub fn size(&self) -> i64 {
         self.extents.known().map(|(_, extent)| extent.readable()).map(|range| range.end - range.start).sum()

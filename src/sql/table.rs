@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::bounds::{Bounds, Comparison};
 use crate::checks::Checks;
-use crate::columns::{self, Column, ColumnSet};
+use crate::columns::{self, Column, ColumnSet, Source};
 use crate::execution::Execution;
 use crate::snapshot::Snapshot;
 use crate::stored_columns::StoredColumns;
@@ -18,6 +18,7 @@ use crate::tokens::quote_name;
 use crate::{Result, SqlError, TopicSchema, registry_outage};
 use logbus_client::At;
 use logbus_ops::fetch::Chunk;
+use logbus_records::Part;
 
 /// A topic as a table.
 pub struct TopicTable {
@@ -112,6 +113,14 @@ impl TopicTable {
     /// Returns the columns that any scan uses.
     pub fn used(&self) -> ColumnSet {
         ColumnSet(self.scans.lock().iter().fold(0, |used, scan| used | scan.used.0))
+    }
+
+    /// Returns whether any scan decodes the keys or the values.
+    pub fn reads(&self, part: Part) -> bool {
+        self.columns_in(self.used()).any(|(_, column)| match part {
+            Part::Key => column.source == Source::Key,
+            Part::Value => matches!(column.source, Source::Value | Source::Field(_)),
+        })
     }
 
     /// Returns the columns in a set, with their indexes.

@@ -1,8 +1,48 @@
 //! Reads times in ISO 8601.
 
+use std::cmp::Ordering;
+
 use jiff::Timestamp;
 
 use crate::Value;
+
+/// The name of [`compare`] as a collation. Unlike a conversion, it keeps each value's spelling and can have an index.
+pub const COLLATION: &str = "logbus_time";
+
+/// Compares times as instants, and other text by its characters.
+pub fn compare(left: &str, right: &str) -> Ordering {
+    // A join makes many comparisons for each row, and most need no parsing.
+    if let (Some(one), Some(other)) = (utc_minute(left), utc_minute(right))
+        && one != other
+    {
+        return one.cmp(other);
+    }
+    match (left != right).then(|| (parse(left), parse(right))) {
+        None => Ordering::Equal,
+        Some((Some(one), Some(other))) => one.cmp(&other),
+        Some((one, other)) => {
+            let (one, other) = (one.map(canonical), other.map(canonical));
+            one.as_deref().unwrap_or(left).cmp(other.as_deref().unwrap_or(right))
+        }
+    }
+}
+
+/// Returns the text up to the minute, if it has the form `2026-11-22T14:00…Z`.
+fn utc_minute(text: &str) -> Option<&[u8]> {
+    let minute = text.as_bytes().get(..16).filter(|_| text.ends_with('Z'))?;
+    matches!(
+        minute,
+        [_, _, _, _, b'-', _, _, b'-', _, _, b'T', b'0'..=b'9', b'0'..=b'9', b':', b'0'..=b'9', b'0'..=b'9']
+    )
+    .then_some(minute)
+}
+
+/// Returns the shortest text of a time in UTC. Such texts sort like the times, also among prefixes such as `2026-11`.
+pub fn canonical(time: Timestamp) -> String {
+    let mut text = time.to_string();
+    text.truncate(text.strip_suffix("T00:00:00Z").map_or(text.len() - 1, str::len));
+    text
+}
 
 /// Parses a date, or a date and a time. It is in UTC unless it has an offset.
 pub fn parse(text: &str) -> Option<Timestamp> {
@@ -33,6 +73,22 @@ pub fn milliseconds(time: Timestamp) -> Value<'static> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_and_other_text_have_one_order() {
+        let times = ["2026-01-01", "2026-01-01T02:00+01:00", "2026-01-01 01:00:00.05", "2026-01-01T01:00:00.500Z"];
+        let sorted = [&["", "2026"], &times[..], &["2026-01-01T01:01:00Z", "2026-02", "n/a"]].concat();
+        let key = |text| parse(text).map_or(text.to_owned(), canonical);
+        for (index, left) in sorted.iter().enumerate() {
+            for (other, right) in sorted.iter().enumerate() {
+                assert_eq!(
+                    [compare(left, right), key(left).cmp(&key(right))],
+                    [index.cmp(&other); 2],
+                    "{left} {right}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn common_spellings_give_the_same_instant() {

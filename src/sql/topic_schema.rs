@@ -98,11 +98,15 @@ impl TopicSchema {
             }
         }
         let mut schemas = values.schemas(decoder, topic);
+        let mut key_schemas = keys.schemas(decoder, topic);
         if values.count == 0 {
-            schemas.extend(declared_schema(execution, topic)?);
+            schemas.extend(declared_schema(execution, topic, Part::Value)?);
+            if keys.count == 0 {
+                key_schemas.extend(declared_schema(execution, topic, Part::Key)?);
+            }
         }
-        let key_schemas = keys.schemas(decoder, topic);
-        let ((key_type, key_number), (value_type, value_number)) = (keys.types(&key_schemas), values.types(&schemas));
+        let (key_type, key_number) = keys.types(decoder.format(topic, Part::Key), &key_schemas);
+        let (value_type, value_number) = values.types(decoder.format(topic, Part::Value), &schemas);
         let headers = ValueType::map_of(Kind::Text);
         let types = PartTypes { key: key_type, value: value_type, headers, numbers: [key_number, value_number] };
         let declared: Vec<DataType> = schemas.iter().filter_map(Format::data_type).collect();
@@ -140,13 +144,16 @@ fn for_each_record(execution: &Execution, chunks: &[Chunk], visit: &mut dyn FnMu
     Ok(())
 }
 
-/// Returns the schema that the values of an empty topic will have.
-fn declared_schema(execution: &Execution, topic: &str) -> Result<Option<Format>> {
-    if let Some((schema, message)) = execution.engine.decoder.file_schema(Part::Value) {
+/// Returns the schema that the keys or values of an empty topic will have.
+fn declared_schema(execution: &Execution, topic: &str, part: Part) -> Result<Option<Format>> {
+    if !execution.engine.decoder.format(topic, part).has_type_of_schema() {
+        return Ok(None);
+    }
+    if let Some((schema, message)) = execution.engine.decoder.file_schema(part) {
         return Ok(Some(Format::Schema { schema, message, has_id: false }));
     }
     let Some(registry) = &execution.engine.registry else { return Ok(None) };
-    let Some(latest) = execution.wait(registry.latest(&Part::Value.subject(topic)))?? else { return Ok(None) };
+    let Some(latest) = execution.wait(registry.latest(&part.subject(topic)))?? else { return Ok(None) };
     let schema = Arc::new(execution.wait(registry.parse(&latest.definition))??);
     Ok(Some(Format::Schema { schema, message: vec![0], has_id: true }))
 }
@@ -225,7 +232,10 @@ impl Sample {
     }
 
     /// Returns the type of the decoded values, and their number type if they are all numbers.
-    fn types(&self, schemas: &[Format]) -> (ValueType, Option<DataType>) {
+    fn types(&self, named: logbus_records::Format, schemas: &[Format]) -> (ValueType, Option<DataType>) {
+        if let Some(number) = named.number_type() {
+            return (ValueType::of(Kind::Number), Some(number));
+        }
         let (mut value_type, samples) = (ValueType::default(), self.objects.iter().chain(&self.scalars));
         // The sample knows more than a JSON schema, such as which strings are times.
         let is_sampled = |format: &&Format| {

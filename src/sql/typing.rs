@@ -4,8 +4,10 @@
 //! [`Conversion`], which wraps every operand whose type depends on the records. The records thus decide whether the
 //! query succeeds, but not what it means. SQLite has already accepted the query, so nothing here validates it.
 
+mod arithmetic;
 mod calls;
 mod comparison;
+mod compound;
 mod expression;
 mod from;
 mod operand;
@@ -79,7 +81,9 @@ struct Typer<'a> {
     scopes: Vec<Scope<'a>>,
     /// The common table expressions in scope, innermost last.
     common_tables: Vec<(String, Relation<'a>)>,
-    /// The conversions that joins need where their columns are computed.
+    /// The indexes of those that a `FROM` clause has named.
+    used_common_tables: BTreeSet<usize>,
+    /// The conversions that joins need where their columns are computed. `TimeText` stands for the collation of times.
     at_origins: BTreeMap<Origin, BTreeSet<Conversion>>,
     /// Whether a window may have a frame of values, which needs numbers and not sort keys.
     has_range_frame: bool,
@@ -99,6 +103,7 @@ impl<'a> Typer<'a> {
             execution,
             scopes: Vec::new(),
             common_tables: Vec::new(),
+            used_common_tables: BTreeSet::new(),
             at_origins: BTreeMap::new(),
             depth: 0,
             last_id: 0,

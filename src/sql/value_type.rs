@@ -24,6 +24,8 @@ pub enum Kind {
     Instant,
     /// Text that spells a date or a time in ISO 8601.
     IsoText,
+    /// Such text, and other text such as `n/a`.
+    SomeTimes,
     /// Text that spells a number.
     Digits,
     Text,
@@ -49,20 +51,26 @@ impl Kind {
 
     /// Returns whether such values are text that may mean no more than its characters.
     pub const fn is_text(self) -> bool {
-        matches!(self, Kind::IsoText | Kind::Digits | Kind::Text | Kind::Json)
+        matches!(self, Kind::IsoText | Kind::SomeTimes | Kind::Digits | Kind::Text | Kind::Json)
+    }
+
+    /// Returns whether such values include times as text.
+    pub const fn is_time_text(self) -> bool {
+        matches!(self, Kind::Instant | Kind::IsoText | Kind::SomeTimes)
     }
 
     /// Returns the kind that covers both.
     #[must_use]
     pub fn or(self, other: Kind) -> Kind {
-        use Kind::{Any, Boolean, Decimal, Digits, Instant, IsoText, Null, Number, Text, Time};
+        use Kind::{Any, Boolean, Decimal, Digits, Instant, IsoText, Null, Number, SomeTimes, Text, Time};
         match (self.min(other), self.max(other)) {
             (Null, kind) => kind,
             (low, high) if low == high => low,
-            (Boolean, Number) | (Number, Decimal | Digits) => Number,
+            (Boolean, Number) | (Number, Digits) => Number,
             (Number, Time) | (Time, Instant | IsoText) => Time,
-            (Decimal, Digits) => Decimal,
+            (Number, Decimal) | (Decimal, Digits) => Decimal,
             (Instant, IsoText) => Instant,
+            (low, high) if low.is_time_text() && high.is_text() => SomeTimes,
             (low, high) if low.is_text() && high.is_text() => Text,
             _ => Any,
         }
@@ -79,9 +87,13 @@ pub struct ValueType {
 }
 
 impl ValueType {
+    pub fn of(kind: Kind) -> ValueType {
+        ValueType { kind, ..ValueType::default() }
+    }
+
     /// Returns the type of a map with values of one kind.
     pub fn map_of(kind: Kind) -> ValueType {
-        let items = Some(Box::new(ValueType { kind, ..ValueType::default() }));
+        let items = Some(Box::new(ValueType::of(kind)));
         ValueType { kind: Kind::Json, items, ..ValueType::default() }
     }
 

@@ -40,7 +40,7 @@ pub fn parse_plan_line(line: &str) -> Option<(usize, usize)> {
 
 /// Returns the statement that declares a virtual table's columns.
 pub fn declaration(columns: &[Column]) -> String {
-    let define = |column: &Column| column.kind.define(&column.name) + if column.is_hidden() { " HIDDEN" } else { "" };
+    let define = |column: &Column| column.define(column.is_hidden());
     format!("CREATE TABLE x({})", columns.iter().map(define).collect::<Vec<_>>().join(", "))
 }
 

@@ -1,5 +1,6 @@
 //! Prints the rows of a statement as they arrive, in any output format.
 
+use std::collections::VecDeque;
 use std::io::{self, IsTerminal as _};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ const BLOCK_ROWS: usize = 1_000;
 const BLOCK_BYTES: usize = 256 << 10;
 /// Maximum width of a cell on a terminal, except with `-o wide`.
 const MAX_CELL_CHARS: usize = 60;
+const MAX_REMEMBERED_WARNINGS: usize = 100;
 const PROGRESS_DELAY: Duration = Duration::from_millis(300);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -65,6 +67,8 @@ pub struct Printer {
     has_rows: bool,
     progress: Option<ProgressBar>,
     failure: Option<CliError>,
+    /// The last warnings of a continuous query, which its summary has again.
+    pub warned: VecDeque<String>,
 }
 
 impl Printer {
@@ -81,6 +85,7 @@ impl Printer {
             has_rows: false,
             progress: None,
             failure: None,
+            warned: VecDeque::new(),
         }
     }
 
@@ -258,6 +263,8 @@ impl RowSink for Printer {
 
     fn warn(&mut self, message: &str) {
         self.warning_sink()(message);
+        self.warned.truncate(MAX_REMEMBERED_WARNINGS - 1);
+        self.warned.push_front(message.to_owned());
     }
 
     fn warning_sink(&self) -> logbus_sql::WarningSink {

@@ -10,7 +10,8 @@ const MAX_WARNINGS: usize = 10;
 #[derive(Default)]
 pub struct Warnings {
     causes: BTreeSet<String>,
-    pub unread: Vec<String>,
+    /// The warnings that have not been taken, each with its part and its cause.
+    unread: Vec<(Part, String, String)>,
     pub failures: u64,
 }
 
@@ -19,13 +20,23 @@ impl Warnings {
         let max = if part == Part::Key { MAX_WARNINGS / 2 } else { MAX_WARNINGS };
         if self.causes.len() < max && !self.causes.contains(cause) {
             self.causes.insert(cause.to_owned());
-            self.unread.push(message());
+            self.unread.push((part, cause.to_owned(), message()));
+        }
+    }
+
+    pub fn take(&mut self) -> Vec<String> {
+        self.unread.drain(..).map(|(.., message)| message).collect()
+    }
+
+    pub fn withdraw(&mut self, part: Part) {
+        for (_, cause, _) in self.unread.extract_if(.., |(other, ..)| *other == part) {
+            self.causes.remove(&cause);
         }
     }
 
     /// Withdraws the warning whose cause is its reason.
     pub fn forget(&mut self, reason: &str) {
         self.causes.remove(reason);
-        self.unread.retain(|warning| !warning.ends_with(reason));
+        self.unread.retain(|(.., warning)| !warning.ends_with(reason));
     }
 }

@@ -40,6 +40,9 @@ pub struct Definition {
     /// The field of each column that has another name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     fields: BTreeMap<String, String>,
+    /// The named formats, for `source key`, `source value`, `target key` and `target value`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    formats: BTreeMap<String, String>,
 }
 
 impl Definition {
@@ -58,6 +61,7 @@ impl Definition {
             revision: self.revision.saturating_add(1),
             time_column: time_column.map(str::to_ascii_lowercase),
             times: times.clone(),
+            formats: self.formats.clone(),
             ..Definition::default()
         };
         let (names, stored) = (names(statement), self.stored_columns(statement).columns);
@@ -98,6 +102,18 @@ impl Definition {
     /// Returns whether windows were assigned by another column.
     pub fn has_other_time_column(&self, time_column: Option<&str>) -> bool {
         self.time_column.as_deref().zip(time_column).is_some_and(|(ours, other)| !ours.eq_ignore_ascii_case(other))
+    }
+
+    /// Returns this definition with the formats of a run, or what has changed about them.
+    pub fn with_formats(&self, formats: BTreeMap<String, String>) -> Result<Definition, String> {
+        let is_changed = |part: &&String| self.formats.get(*part) != formats.get(*part);
+        // A query has revision 0 until it stores its first definition.
+        match self.formats.keys().chain(formats.keys()).find(is_changed).filter(|_| self.revision > 0) {
+            Some(part) => {
+                Err(format!("had the {part} format {}", self.formats.get(part).map_or("auto", String::as_str)))
+            }
+            None => Ok(Definition { formats, ..self.clone() }),
+        }
     }
 
     /// Returns the stored columns that a statement names. Only a changed statement can get other fields by name.

@@ -8,6 +8,7 @@ use super::checkpoint::{Checkpoint, Identity};
 use super::definition::Definition;
 use super::group::Group;
 use super::record::{OutputRecord, RecordMapper};
+use super::target::TargetEncoding;
 use crate::execution::Execution;
 use crate::snapshot::find_topic;
 use crate::table::TopicTable;
@@ -15,7 +16,7 @@ use crate::{Result, ResultColumn, SqlError, Value};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
-use logbus_records::{Encoder, Part};
+use logbus_records::Part;
 use logbus_schema::DataType;
 
 /// Time between commits while the query catches up.
@@ -103,9 +104,14 @@ impl<'a> Job<'a> {
                 "insert into another topic",
             ));
         }
-        let (key, value) = (encoder(execution, target, Part::Key)?, encoder(execution, target, Part::Value)?);
-        let (value, value_type) = value.unzip();
-        let mut mapper = RecordMapper::new(columns, &table.columns, [key.map(|(encoder, _)| encoder), value])?;
+        let find = |part| TargetEncoding::find(table, target, part);
+        let (key, mut value) = (find(Part::Key)?, find(Part::Value)?);
+        if columns.iter().any(|column| column.name.eq_ignore_ascii_case("key")) {
+            key.check(table, target, Part::Key)?;
+        }
+        value.check(table, target, Part::Value)?;
+        let value_type = value.data_type.take();
+        let mut mapper = RecordMapper::new(columns, &table.columns, [key, value])?;
         if let Some(DataType::Record(fields)) = value_type {
             mapper.adapt_to(&fields);
         }
@@ -266,12 +272,4 @@ impl<'a> Job<'a> {
             let _ = self.table.execution.engine.runtime.block_on(abort);
         }
     }
-}
-
-/// Returns an encoder for the latest schema of the target's keys or values, and its type, if they have one.
-fn encoder(execution: &Execution, target: &str, part: Part) -> Result<Option<(Encoder, DataType)>> {
-    let Some(registry) = &execution.engine.registry else { return Ok(None) };
-    let Some(latest) = execution.wait(registry.latest(&part.subject(target)))?? else { return Ok(None) };
-    let encoder = execution.wait(Encoder::registered(registry, &latest.definition, Some(latest.id), None))??;
-    Ok(Some((encoder, execution.wait(registry.parse(&latest.definition))??.data_type(&[0]))))
 }

@@ -2,13 +2,14 @@
 
 use std::borrow::Cow;
 
+use super::target::TargetEncoding;
 use crate::columns::{Column, Source};
 use crate::rows::BASE64;
 use crate::{ColumnType, Result, ResultColumn, SqlError, Value, json, time, write_json_object};
 use logbus_model::base64_decode;
 use logbus_ops::times::rfc3339;
+use logbus_records::Part;
 use logbus_records::framing::header_name;
-use logbus_records::{Encoder, Part};
 use logbus_schema::{DataType, Field};
 
 /// A record to produce.
@@ -31,8 +32,8 @@ pub struct RecordMapper {
     headers: Option<usize>,
     /// The columns that form the value, if none is named `value`.
     fields: Vec<usize>,
-    /// The encoders of keys and values, if the target has schemas.
-    encoders: [Option<Encoder>; 2],
+    /// The encodings of keys and of values.
+    encodings: [TargetEncoding; 2],
     /// The columns that go into timestamp fields of the target's schema, and whether each field is a local time.
     times: Vec<(usize, bool)>,
     /// The columns of type TIMESTAMP.
@@ -41,7 +42,7 @@ pub struct RecordMapper {
 
 impl RecordMapper {
     /// Creates a mapper. `source` are the columns of the queried table.
-    pub fn new(columns: &[ResultColumn], source: &[Column], encoders: [Option<Encoder>; 2]) -> Result<RecordMapper> {
+    pub fn new(columns: &[ResultColumn], source: &[Column], encodings: [TargetEncoding; 2]) -> Result<RecordMapper> {
         let find = |name: &str| columns.iter().position(|column| column.name.eq_ignore_ascii_case(name));
         let parts @ [timestamp, key, value, headers] = ["timestamp", "key", "value", "headers"].map(find);
         let fields: Vec<usize> = (0..columns.len()).filter(|index| !parts.contains(&Some(*index))).collect();
@@ -72,7 +73,7 @@ impl RecordMapper {
                 value,
                 headers,
                 fields,
-                encoders,
+                encodings,
                 times: Vec::new(),
                 source_times: (0..columns.len())
                     .filter(|index| columns[*index].kind == ColumnType::Timestamp)
@@ -134,12 +135,9 @@ impl RecordMapper {
                 value.insert(Vec::new()),
             );
         }
-        let encode = |part: Part, data: Option<Vec<u8>>| match (&self.encoders[part as usize], data) {
-            (Some(encoder), Some(data)) => encoder
-                .encode_key(&data)
-                .map(Some)
-                .map_err(|error| format!("the {} does not match its schema: {error}", part.name())),
-            (_, data) => Ok(data),
+        let encode = |part: Part, data: Option<Vec<u8>>| {
+            let encoded = data.map(|data| self.encodings[part as usize].encode(data)).transpose();
+            encoded.map_err(|reason| format!("the {} {reason}", part.name()))
         };
         let timestamp = match self.timestamp.map(|index| &row[index]) {
             None | Some(Value::Null | Value::Integer(-1)) => None,
@@ -193,7 +191,7 @@ mod tests {
     fn mapper(names: &[&str]) -> Result<RecordMapper> {
         let columns: Vec<_> =
             names.iter().map(|name| ResultColumn { name: (*name).into(), kind: ColumnType::Any }).collect();
-        RecordMapper::new(&columns, &[], [None, None])
+        RecordMapper::new(&columns, &[], Default::default())
     }
 
     #[test]

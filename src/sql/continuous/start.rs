@@ -1,5 +1,6 @@
 //! Prepares the statement of a named query with the columns and times of its earlier runs.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::FollowOptions;
@@ -13,6 +14,7 @@ use crate::stored_columns::StoredColumn;
 use crate::table::TopicTable;
 use crate::{Result, ResultColumn, SqlError};
 use logbus_model::TimestampMs;
+use logbus_records::{Format, Part};
 use logbus_registry::RegistryError;
 
 /// An `INSERT` with a name.
@@ -67,8 +69,18 @@ impl NamedQuery<'_> {
         if stored.has_other_time_column(time_column) {
             return Err(self.group.changed("took its event time from another column"));
         }
+        let mut formats = BTreeMap::new();
+        for (side, topic) in [("source", &table.snapshot.topic), ("target", &self.target)] {
+            for part in [Part::Key, Part::Value] {
+                let format = table.execution.engine.decoder.format(topic, part);
+                formats.extend(
+                    (format != Format::default()).then(|| (format!("{side} {}", part.name()), format.to_string())),
+                );
+            }
+        }
+        let with_formats = stored.with_formats(formats).map_err(|change| self.group.changed(&change))?;
         let definition =
-            stored.updated(self.statement, &table.columns, time_column, &query.times).ok_or_else(|| {
+            with_formats.updated(self.statement, &table.columns, time_column, &query.times).ok_or_else(|| {
                 let hint = "write some of them as fixed times: epoch_ms('2026-11-22 14:00')";
                 SqlError::invalid("the statement has too many relative times to store them with its offsets", hint)
             })?;

@@ -9,18 +9,21 @@ use rusqlite::types::{Value as SqliteValue, ValueRef};
 use crate::columns::{Column, ColumnSet};
 use crate::functions::math::number;
 use crate::tokens::quote_name;
-use crate::{ColumnType, Value};
+use crate::{ColumnType, Value, time};
 
 /// The name of [`lookup_key`] in SQL.
 pub const LOOKUP_KEY: &str = "logbus_lookup_key";
 
-/// Returns a key that two values share if they can be equal, whether SQLite compares them as text or as numbers.
+/// Returns a key that two values share if they can be equal, whether SQLite compares them as text, numbers or times.
 pub fn lookup_key(value: ValueRef<'_>) -> SqliteValue {
     match number(value) {
         // Longer IDs would share a rounded key with thousands of others.
         SqliteValue::Real(real) if real.abs() < i64::MAX as f64 => SqliteValue::Real(real),
         integer @ SqliteValue::Integer(_) => integer,
-        _ => Value::from(value).into(),
+        _ => match value.as_str().ok().and_then(time::parse) {
+            Some(time) => SqliteValue::Text(time::canonical(time)),
+            None => Value::from(value).into(),
+        },
     }
 }
 

@@ -94,7 +94,8 @@ unsafe impl VTab for VirtualTable {
                 _ => continue,
             };
             let is_join = info.rhs_value(index)?.is_none() && !info.is_in_constraint(index)?;
-            if is_join && info.collation(index)?.eq_ignore_ascii_case("BINARY") {
+            let collation = info.collation(index)?;
+            if is_join && ["BINARY", crate::time::COLLATION].iter().any(|known| collation.eq_ignore_ascii_case(known)) {
                 keys.push(key);
                 info.constraint_usage(index).set_argv_index(keys.len() as c_int);
                 rows = (rows - 1).clamp(1, LOOKUP_ROWS);

@@ -147,11 +147,11 @@ impl<'a> Contents<'a> {
     fn typed<'r>(&self, json: &'r str, kind: ColumnType) -> Value<'r> {
         match (kind, json::to_value(self.table.execution.schemas.unwrap_scalar(json))) {
             (ColumnType::Real, Value::Integer(integer)) => number::in_real_column(integer),
-            // Decimals and infinities are decoded to strings.
+            // Decimals and infinities are decoded to strings. NaN stays one, because SQLite would make it NULL.
             (ColumnType::Real, Value::Text(text)) => match number::parse(&text) {
                 Some(Value::Integer(integer)) => number::in_real_column(integer),
                 Some(number) => number,
-                None => text.parse().map_or(Value::Text(text), Value::Real),
+                None => text.parse().ok().filter(|real: &f64| !real.is_nan()).map_or(Value::Text(text), Value::Real),
             },
             (ColumnType::Timestamp, value @ Value::Text(_)) => value.as_time().map_or(value, Value::Integer),
             (_, value) => value,

@@ -2,8 +2,8 @@
 
 use sqlite3_parser::ast::{Distinctness, Expr, FunctionCallOrder, FunctionTail, Over, Window};
 
-use super::comparison::{Test, ordering};
-use super::operand::{Form, Operand, Typing};
+use super::comparison::{Test, has_mixed_units, ordering, to_numbers};
+use super::operand::{Form, Operand, Typing, Unit};
 use super::{Typer, optional, unquote};
 use crate::conversion::Conversion;
 use crate::functions::math;
@@ -33,6 +33,8 @@ enum Signature {
     BuildsJson,
     Path,
     Substring,
+    /// It edits the text of its first argument, which usually stays a time if it is one.
+    Edit,
     Returns(Kind),
     /// Like `Returns`, but the result may be a [`Value::Exact`] or of any type.
     MayReturn(Kind),
@@ -59,6 +61,7 @@ fn signature(name: &str) -> Signature {
         | "json_replace" | "json_set" => BuildsJson,
         "json_extract" => Path,
         "substr" | "substring" => Substring,
+        "ltrim" | "rtrim" | "trim" | "upper" => Edit,
         "epoch_ms" => Returns(Kind::Time),
         "iso_time" => Returns(Kind::IsoText),
         "count" | "cume_dist" | "dense_rank" | "instr" | "json_array_length" | "json_valid" | "length" | "ntile"
@@ -66,9 +69,7 @@ fn signature(name: &str) -> Signature {
             Returns(Kind::Number)
         }
         "char" | "concat" | "concat_ws" | "format" | "group_concat" | "hex" | "json" | "json_type" | "lower"
-        | "ltrim" | "printf" | "quote" | "replace" | "rtrim" | "string_agg" | "trim" | "typeof" | "upper" => {
-            Returns(Kind::Text)
-        }
+        | "printf" | "quote" | "replace" | "string_agg" | "typeof" => Returns(Kind::Text),
         "to_number" => MayReturn(Kind::Number),
         _ => MayReturn(Kind::Any),
     }
@@ -83,7 +84,13 @@ impl<'a> Typer<'a> {
         arguments: &'a [Expr<'a>],
         [order, tail]: &[String; 2],
     ) -> Result<Operand<'a>> {
-        let (arguments, lowercase) = (self.expressions(arguments)?, unquote(name).to_ascii_lowercase());
+        let (mut arguments, lowercase) = (self.expressions(arguments)?, unquote(name).to_ascii_lowercase());
+        let combines = matches!(signature(&lowercase), Signature::Extreme | Signature::Choice);
+        if matches!(&*lowercase, "epoch_ms" | "iso_time")
+            || combines && has_mixed_units(&arguments.iter().collect::<Vec<_>>())
+        {
+            arguments = arguments.iter().map(Operand::in_milliseconds).collect();
+        }
         let mut sql: Vec<String> = arguments.iter().map(|argument| argument.sql.clone()).collect();
         let print =
             |sql: &[String]| format!("{name}({} {}{order}){tail}", optional(distinctness.as_ref()), sql.join(", "));
@@ -102,10 +109,20 @@ impl<'a> Typer<'a> {
                 sql = arguments.iter().map(|argument| self.number(argument, conversion)).collect::<Result<_>>()?;
                 let is_time = signature == Signature::Average
                     && matches!(first.kind(), Kind::Time | Kind::Instant | Kind::IsoText);
-                Typing::certain(if is_time { Kind::Time } else { Kind::Number })
+                let keeps_unit = signature == Signature::Average || matches!(&*lowercase, "round" | "floor" | "ceil");
+                let unit = first.typing.unit.filter(|_| keeps_unit);
+                Typing { unit, ..Typing::certain(if is_time { Kind::Time } else { Kind::Number }) }
             }
             (Signature::Extreme, [_, ..]) => {
-                let typing = any_of(&|_| true);
+                let (mut typing, mut arguments) = (any_of(&|_| true), arguments.clone());
+                if typing.kind == Kind::Any
+                    && let Some((conversion, kind)) = to_numbers(&arguments.iter().collect::<Vec<_>>())
+                {
+                    for argument in &mut arguments {
+                        argument.sql = self.convert(argument, conversion)?;
+                    }
+                    typing = Typing::uncertain(kind);
+                }
                 if let Some(conversion) = ordering(&typing) {
                     // SQLite's own function must do the work, so that other columns come from the row that it picks.
                     let label = arguments.iter().map(Operand::label).collect::<Vec<_>>().join(" or ");
@@ -135,7 +152,18 @@ impl<'a> Typer<'a> {
                     Some(time) if !time.kind().is_text() => sql[index] = self.convert(time, Conversion::JulianDay)?,
                     _ => {}
                 }
-                Typing::certain(kind)
+                let unit = match (&*lowercase, arguments.first().and_then(Operand::text)) {
+                    ("unixepoch", _) | ("strftime", Some("%s")) => Some(Unit::Seconds),
+                    ("julianday", _) | ("strftime", Some("%J")) => Some(Unit::JulianDays),
+                    _ => None,
+                };
+                Typing { unit, ..Typing::certain(kind) }
+            }
+            (Signature::Edit, [text, ..]) => {
+                let is_collated = arguments.iter().any(|argument| argument.typing.is_collated);
+                let has_times = text.kind().is_time_text();
+                let typing = if has_times { Typing::uncertain(Kind::SomeTimes) } else { Typing::certain(Kind::Text) };
+                Typing { is_collated, ..typing }
             }
             (Signature::BuildsJson, _) => {
                 for (sql, argument) in sql.iter_mut().zip(&arguments).filter(|(_, one)| may_be_exact(one)) {

@@ -2,9 +2,9 @@
 
 use super::Typer;
 use super::operand::{Form, Operand, Origin, Typing};
-use crate::Result;
 use crate::conversion::Conversion;
 use crate::value_type::Kind;
+use crate::{Result, SqlError};
 
 /// What a comparison needs to know.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,28 +25,57 @@ enum Domain {
     Any,
 }
 
-fn domain(operands: &[&Operand<'_>]) -> Domain {
+fn domain(operands: &[&Operand<'_>], test: Test) -> Domain {
     let has = |kinds: &[Kind]| operands.iter().any(|operand| kinds.contains(&operand.kind()));
     let literals = || operands.iter().filter_map(|operand| Some((operand.text()?, operand.kind())));
     let has_number = has(&[Kind::Number, Kind::Decimal]);
+    let is_number = |text: &str, kind| kind == Kind::Digits && text.len() > "2026".len();
     // '2026' and '2026-11' are not times, but sort correctly as text.
     let has_prefix = literals().any(|(text, kind)| {
-        kind != Kind::IsoText && text.len() < 14 && text.bytes().take(4).all(|byte| byte.is_ascii_digit())
+        kind != Kind::IsoText
+            && !is_number(text, kind)
+            && text.len() < 14
+            && text.bytes().take(4).all(|byte| byte.is_ascii_digit())
     });
     let has_time_column = operands.iter().any(|operand| operand.kind() == Kind::IsoText && operand.text().is_none());
-    if has(&[Kind::Time]) || has(&[Kind::Instant]) && (has_number || !has_prefix) {
+    let has_time_text = match literals().next() {
+        Some(_) if test == Test::Order => literals().any(|(_, kind)| kind == Kind::IsoText),
+        _ => operands.iter().any(|operand| operand.kind().is_time_text()),
+    };
+    if has(&[Kind::Time])
+        || has(&[Kind::Instant]) && (has_number || !has_prefix)
+        || has_time_column && literals().any(|(text, kind)| is_number(text, kind))
+    {
         Domain::Time
     } else if has_number {
         Domain::Number
     } else if has(&[Kind::Boolean]) || has(&[Kind::Any]) && literals().any(|(text, _)| matches!(text, "true" | "false"))
     {
         Domain::Boolean
-    } else if has_time_column && literals().all(|(_, kind)| kind == Kind::IsoText) {
+    } else if has_time_text {
         Domain::TimeOrText
     } else if has(&[Kind::Any]) {
         Domain::Any
     } else {
         Domain::Text
+    }
+}
+
+/// Returns whether times in seconds or Julian days meet times in another unit.
+pub fn has_mixed_units(operands: &[&Operand<'_>]) -> bool {
+    let Some(unit) = operands.iter().find_map(|operand| operand.typing.unit) else { return false };
+    operands.iter().any(|operand| match operand.typing.unit {
+        Some(other) => other != unit,
+        None => operand.kind() == Kind::Time || operand.kind().is_time_text(),
+    })
+}
+
+/// Returns the conversion to a number that the arguments of `min` or `max` need, if one is a number and another is not.
+pub fn to_numbers(operands: &[&Operand<'_>]) -> Option<(Conversion, Kind)> {
+    match domain(operands, Test::Order) {
+        Domain::Number => Some((Conversion::Number, Kind::Number)),
+        Domain::Time => Some((Conversion::Time, Kind::Time)),
+        _ => None,
     }
 }
 
@@ -58,8 +87,8 @@ pub fn ordering(typing: &Typing<'_>) -> Option<Conversion> {
         Kind::Number | Kind::Decimal => Some(Conversion::Number),
         Kind::Boolean => Some(Conversion::Boolean),
         Kind::Time | Kind::Instant => Some(Conversion::Time),
-        Kind::IsoText => Some(Conversion::TimeOrText),
-        Kind::Digits | Kind::Text | Kind::Json => (!typing.is_certain).then_some(Conversion::Text),
+        Kind::IsoText | Kind::SomeTimes => Some(Conversion::SortedTime),
+        Kind::Digits | Kind::Text | Kind::Json => (!typing.is_certain).then_some(Conversion::TimeText),
         Kind::Any => Some(Conversion::Uniform),
     }
 }
@@ -67,7 +96,17 @@ pub fn ordering(typing: &Typing<'_>) -> Option<Conversion> {
 impl<'a> Typer<'a> {
     /// Returns the SQL of operands that are compared with each other.
     pub(super) fn comparable(&mut self, operands: &[&Operand<'a>], test: Test) -> Result<Vec<String>> {
-        let domain = domain(operands);
+        if has_mixed_units(operands) {
+            if operands[0].typing.unit.is_some()
+                && operands.iter().any(|other| other.typing.unit.is_none() && other.kind() == Kind::Number)
+            {
+                let message = format!("{} is compared with both a number and a time", operands[0].label());
+                return Err(SqlError::invalid(message, "write epoch_ms(…) for each time, and numbers in milliseconds"));
+            }
+            let converted: Vec<_> = operands.iter().map(|operand| operand.in_milliseconds()).collect();
+            return self.comparable(&converted.iter().collect::<Vec<_>>(), test);
+        }
+        let domain = domain(operands, test);
         let unchanged = || Ok(operands.iter().map(|operand| operand.sql.clone()).collect());
         let is_text = matches!(domain, Domain::Text | Domain::TimeOrText | Domain::Any);
         // No number equals text that spells none.
@@ -82,13 +121,16 @@ impl<'a> Typer<'a> {
             && let (Form::Column(one), Form::Column(other), Test::Equality) = (&left.form, &right.form, test)
             && one != other
         {
-            let [left, right] = self.joinable([left, right])?;
-            return Ok(vec![left.0, right.0]);
+            let [(left, _), (right, _)] = self.joinable([left, right], false)?;
+            return Ok(vec![left, right]);
         }
+        let has_digits = operands.iter().any(|operand| operand.text().is_some() && operand.kind() == Kind::Digits);
+        let may_be_binary =
+            |operand: &Operand<'_>| has_digits && test == Test::Equality && matches!(operand.form, Form::Column(_));
         let is_ready = |operand: &Operand<'_>| match domain {
             Domain::Number | Domain::Boolean | Domain::Time => operand.typing.is_number(),
-            Domain::Text | Domain::Any => operand.typing.is_text(),
-            Domain::TimeOrText => false,
+            Domain::Text | Domain::Any => operand.typing.is_text() && !may_be_binary(operand),
+            Domain::TimeOrText => operand.text().is_some() && operand.kind() != Kind::IsoText,
         };
         // A condition on `partition` or `offset` can limit the fetch only if no function hides the column.
         let has_fixed_column = operands.iter().any(|one| one.typing.is_number() && matches!(one.form, Form::Column(_)));
@@ -97,6 +139,9 @@ impl<'a> Typer<'a> {
             (Domain::Number | Domain::Any, Test::Order) if !operands.iter().all(|operand| is_ready(operand)) => {
                 return self.sort_keys(operands, domain);
             }
+            (Domain::TimeOrText, Test::Order) => Conversion::ComparedTime,
+            (Domain::Text, Test::Order) if !operands.iter().any(|operand| is_ready(operand)) => Conversion::TimeText,
+            (Domain::Text | Domain::Any, Test::Equality) if has_digits => Conversion::Digits,
             _ => equality_conversion(domain),
         };
         let convert = |operand: &&Operand<'a>| {
@@ -120,11 +165,12 @@ impl<'a> Typer<'a> {
     }
 
     /// Returns the SQL of the two columns of a join, and whether each is unchanged. SQLite has no index on a function's
-    /// result, so a column is converted at its origin where that keeps its meaning.
-    pub(super) fn joinable(&mut self, columns: [&Operand<'a>; 2]) -> Result<[(String, bool); 2]> {
-        let domain = match domain(&columns) {
-            Domain::TimeOrText => Domain::Text,
-            other => other,
+    /// result, so a column is converted at its origin where that keeps its meaning. `USING` has no place for a
+    /// collation, and takes that of the first column.
+    pub(super) fn joinable(&mut self, columns: [&Operand<'a>; 2], is_using: bool) -> Result<[(String, bool); 2]> {
+        let (domain, has_times) = match domain(&columns, Test::Equality) {
+            Domain::TimeOrText => (Domain::Text, true),
+            other => (other, false),
         };
         let mut side = |this: &Operand<'a>, other: &Operand<'a>| {
             let is_numeric = matches!(domain, Domain::Number | Domain::Boolean | Domain::Time);
@@ -145,9 +191,25 @@ impl<'a> Typer<'a> {
             if let Some(conversion) = at_origin {
                 self.convert_at(&this.typing.origins, conversion);
             }
-            Ok::<_, crate::SqlError>((this.sql.clone(), true))
+            Ok::<_, SqlError>((this.sql.clone(), true))
         };
-        Ok([side(columns[0], columns[1])?, side(columns[1], columns[0])?])
+        let (mut first, second) = (side(columns[0], columns[1])?, side(columns[1], columns[0])?);
+        if has_times && !(is_using && self.collate_at(&columns[0].typing.origins)) {
+            first = (Operand::new(first.0, Typing::uncertain(Kind::Text)).collated_as_time(), false);
+        }
+        Ok([first, second])
+    }
+
+    /// Gives a column the collation of times where it is computed, and returns whether it has it everywhere.
+    fn collate_at(&mut self, origins: &[Origin]) -> bool {
+        !origins.is_empty()
+            && origins.iter().all(|origin| match *origin {
+                Origin::Column { table, column } => self.tables[table].columns[column].has_times,
+                Origin::Expression(_) => {
+                    self.at_origins.entry(*origin).or_default().insert(Conversion::TimeText);
+                    true
+                }
+            })
     }
 
     fn convert_at(&mut self, origins: &[Origin], conversion: Conversion) {
@@ -161,6 +223,7 @@ impl<'a> Typer<'a> {
         Ok(match ordering(&operand.typing).filter(|_| !matches!(operand.form, Form::Literal(_))) {
             None => None,
             Some(Conversion::Number) if needs_number => Some(self.convert(operand, Conversion::Arithmetic)?),
+            Some(Conversion::SortedTime) if needs_number => Some(self.convert(operand, Conversion::TimeOrText)?),
             Some(conversion @ (Conversion::Number | Conversion::Uniform)) if !needs_number => {
                 Some(operand.sort_key(conversion, &operand.label()))
             }
@@ -178,11 +241,25 @@ impl<'a> Typer<'a> {
                 None
             }
             Kind::Decimal => Some(Conversion::NumberOrText),
-            Kind::Instant | Kind::IsoText => Some(Conversion::TimeOrText),
+            kind if kind == Kind::Time || kind.is_time_text() => Some(Conversion::TimeOrText),
             kind if kind.is_text() => Some(Conversion::Text),
             _ => Some(Conversion::Group),
         };
         conversion.map(|conversion| self.convert(operand, conversion)).transpose()
+    }
+
+    /// Returns the SQL of a result column under which `DISTINCT` and set operations find equal decimals and times, or
+    /// `None` if that is the operand itself. `kinds` are those of the column in each select.
+    pub(super) fn distinguishable(&self, operand: &Operand<'a>, kinds: &[Kind]) -> Result<Option<String>> {
+        let conversion = match operand.kind() {
+            _ if operand.typing.is_collated => return Ok(None),
+            Kind::Decimal | Kind::Digits if kinds.contains(&Kind::Decimal) => Conversion::NumberOrText,
+            Kind::Time if !operand.typing.is_certain => Conversion::TimeOrText,
+            kind if kinds.contains(&Kind::Time) && kind.is_time_text() => Conversion::TimeOrText,
+            _ if kinds.iter().any(|kind| kind.is_time_text()) => return Ok(Some(operand.collated_as_time())),
+            _ => return Ok(None),
+        };
+        self.convert(operand, conversion).map(Some)
     }
 }
 
@@ -191,7 +268,7 @@ const fn equality_conversion(domain: Domain) -> Conversion {
         Domain::Number => Conversion::NumberOrText,
         Domain::Boolean => Conversion::Boolean,
         Domain::Time => Conversion::Time,
-        Domain::TimeOrText => Conversion::TimeOrText,
+        Domain::TimeOrText => Conversion::EqualTime,
         Domain::Text | Domain::Any => Conversion::Text,
     }
 }

@@ -8,7 +8,7 @@ use super::{MAX_SQL_BYTES, Plain, Typer, optional, too_complex, unquote};
 use crate::conversion::Conversion;
 use crate::json::{self, Step};
 use crate::value_type::Kind;
-use crate::{Result, Value, number};
+use crate::{Result, SqlError, Value, number};
 
 impl<'a> Typer<'a> {
     pub(super) fn expression(&mut self, expr: &'a Expr<'a>) -> Result<Operand<'a>> {
@@ -88,8 +88,9 @@ impl<'a> Typer<'a> {
             Expr::IsNull(inner) => condition(format!("{} ISNULL", self.sql(inner)?)),
             Expr::NotNull(inner) => condition(format!("{} NOTNULL", self.sql(inner)?)),
             Expr::Like { lhs, not: is_not, op, rhs, escape } => {
-                let (left, right, escape) = (self.sql(lhs)?, self.sql(rhs)?, self.clause("ESCAPE", *escape)?);
-                condition(format!("{left}{} {} {right}{escape}", not(is_not), Plain(op)))
+                let (left, right, escape) = (self.expression(lhs)?, self.sql(rhs)?, self.clause("ESCAPE", *escape)?);
+                require_text(&left)?;
+                condition(format!("{}{} {} {right}{escape}", left.sql, not(is_not), Plain(op)))
             }
             Expr::Collate(inner, name) => {
                 let inner = self.expression(inner)?;
@@ -157,19 +158,7 @@ impl<'a> Typer<'a> {
                 Operand::new(join(&left.sql, &right.sql), Typing { kind, is_certain: kind == Kind::Json, ..part })
             }
             Add | Subtract | Multiply | Divide | Modulus | BitwiseAnd | BitwiseOr | LeftShift | RightShift => {
-                let is_time = |side: &Operand<'_>| matches!(side.kind(), Kind::Time | Kind::Instant | Kind::IsoText);
-                let conversion = match operator {
-                    Subtract if is_time(left) || is_time(right) => Conversion::Milliseconds,
-                    Multiply | Divide => Conversion::Arithmetic,
-                    _ => Conversion::IntegerArithmetic,
-                };
-                let gives_time = match operator {
-                    Add => is_time(left) != is_time(right),
-                    Subtract => is_time(left) && right.kind() == Kind::Number,
-                    _ => false,
-                };
-                let sql = join(&self.number(left, conversion)?, &self.number(right, conversion)?);
-                Operand::new(sql, Typing::certain(if gives_time { Kind::Time } else { Kind::Number }))
+                self.arithmetic(left, operator, right)?
             }
         })
     }
@@ -214,27 +203,39 @@ impl<'a> Typer<'a> {
             (self.expression(inner)?, target.map_or(String::new(), |target| target.name.to_uppercase()));
         let cast = |sql: &str| format!("CAST({sql} AS{})", optional(target));
         let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
+        let number = Typing { unit: inner.typing.unit, ..Typing::certain(Kind::Number) };
         // SQLite would read '2026-11-22' as 2026 for a type that it does not know.
         Ok(if has(&["INT"]) {
             let sql = if inner.typing.is_number() { inner.sql } else { self.convert(&inner, Conversion::Cast)? };
-            Operand::new(cast(&sql), Typing::certain(Kind::Number))
+            Operand::new(cast(&sql), number)
         } else if has(&["CHAR", "CLOB", "TEXT", "BLOB"]) {
             Operand::new(
                 cast(&inner.sql),
                 Typing { is_collated: inner.typing.is_collated, ..Typing::certain(Kind::Text) },
             )
         } else if has(&["TIMESTAMP", "DATETIME"]) {
+            let inner = self.time(&inner)?;
             Operand::new(self.convert(&inner, Conversion::Milliseconds)?, Typing::certain(Kind::Time))
         } else if name == "DATE" {
-            let sql = format!("date(iso_time({}))", self.convert(&inner, Conversion::Milliseconds)?);
+            let sql = format!("date(iso_time({}))", self.convert(&self.time(&inner)?, Conversion::Milliseconds)?);
             Operand::new(sql, Typing::certain(Kind::IsoText))
         } else if has(&["BOOL"]) {
             Operand::new(cast(&self.convert(&inner, Conversion::Boolean)?), Typing::certain(Kind::Boolean))
         } else if has(&["DECIMAL", "NUMERIC"]) {
             Operand::new(self.convert(&inner, Conversion::Number)?, Typing::uncertain(Kind::Number))
         } else {
-            Operand::new(cast(&inner.sql), Typing::certain(Kind::Number))
+            let sql = if inner.typing.is_number() { inner.sql } else { self.convert(&inner, Conversion::CastToReal)? };
+            Operand::new(cast(&sql), number)
         })
+    }
+
+    /// Returns the operand of a cast to a time, in milliseconds. Digits in another unit are refused.
+    fn time(&self, operand: &Operand<'a>) -> Result<Operand<'a>> {
+        let operand = operand.in_milliseconds();
+        if operand.typing.is_number() || operand.kind().is_time_text() {
+            return Ok(operand);
+        }
+        Ok(Operand { sql: self.convert(&operand, Conversion::Time)?, form: Form::Other, ..operand })
     }
 
     /// Like [`Typer::comparable`], and compares rows and subqueries by column.
@@ -291,6 +292,18 @@ impl<'a> Typer<'a> {
         let definition = format!("{name}{} AS {select_in_parentheses}", row_sql((0..count).map(numbered_column)));
         (name, definition)
     }
+}
+
+/// Refuses a pattern for a time, which is printed in ISO 8601 but would be matched as milliseconds.
+fn require_text(operand: &Operand<'_>) -> Result<()> {
+    if operand.kind() != Kind::Time {
+        return Ok(());
+    }
+    let time = operand.label();
+    Err(SqlError::invalid(
+        format!("{time} is a time in milliseconds, but is matched with a pattern"),
+        format!("write iso_time({time}) for its text in ISO 8601, or CAST({time} AS TEXT) for its digits"),
+    ))
 }
 
 pub fn numbered_column(index: usize) -> String {

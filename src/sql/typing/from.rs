@@ -2,6 +2,7 @@
 
 use sqlite3_parser::ast::{As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, QualifiedName, SelectTable};
 
+use super::comparison::has_mixed_units;
 use super::expression::row_sql;
 use super::operand::{Operand, Typing};
 use super::scope::{Relation, Scope, TableInScope};
@@ -61,7 +62,8 @@ impl<'a> Typer<'a> {
         };
         let (Some(left), Some(right)) = (column(earlier), column(later)) else { return Ok(()) };
         later.iter_mut().for_each(|table| table.merged.push(name.clone()));
-        if self.joinable([&left, &right])?.iter().all(|(_, is_unchanged)| *is_unchanged) {
+        let is_unchanged = self.joinable([&left, &right], true)?.iter().all(|(_, is_unchanged)| *is_unchanged);
+        if is_unchanged && !has_mixed_units(&[&left, &right]) {
             return Ok(());
         }
         let name = quote_name_if_needed(&name);
@@ -117,9 +119,10 @@ impl<'a> Typer<'a> {
         let (name, operands) = (unquote(table.name.0), self.expressions(arguments.unwrap_or_default())?);
         let list = arguments.map(|_| row_sql(operands.iter().map(|operand| operand.sql.clone())));
         let is = |other: &str| other.eq_ignore_ascii_case(&name);
-        let common = self.common_tables.iter().rev().find(|(other, _)| is(other) && table.db_name.is_none());
-        let relation = if let Some((_, relation)) = common {
-            relation.clone()
+        let common = self.common_tables.iter().rposition(|(other, _)| is(other) && table.db_name.is_none());
+        let relation = if let Some(index) = common {
+            self.used_common_tables.insert(index);
+            self.common_tables[index].1.clone()
         } else if let Some(id) = self.tables.iter().position(|table| is(&table.name)) {
             Relation::of_topic(id, &self.tables[id])
         } else if let Some((_, TableRef::Cluster(table))) = self.query.tables.iter().find(|(other, _)| is(other)) {

@@ -8,7 +8,7 @@ use super::Typer;
 use crate::conversion::Conversion;
 use crate::functions::typed::{CONVERT, SORT_KEY};
 use crate::value_type::{Kind, ValueType};
-use crate::{Result, Value};
+use crate::{Result, Value, time};
 
 /// Maximum number of characters of an expression in a message.
 const MAX_LABEL_CHARS: usize = 80;
@@ -20,6 +20,13 @@ pub enum Origin {
     Column { table: usize, column: usize },
     /// A result column of a subquery, by the address of its expression.
     Expression(usize),
+}
+
+/// The unit of a number that is a time, if it is not milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    Seconds,
+    JulianDays,
 }
 
 /// What is known about the values of an expression.
@@ -36,6 +43,7 @@ pub struct Typing<'a> {
     pub has_numeric_affinity: bool,
     /// Whether it has a `COLLATE`, which a function around it would hide.
     pub is_collated: bool,
+    pub unit: Option<Unit>,
 }
 
 impl<'a> Typing<'a> {
@@ -47,6 +55,7 @@ impl<'a> Typing<'a> {
             origins: Vec::new(),
             has_numeric_affinity: false,
             is_collated: false,
+            unit: None,
         }
     }
 
@@ -65,12 +74,15 @@ impl<'a> Typing<'a> {
     pub fn or(&self, other: &Typing<'a>) -> Typing<'a> {
         let (ours, theirs) = (self.kind, other.kind);
         let is_alike = ours == Kind::Null || theirs == Kind::Null || ours.is_numeric() == theirs.is_numeric();
+        let kind = ours.or(theirs);
         Typing {
-            is_certain: self.is_certain && other.is_certain && is_alike,
+            // Two sources may spell the same time differently.
+            is_certain: self.is_certain && other.is_certain && is_alike && !kind.is_time_text(),
+            unit: self.unit.or(other.unit).filter(|_| kind != Kind::Time),
             value_type: self.value_type.or(other.value_type).filter(|ours| other.value_type.is_none_or(|v| v == *ours)),
             origins: [&self.origins[..], &other.origins].concat(),
             is_collated: self.is_collated || other.is_collated,
-            ..Typing::uncertain(ours.or(theirs))
+            ..Typing::uncertain(kind)
         }
     }
 
@@ -144,6 +156,21 @@ impl<'a> Operand<'a> {
     /// Returns the text of a string literal.
     pub fn text(&self) -> Option<&str> {
         if let Form::Literal(Value::Text(text)) = &self.form { Some(text) } else { None }
+    }
+
+    /// Returns a time with a [`Unit`] in milliseconds, and any other operand unchanged.
+    pub fn in_milliseconds(&self) -> Operand<'a> {
+        let sql = match self.typing.unit {
+            Some(Unit::Seconds) => format!("(({}) * 1000)", self.sql),
+            Some(Unit::JulianDays) => format!("round((({}) - 2440587.5) * 86400000)", self.sql),
+            None => return self.clone(),
+        };
+        Operand { written: self.written, ..Operand::new(sql, Typing::certain(Kind::Time)) }
+    }
+
+    /// Returns the SQL with the collation under which the spellings of a time are equal.
+    pub fn collated_as_time(&self) -> String {
+        format!("({}) COLLATE {}", self.sql, time::COLLATION)
     }
 
     /// Returns the expression for a message.

@@ -77,7 +77,7 @@ fn topic_typing<'a>(table: &'a TopicTable, column: &Column) -> Typing<'a> {
     let is_field = matches!(column.source, Source::Field(_));
     let is_more_precise = match declared {
         Kind::Any => true,
-        Kind::Text | Kind::Json => matches!(part.kind, Kind::IsoText | Kind::Digits | Kind::Decimal | Kind::Instant),
+        Kind::Text | Kind::Json => part.kind.is_time_text() || matches!(part.kind, Kind::Digits | Kind::Decimal),
         _ => false,
     };
     // A key or value of type TEXT or JSON is always text.

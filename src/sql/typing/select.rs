@@ -4,34 +4,35 @@ use sqlite3_parser::ast::{
     As, CommonTableExpr, Distinctness, Expr, Materialized, OneSelect, Operator, ResultColumn, Select, SortedColumn,
 };
 
-use super::expression::{numbered_column, row_sql};
-use super::operand::{Form, Operand, Origin, Typing};
+use super::expression::row_sql;
+use super::operand::{Form, Operand, Origin};
 use super::scope::{NamedColumn, Relation, Scope};
 use super::{Plain, Typer, optional, unquote};
 use crate::columns::Source;
+use crate::conversion::Conversion;
 use crate::tokens::{Kind as TokenKind, quote_name};
 use crate::value_type::Kind;
 use crate::{ColumnType, Result, Value};
 
 /// A column of a select's result.
 pub struct Output<'a> {
-    name: String,
+    pub name: String,
     /// Whether `ORDER BY` prefers it to a column of a table with the same name.
     has_alias: bool,
-    operand: Operand<'a>,
+    pub operand: Operand<'a>,
 }
 
 /// A select without compound operators, `ORDER BY` and `LIMIT`.
 #[derive(Default)]
-struct Core<'a> {
-    sql: String,
-    outputs: Vec<Output<'a>>,
-    sampled: Vec<usize>,
-    is_incomplete: bool,
+pub struct Core<'a> {
+    pub sql: String,
+    pub outputs: Vec<Output<'a>>,
+    pub sampled: Vec<usize>,
+    pub is_incomplete: bool,
 }
 
 impl<'a> Core<'a> {
-    fn relation(&self) -> Relation<'a> {
+    pub fn relation(&self) -> Relation<'a> {
         let column =
             |output: &Output<'a>| NamedColumn { name: output.name.clone(), typing: output.operand.typing.clone() };
         Relation {
@@ -42,7 +43,7 @@ impl<'a> Core<'a> {
     }
 
     /// Returns the columns that a position or an alias can refer to.
-    fn known_outputs(&self) -> &[Output<'a>] {
+    pub fn known_outputs(&self) -> &[Output<'a>] {
         if self.is_incomplete { &[] } else { &self.outputs }
     }
 }
@@ -68,33 +69,13 @@ impl<'a> Typer<'a> {
     ) -> Result<(String, Relation<'a>)> {
         let tables = select.with.iter().flat_map(|with| with.ctes);
         let mut definitions = tables.map(|table| self.common_table(table)).collect::<Result<Vec<_>>>()?;
-        let mut core = self.core(&select.body.select)?;
-        let terms = select.order_by.unwrap_or_default();
-        let order = match &select.body.compounds {
-            None => self.order_by(terms, core.known_outputs(), false)?,
-            Some(compounds) => {
-                if let Some(table) = defines {
-                    let mut relation = renamed(core.relation(), table);
-                    // A recursive step may give other types than the first rows have.
-                    relation.columns.iter_mut().for_each(|column| match column.typing.kind {
-                        Kind::Null => column.typing = Typing::uncertain(Kind::Any),
-                        _ => column.typing = Typing { is_certain: false, ..column.typing.computed() },
-                    });
-                    self.common_tables.push((unquote(table.tbl_name.0), relation));
-                }
-                for compound in compounds {
-                    self.scopes.pop();
-                    let next = self.core(&compound.select)?;
-                    core.sql = format!("{} {} {}", core.sql, compound.operator, next.sql);
-                    core.is_incomplete |= next.is_incomplete;
-                    core.sampled.extend(next.sampled);
-                    merge_outputs(&mut core.outputs, &next.outputs);
-                }
-                // SQLite requires a recursive select to be the compound itself.
-                let name = defines.map(|table| unquote(table.tbl_name.0).to_ascii_lowercase());
-                let may_recurse = name.is_some_and(|name| core.sql.to_ascii_lowercase().contains(&name));
-                self.order_compound(&mut core, terms, may_recurse, &mut definitions)?
+        let (first, terms) = (self.core(&select.body.select)?, select.order_by.unwrap_or_default());
+        let (core, order) = match &select.body.compounds {
+            None => {
+                let order = self.order_by(terms, first.known_outputs(), false)?;
+                (first, order)
             }
+            Some(compounds) => self.compound(first, compounds, terms, defines, &mut definitions)?,
         };
         let mut limit = self.clause("LIMIT", select.limit.map(|limit| &limit.expr))?;
         limit += &self.clause("OFFSET", select.limit.and_then(|limit| limit.offset.as_ref()))?;
@@ -120,7 +101,7 @@ impl<'a> Typer<'a> {
     }
 
     /// Types one select, and leaves its scope open for `ORDER BY`.
-    fn core(&mut self, select: &'a OneSelect<'a>) -> Result<Core<'a>> {
+    pub(super) fn core(&mut self, select: &'a OneSelect<'a>) -> Result<Core<'a>> {
         self.scopes.push(Scope::default());
         let (distinctness, columns, from, filter, groups, having, windows) = match select {
             OneSelect::Values(rows) => return self.values(rows.iter().map(|row| &row[..]).collect()),
@@ -134,8 +115,10 @@ impl<'a> Typer<'a> {
         for column in *columns {
             let ResultColumn::Expr(expr, alias) = column else {
                 let table = if let ResultColumn::TableStar(table) = column { Some(unquote(table.0)) } else { None };
+                let start = core.outputs.len();
                 self.expand_star(table.as_deref(), &mut core);
-                printed.push(Plain(column).to_string());
+                let outputs = core.known_outputs().get(start..).filter(|_| is_distinct).unwrap_or_default();
+                printed.push(self.distinct_star(outputs)?.unwrap_or_else(|| Plain(column).to_string()));
                 continue;
             };
             let mut operand = self.result_column(expr, is_distinct)?;
@@ -190,21 +173,45 @@ impl<'a> Typer<'a> {
 
     fn result_column(&mut self, expr: &'a Expr<'a>, is_distinct: bool) -> Result<Operand<'a>> {
         let mut operand = self.expression(expr)?;
-        // These conversions give a value of the expected kind, which can stand for the equal ones.
-        if is_distinct
-            && (matches!(operand.kind(), Kind::Number | Kind::Text | Kind::Digits))
-            && let Some(sql) = self.groupable(&operand)?
-        {
+        if is_distinct && let Some(sql) = self.distinct(&operand)? {
             operand = Operand { sql, typing: operand.typing.computed(), form: Form::Other, ..operand };
         }
         if !matches!(operand.form, Form::Column(_)) {
             let origin = Origin::Expression(std::ptr::from_ref(expr).addr());
             for conversion in self.at_origins.get(&origin).into_iter().flatten() {
-                operand = Operand { sql: self.convert(&operand, *conversion)?, form: Form::Other, ..operand };
+                let sql = match conversion {
+                    Conversion::TimeText => operand.collated_as_time(),
+                    other => self.convert(&operand, *other)?,
+                };
+                operand = Operand { sql, form: Form::Other, ..operand };
             }
             operand.typing.origins = vec![origin];
         }
         Ok(operand)
+    }
+
+    /// Returns the SQL of a column of `DISTINCT`, or `None` if that is the operand itself.
+    fn distinct(&self, operand: &Operand<'a>) -> Result<Option<String>> {
+        match operand.kind() {
+            // These conversions give a value of the expected kind, which can stand for the equal ones.
+            Kind::Number | Kind::Text | Kind::Digits => self.groupable(operand),
+            _ if operand.typing.is_certain => Ok(None),
+            kind => self.distinguishable(operand, &[kind]),
+        }
+    }
+
+    /// Returns the columns of `DISTINCT *`, if some need a conversion and all can be named.
+    fn distinct_star(&self, outputs: &[Output<'a>]) -> Result<Option<String>> {
+        let (mut columns, mut is_changed) = (Vec::new(), false);
+        for Output { name, operand, .. } in outputs {
+            if operand.sql.is_empty() {
+                return Ok(None);
+            }
+            let converted = self.distinct(operand)?;
+            is_changed |= converted.is_some();
+            columns.push(format!("{} AS {}", converted.as_ref().unwrap_or(&operand.sql), quote_name(name)));
+        }
+        Ok(is_changed.then(|| columns.join(", ")))
     }
 
     /// Changes a column of `INSERT` so that the new record gets the value that the source has.
@@ -311,59 +318,16 @@ impl<'a> Typer<'a> {
         }
         Ok(order_clause(&printed))
     }
-
-    /// Returns the `ORDER BY` of a compound select. SQLite allows only its columns there, so a conversion needs another
-    /// select around it.
-    fn order_compound(
-        &mut self,
-        core: &mut Core<'a>,
-        terms: &'a [SortedColumn<'a>],
-        may_recurse: bool,
-        definitions: &mut Vec<String>,
-    ) -> Result<String> {
-        let (outputs, mut plain, mut keys) = (core.known_outputs(), Vec::new(), Vec::new());
-        let mut needs_keys = false;
-        for term in terms {
-            let (expr, collation) = match &term.expr {
-                Expr::Collate(expr, name) => (*expr, format!(" COLLATE {name}")),
-                expr => (expr, String::new()),
-            };
-            let is_same = |output: &&Output<'a>| output.operand.written == Some(expr);
-            let output =
-                at_position(expr, outputs).or_else(|| by_name(expr, outputs)).or_else(|| outputs.iter().find(is_same));
-            let Some(index) = output.and_then(|output| outputs.iter().position(|other| std::ptr::eq(other, output)))
-            else {
-                plain.push(Plain(term).to_string());
-                continue;
-            };
-            let column = Operand { sql: numbered_column(index), form: Form::Other, ..outputs[index].operand.clone() };
-            let key = self.sortable(&column, false)?.filter(|_| collation.is_empty());
-            needs_keys |= key.is_some();
-            plain.push(format!("{}{collation}{}", index + 1, direction(term)));
-            keys.push(format!("{}{collation}{}", key.unwrap_or(column.sql), direction(term)));
-        }
-        if !needs_keys || may_recurse || keys.len() < terms.len() {
-            return Ok(order_clause(&plain));
-        }
-        let (table, definition) = self.numbered_table(outputs.len(), &format!("({})", core.sql));
-        let named = |(index, output): (usize, &Output<'_>)| {
-            format!("{} AS {}", numbered_column(index), quote_name(&output.name))
-        };
-        core.sql =
-            format!("SELECT {} FROM {table}", outputs.iter().enumerate().map(named).collect::<Vec<_>>().join(", "));
-        definitions.push(definition);
-        Ok(order_clause(&keys))
-    }
 }
 
-fn merge_outputs<'a>(outputs: &mut [Output<'a>], others: &[Output<'a>]) {
+pub fn merge_outputs<'a>(outputs: &mut [Output<'a>], others: &[Output<'a>]) {
     for (output, other) in outputs.iter_mut().zip(others) {
         (output.operand.typing, output.operand.form) = (output.operand.typing.or(&other.operand.typing), Form::Other);
     }
 }
 
 /// Gives the columns the names that a common table expression lists.
-fn renamed<'a>(mut relation: Relation<'a>, table: &CommonTableExpr<'_>) -> Relation<'a> {
+pub fn renamed<'a>(mut relation: Relation<'a>, table: &CommonTableExpr<'_>) -> Relation<'a> {
     let Some(names) = table.columns else { return relation };
     if relation.is_incomplete {
         return Relation::unknown();
@@ -372,21 +336,21 @@ fn renamed<'a>(mut relation: Relation<'a>, table: &CommonTableExpr<'_>) -> Relat
     Relation { sampled: Vec::new(), ..relation }
 }
 
-fn at_position<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
+pub fn at_position<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
     outputs.get(usize::try_from(term.is_integer()?).ok()?.checked_sub(1)?)
 }
 
-fn by_name<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
+pub fn by_name<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
     let Expr::Id(name) = term else { return None };
     let name = unquote(name.0);
     let named = || outputs.iter().filter(|output| output.name.eq_ignore_ascii_case(&name));
     named().find(|output| output.has_alias).or_else(|| named().next())
 }
 
-fn direction(term: &SortedColumn<'_>) -> String {
+pub fn direction(term: &SortedColumn<'_>) -> String {
     optional(term.order.as_ref()) + &optional(term.nulls.as_ref())
 }
 
-fn order_clause(terms: &[String]) -> String {
+pub fn order_clause(terms: &[String]) -> String {
     if terms.is_empty() { String::new() } else { format!(" ORDER BY {}", terms.join(", ")) }
 }

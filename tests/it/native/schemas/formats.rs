@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Sandbox;
+use crate::support::harness::{logbus, wait_until};
 use crate::support::http::{cluster, get};
 
 /// 2023-11-14T22:13:20Z.
@@ -122,6 +123,53 @@ fn a_profile_names_formats_by_topic_and_an_option_replaces_them() {
     assert_eq!(sandbox.out("sql -C p -o csv SELECT(sum(n))AS[n]FROM[counts]"), "n\n3\n");
     sandbox.out("profiles create plain -b @B");
     assert!(sandbox.exits(4, "consume counts -C plain --key 42").err.contains("--key-format"));
+}
+
+#[test]
+fn a_replay_keeps_unknown_fields_of_bare_protobuf_and_numbers_beyond_doubles() {
+    let sandbox = Sandbox::new();
+    sandbox.add_schemas();
+    sandbox.write("u.proto", "syntax = \"proto3\"; message U { string user = 1; }");
+    sandbox.add_hex("bare", &["0a0161 3a0178"]);
+    sandbox.feed(0, "produce huge --schema-registry @R --subject user", r#"{"age":1,"b":-1e400}"#);
+    for (topic, options) in [("bare", " --value-format protobuf --schema-file u.proto"), ("huge", "")] {
+        let line = sandbox.consume(topic, &format!("-f json --schema-registry @R{options}"));
+        sandbox.feed(0, &format!("produce {topic} --input-format json --schema-registry @R{options}"), &line);
+        let values = sandbox.consume(topic, "--value-format hex");
+        assert!(matches!(values.lines().collect::<Vec<_>>()[..], [first, second] if first == second), "{values}");
+    }
+}
+
+#[test]
+fn a_named_format_sets_the_type_of_a_column_and_of_a_key_search() {
+    let sandbox = Sandbox::new();
+    sandbox.feed(0, "produce d -k : --key-format integer --value-format double", "1:9.5\n2:100\n42:20\n4:NaN\n");
+    let query =
+        |options: &str, statement: &str| sandbox.feed(0, &format!("sql -o csv --no-headers {options}"), statement);
+    let ran = query("--value-format double --key-format long", "SELECT min(value), max(value) FROM d");
+    assert_eq!((ran.out.as_str(), ran.err.as_str()), ("9.5,100.0\n", ""));
+    assert!(query("--raw", "SELECT count(*) FROM d WHERE key = '42'").err.contains("--key-format"));
+    assert!(sandbox.exits(4, "consume d --key-format integer --key abc").err.contains("`abc` is not valid"));
+    sandbox.out("topics create empty");
+    assert!(query("--key-format long", "DESCRIBE empty").out.contains("key,INTEGER"));
+}
+
+#[test]
+fn an_insert_writes_the_format_of_its_target_and_resumes_only_with_it() {
+    let sandbox = Sandbox::with(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
+    sandbox.feed(0, "produce k1 -k : --key-format long", "9:a\n42:b\n");
+    sandbox.out("topics create ko");
+    let insert = "INSERT INTO ko SELECT * FROM k1 WHERE key > '10'";
+    let refusal = |formats: &str| sandbox.feed(1, &format!("sql --name k --key-format {formats}"), insert).err;
+    assert!(refusal("k1=long").contains("add ko=long to --key-format"));
+    let words = ["sql", "--name", "k", insert, "--key-format", "long", "-b", &sandbox.broker.bootstrap()];
+    let mut running = logbus(words).spawn().unwrap();
+    let written = || sandbox.feed(0, "sql -o name --raw", "SELECT hex(key) || value FROM ko").out;
+    wait_until(|| !written().is_empty());
+    running.kill().unwrap();
+    running.wait().unwrap();
+    assert_eq!(written(), "000000000000002Ab\n");
+    assert!(refusal("k1=long,ko=integer").contains("had the target key format long"));
 }
 
 #[test]

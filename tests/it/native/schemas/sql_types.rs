@@ -131,6 +131,108 @@ fn typed_values_keep_their_type_at_any_depth_and_through_unions() {
 }
 
 #[test]
+fn times_as_text_are_instants_in_joins_and_set_operations() {
+    let sandbox = Sandbox::new();
+    sandbox.load("ja", "-k =", &[r#"2026-01-01 09:00={"c":"2026-01-01T09:00:00Z"}"#]);
+    sandbox.load("jb", "", &[r#"{"c":"2026-01-01T09:00:00.000Z"}"#]);
+    sandbox.expect_rows(&[
+        ("SELECT ja.c, jb.c FROM ja JOIN jb ON ja.c = jb.c", "2026-01-01T09:00:00Z,2026-01-01T09:00:00.000Z"),
+        ("SELECT count(*) FROM ja JOIN jb USING (c)", "1"),
+        ("SELECT count(*) FROM ja JOIN jb ON ja.key = jb.c", "1"),
+        ("SELECT count(*) FROM ja JOIN jb ON ja.c <> jb.c", "0"),
+        ("SELECT count(*) FROM ja WHERE NOT EXISTS (SELECT 1 FROM jb WHERE jb.c = ja.c)", "0"),
+        ("SELECT count(*) FROM jb WHERE NOT EXISTS (SELECT 1 FROM ja WHERE ja.key = jb.c)", "0"),
+        ("SELECT count(*) FROM (SELECT max(c) AS c FROM ja) JOIN jb USING (c)", "1"),
+        ("SELECT c FROM ja INTERSECT SELECT value ->> 'c' FROM jb", "2026-01-01T09:00:00Z"),
+        ("WITH c AS (SELECT value ->> 'c' AS c FROM ja UNION SELECT c FROM jb ORDER BY c) SELECT count(*) FROM c", "1"),
+        ("SELECT epoch_ms(c) FROM ja EXCEPT SELECT c FROM jb", ""),
+        ("SELECT DISTINCT c FROM (SELECT c FROM ja UNION ALL SELECT c FROM jb)", "2026-01-01T09:00:00Z"),
+        ("SELECT DISTINCT * FROM (SELECT trim(c) AS c FROM ja UNION ALL SELECT c FROM jb)", "2026-01-01T09:00:00Z"),
+        ("SELECT count(*) FROM ja JOIN jb ON ja.c COLLATE BINARY = jb.c", "0"),
+    ]);
+}
+
+#[test]
+fn other_text_among_times_draws_a_warning_and_leaves_them_instants() {
+    let sandbox = Sandbox::new();
+    let lines = ["2026-01-01T09:00:00Z", "", "2026-01-01T10:30:00+02:00", "n/a"].map(|c| format!(r#"{{"c":"{c}"}}"#));
+    sandbox.load("t", "", &lines.each_ref().map(String::as_str));
+    for (statement, expected) in [
+        ("SELECT offset FROM t WHERE c > '2026-01-01 08:45'", "0\n"),
+        ("SELECT offset FROM t WHERE c BETWEEN '2026-01-01 08:00' AND '2026-01-01 08:45'", "2\n"),
+        ("SELECT offset FROM t WHERE c > datetime('now', '+900 years') OR c > date('now', '+900 years')", ""),
+        ("SELECT offset FROM t WHERE coalesce(c, '') > '2026-01-01 08:45' AND trim(c) < '2026-01-01 10:00'", "0\n"),
+        ("SELECT offset FROM t WHERE value ->> ('c' || '') < '2026-01-01T08:45:00Z'", "2\n"),
+        ("SELECT offset FROM t ORDER BY c", "1\n2\n0\n3\n"),
+        ("SELECT max(c) FROM t WHERE offset < 3", "2026-01-01T09:00:00Z\n"),
+    ] {
+        let ran = sandbox.feed(0, "sql -o name", statement);
+        assert_eq!((ran.out.as_str(), ran.err.contains("which is not a time")), (expected, true), "{statement}");
+    }
+    sandbox.expect_rows(&[
+        ("SELECT offset FROM t WHERE c IN ('2026-01-01 08:30', 'n/a')", "2|3"),
+        ("SELECT offset FROM t WHERE c COLLATE BINARY > '2026-01-01T10'", "2|3"),
+    ]);
+}
+
+#[test]
+fn a_time_in_another_unit_is_converted_or_refused() {
+    let sandbox = Sandbox::new();
+    sandbox.load("t", "-k =", &[r#"10={"created":"2999-01-01T00:00:00Z","dt":"2022-01-11"}"#]);
+    let count = |condition| format!("SELECT count(*) FROM t WHERE {condition}");
+    for (condition, expected) in [
+        ("timestamp > unixepoch('now', '+1 day')", "0"),
+        ("timestamp > strftime('%s', 'now') + 3600", "0"),
+        ("timestamp BETWEEN julianday('now') - 1 AND CAST(strftime('%s', 'now') AS INTEGER) + 60", "1"),
+        ("timestamp - unixepoch() < 1000 AND iso_time(unixepoch(dt)) = dt", "1"),
+        ("unixepoch(created) > ago('1d') AND unixepoch(created) > '2998-01-01'", "1"),
+        ("timestamp / 1000 > unixepoch() - 3600 AND timestamp / 1000 > ago('1h')", "1"),
+        ("timestamp > '1700000000000' AND created > '1700000000000'", "1"),
+        ("date(dt, '+1 day') = '2022-01-12' AND timestamp - 1000 < timestamp", "1"),
+        ("max(key, 5) = 10 AND min(key, 5) = 5", "1"),
+    ] {
+        sandbox.expect_rows(&[(&count(condition), expected)]);
+    }
+    for (condition, message) in [
+        ("timestamp > '2030'", "neither a time in ISO 8601 nor 13 digits"),
+        ("timestamp < '20270101'", "'2026-11-22'"),
+        ("created < '20270101'", "'2026-11-22'"),
+        ("timestamp > '2027-01'", "write a whole date"),
+        ("timestamp LIKE '2026%'", "iso_time(timestamp)"),
+        ("dt + 1", "date(dt, '+1 day')"),
+        ("dt > date('2022-01-12') - 2", "'+1 day'"),
+    ] {
+        sandbox.expect_messages(1, &[(&count(condition), message)]);
+    }
+    sandbox.expect_messages(0, &[(&count("dt - '2022-01-01' > 3"), "julianday(dt)")]);
+}
+
+#[test]
+fn decimals_are_compared_by_value_and_nan_is_kept() {
+    let sandbox = Sandbox::new();
+    let decimal = |scale| format!(r#"{{"type":"bytes","logicalType":"decimal","precision":9,"scale":{scale}}}"#);
+    let (two, four) = (decimal(2), decimal(4));
+    sandbox.register(
+        "t-value",
+        &format!(
+            r#"{{"type":"record","name":"A","fields":[{{"name":"x","type":"double"}},{{"name":"p","type":{two}}},
+            {{"name":"n","type":{{"type":"record","name":"N","fields":[{{"name":"p","type":{two}}},{{"name":"q","type":{four}}}]}}}}]}}"#
+        ),
+    );
+    let lines =
+        [r#""NaN""#, r#""-Infinity""#, "2"].map(|x| format!(r#"{{"x":{x},"p":"9.5","n":{{"p":"9.5","q":"9.5"}}}}"#));
+    sandbox.load("t", "--schema-registry @R", &lines.each_ref().map(String::as_str));
+    sandbox.expect_rows(&[
+        ("SELECT n ->> 'p' FROM t INTERSECT SELECT n ->> 'q' FROM t", "9.5"),
+        ("SELECT p FROM t INTERSECT SELECT n ->> 'p' FROM t", "9.5"),
+        ("SELECT DISTINCT p FROM (SELECT p FROM t UNION ALL SELECT n ->> 'q' FROM t)", "9.5"),
+        ("SELECT max(x), count(x), count(CAST(x AS REAL)), sum(x > 0) FROM t", "2.0,3,2,1"),
+    ]);
+    let printed = sandbox.feed(0, "sql --schema-registry @R -o json", "SELECT x FROM t").out;
+    assert_eq!(printed, "{\"x\":\"NaN\"}\n{\"x\":\"-Infinity\"}\n{\"x\":2.0}\n");
+}
+
+#[test]
 fn long_numbers_keep_their_digits() {
     let sandbox = Sandbox::with(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
     let lines = [
