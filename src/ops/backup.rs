@@ -25,25 +25,7 @@ pub use reader::Backup;
 pub use restore::{Restore, RestoreOptions, RestoreReport, RestoredTopic};
 
 use crate::OpsError;
-use logbus_client::ClientError;
-use logbus_registry::RegistryError;
-
-/// An error from an operation that involves both a cluster and its Schema Registry.
-#[derive(Debug, thiserror::Error)]
-pub enum BackupError {
-    /// An error from the cluster or from the backup's files.
-    #[error(transparent)]
-    Ops(#[from] OpsError),
-    /// An error from the Schema Registry.
-    #[error(transparent)]
-    Registry(#[from] RegistryError),
-}
-
-impl From<ClientError> for BackupError {
-    fn from(error: ClientError) -> BackupError {
-        BackupError::Ops(error.into())
-    }
-}
+pub use crate::transfer::TransferError as BackupError;
 
 /// Receives the amount of work that is done, and the total. The total is 0 if it is unknown.
 pub type OnProgress<'a> = &'a mut dyn FnMut(u64, u64);

@@ -13,8 +13,9 @@ use tokio::task::JoinSet;
 
 pub use self::batches::Batch;
 pub(crate) use self::batches::append_record;
+use crate::transfer::Position;
 use crate::{OpsError, Result};
-use logbus_client::{At, Backoff, ClientError, Cluster, Isolation, OffsetAt};
+use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt};
 use logbus_model::ErrorCode;
 use logbus_wire::batch::{BatchError, BatchHeader, Record};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
@@ -38,6 +39,8 @@ pub struct Chunk {
     pub batches: Vec<Batch>,
     /// Whether the range was deleted before it could be fetched.
     pub was_deleted: bool,
+    /// The end of the last batch, even if that is a marker or was aborted.
+    pub(crate) end: Option<Position>,
 }
 
 /// A partition and its offsets that remain to be fetched.
@@ -55,6 +58,7 @@ pub struct Fetcher {
     busy_leaders: BTreeSet<i32>,
     /// Whether a batch that begins before its range is rewritten without the earlier records.
     trims_batches: bool,
+    isolation: Isolation,
 }
 
 impl Fetcher {
@@ -69,11 +73,16 @@ impl Fetcher {
             in_flight: JoinSet::new(),
             busy_leaders: BTreeSet::new(),
             trims_batches: true,
+            isolation: Isolation::ReadCommitted,
         }
     }
 
     pub(crate) fn with_whole_batches(self) -> Fetcher {
         Fetcher { trims_batches: false, ..self }
+    }
+
+    pub(crate) fn with_uncommitted_records(self) -> Fetcher {
+        Fetcher { isolation: Isolation::ReadUncommitted, ..self }
     }
 
     /// Returns the chunks of the next response, or `None` after the last one. Fails if nothing arrives within the
@@ -160,10 +169,10 @@ impl Fetcher {
             }
         }
         for (leader, cursors) in requests {
-            let cluster = self.cluster.clone();
+            let (cluster, isolation) = (self.cluster.clone(), self.isolation);
             self.in_flight.spawn(async move {
                 let timeout = MAX_WAIT + cluster.config().request_timeout;
-                let result = cluster.send_to(leader, &request(&cursors), timeout).await;
+                let result = cluster.send_to(leader, &request(&cursors, isolation), timeout).await;
                 (leader, cursors, result)
             });
         }
@@ -214,7 +223,8 @@ impl Fetcher {
             if next < offsets.end {
                 served.push((at.clone(), next..offsets.end));
             }
-            chunks.push(Chunk { at, offsets: offsets.start..next, batches, was_deleted: !code.is_ok() });
+            let end = data.and_then(|data| batches::end_below(data, next));
+            chunks.push(Chunk { at, offsets: offsets.start..next, batches, was_deleted: !code.is_ok(), end });
         }
         // A broker fills the response in request order, so the partitions that were served go last.
         self.ready.extend(served);
@@ -234,7 +244,7 @@ impl Fetcher {
     }
 }
 
-fn request(cursors: &[Cursor]) -> FetchRequest {
+fn request(cursors: &[Cursor], isolation: Isolation) -> FetchRequest {
     let partition = |(at, offsets): &Cursor| FetchPartition {
         partition: at.1,
         fetch_offset: offsets.start,
@@ -250,7 +260,7 @@ fn request(cursors: &[Cursor]) -> FetchRequest {
         max_wait_ms: MAX_WAIT.as_millis() as i32,
         min_bytes: 1,
         max_bytes: MAX_RESPONSE_BYTES,
-        isolation_level: Isolation::ReadCommitted as i8,
+        isolation_level: isolation as i8,
         topics: topics.collect(),
         ..Default::default()
     }
@@ -281,12 +291,21 @@ pub(crate) async fn scan(
 
 /// Looks up the same kind of offset in many partitions. Waits for those that have no leader yet.
 pub(crate) async fn log_offsets(cluster: &Cluster, partitions: &[At], kind: OffsetAt) -> Result<BTreeMap<At, i64>> {
+    Ok(found_offsets(cluster, partitions, kind).await?.into_iter().map(|(at, found)| (at, found.offset)).collect())
+}
+
+/// Like [`log_offsets`], with timestamps and leader epochs.
+pub(crate) async fn found_offsets(
+    cluster: &Cluster,
+    partitions: &[At],
+    kind: OffsetAt,
+) -> Result<BTreeMap<At, FoundOffset>> {
     let mut backoff = Backoff::new(cluster.config());
     loop {
         let wanted: Vec<_> = partitions.iter().map(|at| (at.clone(), kind)).collect();
         let found = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
         let Some((at, code)) = found.iter().find_map(|(at, result)| Some((at, result.err()?))) else {
-            return Ok(found.into_iter().filter_map(|(at, result)| Some((at, result.ok()?.offset))).collect());
+            return Ok(found.into_iter().filter_map(|(at, result)| Some((at, result.ok()?))).collect());
         };
         if !Cluster::is_leadership_error(code) || !backoff.pause().await {
             return Err(ClientError::refused(format!("cannot get the offsets of {}-{}", at.0, at.1), code, None).into());

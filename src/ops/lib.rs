@@ -19,7 +19,6 @@ pub mod configs;
 mod coordinators;
 pub mod copy;
 pub mod csv;
-mod destination_topic;
 pub mod doctor;
 pub mod elections;
 pub mod error;
@@ -51,6 +50,8 @@ pub mod tokens;
 pub mod topic_patterns;
 pub mod topics;
 pub mod transactions;
+#[doc(hidden)]
+pub mod transfer;
 pub mod undo;
 pub mod wait;
 pub mod workflows;

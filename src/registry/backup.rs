@@ -1,5 +1,7 @@
 //! Copies the contents of a registry to another one, with their IDs, so that existing records stay readable.
 
+mod merge;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -48,7 +50,40 @@ pub struct Version {
     definition: Definition,
 }
 
+#[doc(hidden)]
+impl Subject {
+    pub fn compatibility(&self) -> Option<&str> {
+        self.compatibility.as_deref()
+    }
+}
+
+#[doc(hidden)]
+impl Version {
+    pub const fn number(&self) -> i32 {
+        self.version
+    }
+
+    pub const fn id(&self) -> i32 {
+        self.id
+    }
+
+    pub const fn is_deleted(&self) -> bool {
+        self.deleted
+    }
+
+    pub const fn definition(&self) -> &Definition {
+        &self.definition
+    }
+}
+
 impl Backup {
+    /// Returns all versions with their subjects, each after those that it needs.
+    #[doc(hidden)]
+    pub fn in_dependency_order(&self) -> Result<Vec<(&str, &Version)>> {
+        let versions = self.subjects.iter().flat_map(|(name, each)| each.versions.iter().map(|v| (name.as_str(), v)));
+        in_dependency_order(versions.collect())
+    }
+
     /// Parses the JSON of an export.
     pub fn parse(text: &str) -> Result<Backup> {
         let invalid = |why: String| RegistryError::Invalid(format!("not an export of `logbus schemas export`: {why}"));
@@ -205,6 +240,12 @@ impl<'a> Import<'a> {
         counts
     }
 
+    /// Returns the subject and the number of each version to import.
+    #[doc(hidden)]
+    pub fn missing_versions(&self) -> impl Iterator<Item = (&'a str, i32)> {
+        self.missing.iter().map(|(name, each)| (*name, each.version))
+    }
+
     /// Returns whether the target already matches the backup.
     pub fn is_empty(&self) -> bool {
         self.modes.is_empty() && self.settings.is_empty() && self.to_delete.is_empty()
@@ -310,11 +351,7 @@ mod tests {
     #[test]
     fn an_export_of_format_1_is_imported_with_references_first() {
         let backup = Backup::parse(FORMAT_1).unwrap();
-        let all = backup
-            .subjects
-            .iter()
-            .flat_map(|(name, subject)| subject.versions.iter().map(|each| (name.as_str(), each)));
-        let ordered = in_dependency_order(all.collect()).unwrap();
+        let ordered = backup.in_dependency_order().unwrap();
         assert_eq!(
             ordered.iter().map(|(_, each)| (each.id, each.deleted)).collect::<Vec<_>>(),
             [(1, true), (2, false), (9, false)]

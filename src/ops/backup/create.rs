@@ -15,9 +15,10 @@ use super::pace::Pace;
 use super::snapshot::Snapshot;
 use super::writer::{Output, Writer};
 use super::{BackupError, OnProgress};
-use crate::bounded::{Omission, Reader};
+use crate::bounded::Omission;
 use crate::fetch::Chunk;
 use crate::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
+use crate::transfer::SourceReader;
 use crate::{OpsError, Result};
 use logbus_client::{Cluster, Topics};
 use logbus_model::TimestampMs;
@@ -170,7 +171,12 @@ impl Transfer {
         let total: u64 = ranges.iter().map(|(_, offsets)| offsets.end.abs_diff(offsets.start)).sum();
         // A checkpoint rewrites the manifest, whose size grows with the number of partitions.
         let checkpoint_interval = Duration::from_millis(1_000 + ranges.len() as u64);
-        let (mut reader, mut done) = (Reader::new(cluster, ranges), 0);
+        let ids = self.manifest.topics.iter().filter_map(|(name, topic)| Some((name.clone(), topic.id.clone()?)));
+        let (positions, hint) = (
+            std::mem::take(&mut self.snapshot.positions),
+            "keep this backup, and start a new one in another directory",
+        );
+        let (mut reader, mut done) = (SourceReader::new(cluster, ranges, ids, positions, hint), 0);
         while let Some(chunks) = reader.next().await? {
             for chunk in chunks {
                 loop {
@@ -212,7 +218,7 @@ impl Transfer {
         }
         let before = (partition.records, partition.bytes);
         chunk.batches.iter().for_each(|batch| partition.add(batch));
-        partition.next_offset = chunk.offsets.end;
+        (partition.next_offset, partition.position) = (chunk.offsets.end, chunk.end.or(partition.position));
         let (records, bytes) = (partition.records - before.0, partition.bytes - before.1);
         topic.records += records;
         topic.bytes += bytes;
@@ -238,7 +244,7 @@ fn report(
             topic: name,
             partitions: stored.partitions.len(),
             total_records: stored.records(),
-            groups: stored.groups.keys().cloned().collect(),
+            groups: stored.groups().map(str::to_owned).collect(),
             ..added
         });
     }

@@ -9,6 +9,9 @@ use super::damaged;
 use super::frame::crc32c;
 use crate::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use crate::fetch::Batch;
+use crate::groups::translated::PositionKind;
+use crate::transfer::Position;
+use crate::transfer::preflight::{Configs, SourceConfigs};
 use crate::{OpsError, Result};
 use logbus_client::At;
 
@@ -59,6 +62,12 @@ pub struct Topic {
     pub partitions: Vec<Partition>,
     /// The committed offsets, by group and partition.
     pub(super) groups: BTreeMap<String, BTreeMap<i32, StoredOffset>>,
+    /// The start offsets of share groups. They are apart, so that an older release does not commit them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) share_groups: BTreeMap<String, BTreeMap<i32, StoredOffset>>,
+    /// The brokers' values of the other configs that decide which records the topic accepts and keeps.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) inherited_configs: Configs,
 }
 
 /// The part of a partition that is in the backup.
@@ -77,6 +86,9 @@ pub struct Partition {
     pub max_timestamp_ms: Option<i64>,
     /// Offset ranges, with an exclusive end, that the cluster deleted before they were backed up.
     pub missed: Vec<(i64, i64)>,
+    /// The end of the last batch that was read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) position: Option<Position>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -187,7 +199,17 @@ impl Topic {
 
     /// Returns the groups that have committed offsets for the topic.
     pub fn groups(&self) -> impl Iterator<Item = &str> {
-        self.groups.keys().map(String::as_str)
+        self.positions().map(|(group, ..)| group.as_str())
+    }
+
+    /// Returns the offsets of each group.
+    pub(super) fn positions(&self) -> impl Iterator<Item = (&String, PositionKind, &BTreeMap<i32, StoredOffset>)> {
+        let committed = self.groups.iter().map(|(group, offsets)| (group, PositionKind::Committed, offsets));
+        committed.chain(self.share_groups.iter().map(|(group, offsets)| (group, PositionKind::Share, offsets)))
+    }
+
+    pub(super) fn source_configs(&self) -> SourceConfigs {
+        SourceConfigs { overrides: self.configs.clone(), inherited: self.inherited_configs.clone() }
     }
 }
 

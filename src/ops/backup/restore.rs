@@ -24,7 +24,7 @@ use super::pace::Pace;
 use super::{Backup, BackupError, OnProgress};
 use crate::acls::Acl;
 use crate::fetch::batch_error;
-use crate::groups::translated::{GroupTranslation, TranslatedOffset};
+use crate::groups::translated::{GroupTranslation, PositionKind, TranslatedOffset};
 use crate::topic_patterns::{Rename, TopicSelection, rename_all};
 use crate::{OpsError, Result};
 use logbus_client::Cluster;
@@ -144,8 +144,8 @@ impl<'a> Restore<'a> {
             report.topics.push(topic.report(from, &manifest.topics[from]));
         }
         if options.groups {
-            for (group, offsets) in translate_offsets(manifest, &topics) {
-                report.groups.push(GroupTranslation::plan(cluster, group, offsets).await);
+            for (group, (kind, offsets)) in translate_offsets(manifest, &topics) {
+                report.groups.push(GroupTranslation::plan(cluster, group, kind, offsets).await);
             }
         }
         if options.acls {
@@ -242,15 +242,15 @@ fn survey_records(
 fn translate_offsets(
     manifest: &Manifest,
     topics: &BTreeMap<String, TargetTopic>,
-) -> BTreeMap<String, Vec<TranslatedOffset>> {
-    let mut groups: BTreeMap<String, Vec<TranslatedOffset>> = BTreeMap::new();
+) -> BTreeMap<String, (PositionKind, Vec<TranslatedOffset>)> {
+    let mut groups: BTreeMap<String, (PositionKind, Vec<TranslatedOffset>)> = BTreeMap::new();
     for (from, topic) in topics {
-        for (group, offsets) in &manifest.topics[from].groups {
+        for (group, kind, offsets) in manifest.topics[from].positions() {
             for (index, partition) in (0..).zip(&topic.partitions) {
                 let Some(stored) = offsets.get(&index) else { continue };
                 let (at, new) = ((topic.name.clone(), index), partition.survey.translate(stored.offset));
-                let translated = TranslatedOffset::new(at, stored.offset, new, stored.metadata.clone());
-                groups.entry(group.clone()).or_default().push(translated);
+                let translated = TranslatedOffset::new(at, stored.offset, new, &stored.metadata);
+                groups.entry(group.clone()).or_insert((kind, Vec::new())).1.push(translated);
             }
         }
     }

@@ -12,8 +12,10 @@ use super::manifest::{Manifest, Partition, StoredOffset};
 use crate::acls::{self, Filter};
 use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::cluster::Side;
-use crate::groups::translated::SourceOffsets;
+use crate::groups::translated::{PositionKind, SourceOffsets};
 use crate::topics::{self, DescribedTopic};
+use crate::transfer::preflight::SourceConfigs;
+use crate::transfer::{Position, describe_truncations, find_truncations};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Isolation};
 use logbus_model::{ErrorCode, TimestampMs};
@@ -25,6 +27,8 @@ const PARTITIONS_PER_REQUEST: i32 = 2_000;
 pub(super) struct Snapshot {
     /// The offsets to fetch.
     pub(super) ranges: Vec<(At, Range<i64>)>,
+    /// The positions at which they continue.
+    pub(super) positions: BTreeMap<At, Position>,
     /// Partitions that the backup has not read from before.
     pub(super) new_partitions: BTreeSet<At>,
     /// Whether the end offset of some partition is unknown, so that the run cannot be complete.
@@ -64,7 +68,14 @@ impl Snapshot {
             snapshot.add_acls(cluster, manifest).await?;
         }
         if let Some(registry) = &options.registry {
-            manifest.schemas = Some(logbus_registry::backup::export(registry, registry.subjects(true).await?).await?);
+            let mut schemas = logbus_registry::backup::export(registry, registry.subjects(true).await?).await?;
+            if let Some(Err(id)) = manifest.schemas.as_ref().map(|earlier| schemas.keep_earlier(earlier)) {
+                let message = format!("the Schema Registry now has another schema with ID {id} than the backup");
+                let hint = "check the registry's URL; if it was replaced, keep this backup and start a new one in \
+                            another directory";
+                return Err(OpsError::blocked(message, hint).into());
+            }
+            manifest.schemas = Some(schemas);
         }
         Ok(snapshot)
     }
@@ -87,26 +98,28 @@ impl Snapshot {
         if topic.configs.is_empty() {
             self.omissions.push(format!("cannot read the configs of topic {name}; this needs DescribeConfigs"));
         } else {
-            stored.configs = topic.portable_overrides();
+            SourceConfigs { overrides: stored.configs, inherited: stored.inherited_configs } = SourceConfigs::of(topic);
         }
         Ok(())
     }
 
     fn add_groups(&mut self, offsets: SourceOffsets, names: &[String], manifest: &mut Manifest) {
-        self.warnings.extend(offsets.share_group_warning());
         let names: BTreeSet<&String> = names.iter().collect();
         // If some groups could not be read, their offsets from an earlier run are better than none.
         if offsets.failures.is_empty() {
             let selected = manifest.topics.iter_mut().filter(|(name, _)| names.contains(name));
-            selected.for_each(|(_, topic)| topic.groups.clear());
+            selected.for_each(|(_, topic)| (topic.groups, topic.share_groups) = Default::default());
         }
-        self.omissions.extend(offsets.failures);
-        for (group, committed) in offsets.groups {
+        self.omissions.extend_from_slice(&offsets.failures);
+        for (group, committed) in &offsets.groups {
             for ((name, partition), committed) in committed {
-                if let Some(topic) = manifest.topics.get_mut(&name).filter(|_| names.contains(&name)) {
-                    let stored = StoredOffset { offset: committed.offset, metadata: committed.metadata };
-                    topic.groups.entry(group.clone()).or_default().insert(partition, stored);
-                }
+                let Some(topic) = manifest.topics.get_mut(name).filter(|_| names.contains(name)) else { continue };
+                let groups = match offsets.kind(group) {
+                    PositionKind::Committed => &mut topic.groups,
+                    PositionKind::Share => &mut topic.share_groups,
+                };
+                let stored = StoredOffset { offset: committed.offset, metadata: committed.metadata.clone() };
+                groups.entry(group.clone()).or_default().insert(*partition, stored);
             }
         }
     }
@@ -118,17 +131,19 @@ impl Snapshot {
             Omission::unreachable(extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into()))));
         self.lacks_partitions = !unknown.is_empty();
         self.omissions.extend(unknown.iter().map(Omission::to_string));
-        for (at, Extent { start, end, high_watermark }) in extents.known() {
-            let (topic, index) = at;
+        for (at, Extent { start, end, .. }) in extents.known() {
             let Some(stored) = manifest.partition_mut(at) else { continue };
             if self.new_partitions.contains(at) {
                 stored.next_offset = start;
-            } else if high_watermark < stored.next_offset {
-                let next = stored.next_offset;
-                let message = format!("{topic}-{index} ends at offset {high_watermark}, but its backup at {next}");
-                return Err(diverged(topic, format!("{message}: the log was truncated")));
+            } else {
+                self.positions
+                    .insert(at.clone(), stored.position.unwrap_or(Position::without_epoch(stored.next_offset)));
             }
             self.ranges.push((at.clone(), stored.next_offset..end.max(stored.next_offset)));
+        }
+        let truncations = find_truncations(cluster, &self.positions).await?;
+        if let Some((topic, _)) = truncations.keys().next() {
+            return Err(diverged(topic, format!("{} after the last backup", describe_truncations(&truncations))));
         }
         for held in Omission::held_back(extents.held_back()) {
             self.warnings.push(format!("{}, which a later run will back up; {}", held.fact(), held.hint()));

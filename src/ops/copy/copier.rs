@@ -1,374 +1,383 @@
-//! Processes each source record: sends it, defers it to a later run, or finds that it was already copied.
+//! Copies one topic, in as many steps as its caller likes.
+//!
+//! `open` checks that saved progress still applies, `records` decides what to do with each batch and record,
+//! `destinations` tracks what the destination has acknowledged, and `checkpoints` saves that.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod checkpoints;
+mod destinations;
+mod open;
+mod records;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use super::job::{Counts, Job};
+use self::destinations::Destination;
+pub(super) use self::destinations::readable_configs;
+use super::job::{CopyProgress, Counts, Job, Options};
 use super::progress::{CompletedOffsets, OffsetTracker};
-use super::state::{self, Checkpoint};
-use super::tail::{Tail, fingerprint};
-use crate::Result;
-use crate::configs::{self, Resource};
-use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, PartitionRecords, Producer, ProducerRecord};
-use logbus_model::TimestampMs;
-use logbus_wire::batch::Record;
+use super::route::{Partitioning, Route};
+use super::state::Checkpoint;
+use super::tail::Tail;
+use super::translate::Copied;
+use crate::OpsError;
+use crate::bounded::Omission;
+use crate::fetch::{self, Chunk};
+use crate::transfer::{OffsetMap, Position, SourceReader, TransferError, Writer};
+use logbus_client::{At, OffsetAt};
+use logbus_model::{format, plural};
 
-/// Interval between checkpoints.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which the stop flag is checked while the copy is rate limited.
+/// Interval at which the stop flag is checked while the copy waits.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum number of offsets of a partition to process between checkpoints. This bounds the range that recovery must
-/// check after a kill.
-const MAX_OFFSETS_PER_CHECKPOINT: i64 = 100_000;
+const CHANGE_HINT: &str = "run the command again to see how to continue";
 
-/// An owned copy of a source record.
-struct OwnedRecord {
-    from: i32,
-    offset: i64,
-    to: At,
-    timestamp: TimestampMs,
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
-    headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-}
+type Result<T, E = TransferError> = std::result::Result<T, E>;
 
-/// The action to take for a source record.
-enum Step {
-    Send(OwnedRecord),
-    /// The filter excludes the record, but the killed run may have used a different filter and sent it.
-    MaybeSent(OwnedRecord),
-    /// Defer the record at this offset to a later run.
-    Defer(i64),
-}
-
-/// Whether the copy continues.
+/// The reason why a step of a copy has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CopyFlow {
-    /// Continue with the next records.
-    Continue,
-    /// Stop, because the limit was reached or the user interrupted the copy.
-    Stop,
-    /// Stop, because the checkpoint cannot hold another offset range.
+pub enum Flow {
+    /// It has reached the offsets that it was given.
+    CaughtUp,
+    /// The time to pause has come.
+    Paused,
+    /// The stop flag was set.
+    Stopped,
+    /// It has copied as many records as the job allows.
+    LimitReached,
+    /// The checkpoint cannot hold another range of offsets.
     CheckpointFull,
 }
 
-/// Copies records and checkpoints its progress.
-pub(super) struct Copier<'a> {
-    pub(super) job: &'a Job,
-    pub(super) producer: Producer,
-    /// Progress of each source partition.
-    pub(super) trackers: BTreeMap<i32, OffsetTracker>,
-    /// End offsets of the source partitions for this pass, or `None` to copy indefinitely.
-    pub(super) ends: Option<BTreeMap<i32, i64>>,
-    pub(super) state: Checkpoint,
-    /// Whether this pass recovers from a killed run.
-    pub(super) is_recovery: bool,
-    /// Records that the killed run may have sent.
-    pub(super) tail: Tail,
-    /// Destination topics that use `LogAppendTime`.
-    pub(super) log_append_time_topics: BTreeSet<String>,
-    pub(super) counts: Counts,
-    /// Earliest time at which the rate limits allow the next record.
-    pub(super) due: Instant,
-    pub(super) last_checkpoint: Instant,
-    /// Partition counts of the destination topics seen so far.
-    pub(super) partition_counts: BTreeMap<String, i32>,
+/// What a copy has to say besides its counts.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Remarks {
+    /// Things that the operator should know.
+    pub warnings: Vec<String>,
+    /// Ways in which the copy now differs from its source.
+    pub gaps: Vec<String>,
+    /// Offsets that retention deleted, and whose loss is expected.
+    pub deleted: Vec<Omission>,
 }
 
-impl Copier<'_> {
-    fn tracker(&mut self, partition: i32) -> &mut OffsetTracker {
-        self.trackers.entry(partition).or_insert_with(|| OffsetTracker::new(CompletedOffsets::default()))
+/// The progress of one source partition.
+struct Partition {
+    tracker: OffsetTracker,
+    /// The end of the last batch that was read.
+    read: Option<Position>,
+    /// The end offset when the copy first saw the partition, until it has read from it. Retention may run ahead of a new
+    /// copy up to there, without leaving a hole in it.
+    new_until: Option<i64>,
+    /// The timestamp of the last batch that was read.
+    timestamp_ms: Option<i64>,
+    /// The new offsets, if the records keep their partition in one topic.
+    map: Option<OffsetMap>,
+    /// The source offsets that were sent, and are not in the map yet.
+    unmapped: VecDeque<Range<i64>>,
+}
+
+/// The search for the records that a killed run sent after its checkpoint.
+struct Recovery {
+    /// The source offsets that the run cannot have reached.
+    ends: BTreeMap<i32, i64>,
+    tail: Tail,
+    /// Whether the source has had an election since, which may have removed such records.
+    had_election: bool,
+}
+
+/// Copies records and checkpoints its progress. After a retriable error it can continue; after another one, it must be
+/// opened again.
+pub struct Copier {
+    job: Arc<Job>,
+    options: Options,
+    writer: Writer,
+    partitions: BTreeMap<i32, Partition>,
+    destinations: BTreeMap<String, Destination>,
+    /// The last checkpoint, with the end offsets of any destination that was added since.
+    state: Checkpoint,
+    /// The end of what was written to each partition of a single destination topic.
+    written: BTreeMap<i32, Position>,
+    /// The end of what each destination partition has acknowledged.
+    acknowledged: BTreeMap<At, i64>,
+    /// The offsets that the copy will never pass, if it has an end.
+    bounds: BTreeMap<i32, i64>,
+    recovery: Option<Recovery>,
+    counts: Counts,
+    /// Whether a checkpoint of an earlier run was found, once the copier has been opened.
+    is_resumed: Option<bool>,
+    remarks: Remarks,
+    /// Whether a record has been checked for a schema ID that nothing takes along.
+    has_checked_framing: bool,
+    /// Earliest time at which the rate limits allow the next record.
+    due: Instant,
+    pause_at: Option<Instant>,
+    saved_at: Instant,
+    has_unsaved_progress: bool,
+}
+
+impl Copier {
+    /// Creates a copier, which must be opened next.
+    pub fn new(job: Job, options: Options) -> Copier {
+        Copier {
+            writer: destinations::new_writer(&job, &options),
+            job: Arc::new(job),
+            options,
+            partitions: BTreeMap::new(),
+            destinations: BTreeMap::new(),
+            state: Checkpoint::default(),
+            written: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
+            bounds: BTreeMap::new(),
+            recovery: None,
+            counts: Counts::default(),
+            is_resumed: None,
+            remarks: Remarks::default(),
+            has_checked_framing: false,
+            due: Instant::now(),
+            pause_at: None,
+            saved_at: Instant::now(),
+            has_unsaved_progress: false,
+        }
     }
 
-    fn end(&self, partition: i32) -> i64 {
-        self.ends.as_ref().and_then(|ends| ends.get(&partition)).copied().unwrap_or(i64::MAX)
+    /// Returns the job.
+    pub fn job(&self) -> &Job {
+        &self.job
     }
 
-    /// Returns the number of offsets that remain before the end offsets.
-    pub(super) fn remaining(&self) -> Option<u64> {
-        let left = |(p, end): (&i32, &i64)| end - self.trackers.get(p).map_or(*end, OffsetTracker::position);
-        Some(self.ends.as_ref()?.iter().map(|item| u64::try_from(left(item)).unwrap_or(0)).sum())
+    /// Returns the counts since the copier was created.
+    pub const fn counts(&self) -> Counts {
+        self.counts
     }
 
-    /// Processes the fetched records of one partition.
-    pub(super) async fn process(&mut self, records: &PartitionRecords, stop: &AtomicBool) -> Result<CopyFlow> {
-        let partition = records.partition;
-        let (steps, next) = self.plan_steps(records)?;
-        for step in steps {
+    /// Returns whether the copy continues an earlier run.
+    pub fn is_resumed(&self) -> bool {
+        self.is_resumed == Some(true)
+    }
+
+    /// Returns the next offset to read in each source partition.
+    pub fn positions(&self) -> BTreeMap<i32, i64> {
+        self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.position())).collect()
+    }
+
+    /// Returns the offset from which a later run resumes in each source partition.
+    pub fn resume_offsets(&self) -> BTreeMap<i32, i64> {
+        self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.done().next)).collect()
+    }
+
+    /// Returns the timestamp of the last record that was read from each source partition.
+    pub fn timestamps(&self) -> BTreeMap<i32, i64> {
+        self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.timestamp_ms?))).collect()
+    }
+
+    /// Returns whether the destination has acknowledged every record that was read.
+    pub const fn is_flushed(&self) -> bool {
+        self.writer.is_idle()
+    }
+
+    /// Returns what is needed to translate offsets. Call it only while the copier [is flushed](Copier::is_flushed).
+    pub fn copied(&self) -> Copied {
+        let maps = self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.map.clone()?)));
+        let rewrites_ids = self.options.schemas.as_ref().is_some_and(|schemas| schemas.rewrites_ids());
+        Copied { job: Arc::clone(&self.job), next: self.resume_offsets(), maps: maps.collect(), rewrites_ids }
+    }
+
+    /// Returns the remarks since the last call.
+    pub fn take_remarks(&mut self) -> Remarks {
+        std::mem::take(&mut self.remarks)
+    }
+
+    /// Returns the destination topic if it is meant to hold what the source holds, which a redrive's is not.
+    fn mirror_topic(&self) -> Option<&str> {
+        match &self.job.route {
+            Route::Topic(topic) if !self.job.keeps_rest => Some(topic),
+            _ => None,
+        }
+    }
+
+    /// Returns whether each partition has a copy of its own.
+    fn keeps_partitions(&self) -> bool {
+        self.mirror_topic().is_some() && self.job.partitioning == Partitioning::Keep
+    }
+
+    fn at(&self, partition: i32) -> At {
+        (self.job.from.clone(), partition)
+    }
+
+    /// Makes [`Copier::copy_to`] return soon after this time.
+    pub const fn pause_at(&mut self, time: Instant) {
+        self.pause_at = Some(time);
+    }
+
+    fn must_pause(&self) -> bool {
+        self.pause_at.is_some_and(|time| Instant::now() >= time)
+    }
+
+    /// Copies the records below `ends`. Records may still be unacknowledged afterwards.
+    ///
+    /// # Errors
+    /// Fails if a cluster or a registry does, or if the source has changed so that the copy would have a gap.
+    pub async fn copy_to(
+        &mut self,
+        ends: &BTreeMap<i32, i64>,
+        stop: &AtomicBool,
+        mut on_progress: impl FnMut(CopyProgress),
+    ) -> Result<Flow> {
+        if let Some(recovery) = &self.recovery {
+            // Look for duplicates only in the range that the killed run may have sent. A later dead letter can be
+            // identical to a record that is already at its destination.
+            let flow = self.read_to(&recovery.ends.clone(), ends, stop, &mut on_progress).await?;
+            if flow != Flow::CaughtUp {
+                return Ok(flow);
+            }
+            self.end_recovery().await?;
+        }
+        self.read_to(ends, ends, stop, &mut on_progress).await
+    }
+
+    /// Copies up to `ends`, and reports the progress towards `goal`.
+    async fn read_to(
+        &mut self,
+        ends: &BTreeMap<i32, i64>,
+        goal: &BTreeMap<i32, i64>,
+        stop: &AtomicBool,
+        on_progress: &mut impl FnMut(CopyProgress),
+    ) -> Result<Flow> {
+        let range =
+            |(index, end): (&i32, &i64)| Some((self.at(*index), self.partitions.get(index)?.tracker.position()..*end));
+        let ranges = ends.iter().filter_map(range).collect();
+        let id = (!self.state.id.is_empty()).then(|| (self.job.from.clone(), self.state.id.clone()));
+        let positions = self.read_positions().into_iter().map(|(index, position)| (self.at(index), position)).collect();
+        let mut reader = SourceReader::new(&self.job.source, ranges, id, positions, CHANGE_HINT).with_whole_batches();
+        loop {
+            let left =
+                |(index, end): (&i32, &i64)| u64::try_from(end - self.partitions.get(index)?.tracker.position()).ok();
+            let progress = CopyProgress { counts: self.counts, left: Some(goal.iter().filter_map(left).sum()) };
+            on_progress(progress);
             if self.job.is_limit_reached(self.counts) {
-                return Ok(CopyFlow::Stop);
+                return Ok(Flow::LimitReached);
             }
-            if !matches!(step, Step::Defer(_)) && !self.has_checkpoint_space(partition) {
-                return Ok(CopyFlow::CheckpointFull);
+            if self.must_pause() {
+                return Ok(Flow::Paused);
             }
-            if !self.execute(partition, step, stop).await? {
-                return Ok(CopyFlow::Stop);
-            }
-        }
-        self.advance_to(partition, next);
-        self.maybe_checkpoint().await?;
-        Ok(CopyFlow::Continue)
-    }
-
-    /// Advances a partition to `next`. Offsets may have no record, either after the last record or because the log
-    /// start offset has moved.
-    pub(super) fn advance_to(&mut self, partition: i32, next: i64) {
-        let next = next.min(self.end(partition));
-        self.tracker(partition).advance_to(next);
-    }
-
-    /// Returns whether the checkpoint has space to record one more copied record.
-    fn has_checkpoint_space(&self, partition: i32) -> bool {
-        let tracker = self.trackers.get(&partition).filter(|tracker| tracker.has_gap());
-        tracker.is_none_or(|tracker| self.job.resume.has_space(&tracker.done()))
-    }
-
-    /// Decides the action for each fetched record. Also returns the offset that follows them.
-    fn plan_steps(&mut self, records: &PartitionRecords) -> Result<(Vec<Step>, i64)> {
-        let end = self.end(records.partition);
-        let check_filtered = self.is_recovery && self.job.keeps_rest;
-        let (job, counts) = (self.job, &mut self.counts);
-        let tracker = self.trackers.get(&records.partition);
-        let mut steps = Vec::new();
-        let next = records.for_each(|record| {
-            let offset = record.offset.0;
-            if offset >= end {
-                return false;
-            }
-            if tracker.is_some_and(|tracker| tracker.is_processed(offset)) {
-                return true;
-            }
-            counts.read += 1;
-            match (job.filter.matches(record), job.route.topic(record)) {
-                (true, Some(topic)) => steps.push(Step::Send(to_owned_record(records.partition, record, topic))),
-                (false, Some(topic)) if check_filtered => {
-                    steps.push(Step::MaybeSent(to_owned_record(records.partition, record, topic)))
-                }
-                (is_wanted, _) => {
-                    *(if is_wanted { &mut counts.unrouted } else { &mut counts.filtered }) += 1;
-                    steps.extend(job.keeps_rest.then_some(Step::Defer(offset)));
+            let chunks = tokio::select! {
+                biased;
+                () = stopped(stop) => return Ok(Flow::Stopped),
+                chunks = reader.next() => chunks?,
+            };
+            let Some(chunks) = chunks else { return Ok(Flow::CaughtUp) };
+            for chunk in &chunks {
+                if let Some(flow) = self.copy_chunk(chunk, stop).await? {
+                    return Ok(flow);
                 }
             }
-            true
-        })?;
-        Ok((steps, next))
+            self.make_room().await?;
+            self.checkpoint_if_due().await?;
+        }
     }
 
-    /// Performs one action. Returns `false` if it was not performed because the copy must stop.
-    async fn execute(&mut self, partition: i32, step: Step, stop: &AtomicBool) -> Result<bool> {
-        match step {
-            Step::Send(record) => return self.send(record, stop).await,
-            Step::MaybeSent(record) => {
-                let is_known_destination = self.state.ends.keys().any(|at| at.0 == record.to.0);
-                if !is_known_destination || !self.was_already_sent(&record, record.to.0.clone()).await? {
-                    self.counts.filtered += 1;
-                    self.tracker(partition).defer(record.offset);
-                }
+    /// Returns the reason to stop within the chunk, if there is one.
+    async fn copy_chunk(&mut self, chunk: &Chunk, stop: &AtomicBool) -> Result<Option<Flow>> {
+        let index = chunk.at.1;
+        if chunk.was_deleted {
+            self.note_deleted(index, chunk.offsets.end)?;
+        }
+        for batch in &chunk.batches {
+            let partition = self.partition(index);
+            partition.new_until = None;
+            partition.note_read(Position {
+                offset: batch.header.next_offset().0,
+                leader_epoch: batch.header.leader_epoch.0,
+            });
+            if let Some(flow) = self.copy_batch(&chunk.at, batch, chunk.offsets.end, stop).await? {
+                return Ok(Some(flow));
             }
-            Step::Defer(offset) => self.tracker(partition).defer(offset),
+            self.partition(index).timestamp_ms = Some(batch.header.max_timestamp.0).filter(|ms| *ms >= 0);
         }
-        Ok(true)
+        let partition = self.partition(index);
+        chunk.end.into_iter().for_each(|end| partition.note_read(end));
+        partition.tracker.advance_to(chunk.offsets.end);
+        self.has_unsaved_progress = true;
+        Ok(None)
     }
 
-    /// Returns the partition count of a destination topic. On first use, also records its log end offsets before
-    /// anything is sent.
-    pub(super) async fn register_destination(&mut self, topic: &str) -> Result<i32> {
-        if let Some(&count) = self.partition_counts.get(topic) {
-            return Ok(count);
-        }
-        let count = self.job.destination.topic(topic, true).await?.partitions.len() as i32;
-        let all = (0..count).map(|p| ((topic.to_owned(), p), OffsetAt::Latest));
-        let found = self.job.destination.list_offsets(all.collect::<Vec<_>>(), Isolation::ReadUncommitted).await?;
-        for (at, end) in found {
-            let end = end.map_err(|code| {
-                ClientError::refused(format!("cannot get the log end offset of {}-{}", at.0, at.1), code, None)
-            })?;
-            self.state.ends.entry(at).or_insert(end.offset);
-        }
-        if uses_log_append_time(&self.job.destination, topic).await {
-            self.log_append_time_topics.insert(topic.to_owned());
-        }
-        self.partition_counts.insert(topic.to_owned(), count);
-        Ok(count)
+    fn partition(&mut self, index: i32) -> &mut Partition {
+        self.partitions.entry(index).or_insert_with(|| Partition::new(CompletedOffsets::default()))
     }
 
-    /// Returns whether the killed run already sent the record, and if so marks it as done.
-    async fn was_already_sent(&mut self, record: &OwnedRecord, topic: String) -> Result<bool> {
-        if self.tail.is_empty() {
-            return Ok(false);
-        }
-        let count = self.register_destination(&topic).await?;
-        let to = self.job.partitioning.target(topic, count, record.from, record.key.as_deref());
-        // With a filter, a missing record does not imply that later records are missing too.
-        let fingerprint = record.fingerprint(!self.log_append_time_topics.contains(&to.0));
-        let found = self.tail.take_match(record.from, &to, fingerprint, !self.job.keeps_rest);
-        if found {
-            self.counts.already_there += 1;
-            self.tracker(record.from).finish(record.offset);
-        }
-        Ok(found)
-    }
-
-    /// Sends a record. Returns `false` if it was not sent because the copy must stop.
-    async fn send(&mut self, mut record: OwnedRecord, stop: &AtomicBool) -> Result<bool> {
-        let topic = std::mem::take(&mut record.to.0);
-        let is_new = !self.partition_counts.contains_key(&topic);
-        let count = self.register_destination(&topic).await?;
-        // Checkpoint first. Otherwise, recovery could not find the records sent from here on.
-        if is_new || self.state.in_flight_limits.get(&record.from).is_none_or(|until| record.offset >= *until) {
-            self.advance_to(record.from, record.offset);
-            self.checkpoint().await?;
-        }
-        if self.was_already_sent(&record, topic.clone()).await? {
-            return Ok(true);
-        }
-        record.to = self.job.partitioning.target(topic, count, record.from, record.key.as_deref());
-        let size = record.size();
-        let headers: Vec<(&[u8], Option<&[u8]>)> =
-            record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
-        if !self.job.dry_run {
-            if !self.pace(size, stop).await? {
-                return Ok(false);
-            }
-            self.producer
-                .send(&ProducerRecord {
-                    topic: &record.to.0,
-                    partition: Some(record.to.1),
-                    timestamp: Some(record.timestamp),
-                    key: record.key.as_deref(),
-                    value: record.value.as_deref(),
-                    headers: &headers,
-                })
-                .await?;
-        }
-        self.counts.copied += 1;
-        self.counts.bytes += size;
-        self.tracker(record.from).finish(record.offset);
-        Ok(true)
-    }
-
-    /// Reads the records that the killed run may have sent.
-    pub(super) async fn read_tail(&mut self, stop: &AtomicBool) -> Result<()> {
-        let topics: BTreeSet<String> = self.state.ends.keys().map(|at| at.0.clone()).collect();
-        for topic in topics {
-            if uses_log_append_time(&self.job.destination, &topic).await {
-                self.log_append_time_topics.insert(topic);
-            }
-        }
-        self.tail = Tail::read(&self.job.destination, &self.state.ends, &self.log_append_time_topics, stop).await?;
-        Ok(())
-    }
-
-    /// Waits until the rate limits allow another record, and drives the producer meanwhile. Returns `false` if the copy
-    /// must stop.
-    async fn pace(&mut self, size: u64, stop: &AtomicBool) -> Result<bool> {
-        let by_records = self.job.records_per_second.map_or(0.0, |rate| 1.0 / rate);
-        let by_bytes = self.job.bytes_per_second.map_or(0.0, |rate| size as f64 / rate as f64);
-        // Make up for oversleeping, but do not build up credit while the source is idle.
-        let due = Instant::now().checked_sub(STOP_CHECK_INTERVAL).map_or(self.due, |late| self.due.max(late));
-        self.due = due + Duration::from_secs_f64(by_records.max(by_bytes).min(1e9));
-        while Instant::now() < due {
-            let wake = due.min(Instant::now() + STOP_CHECK_INTERVAL);
-            tokio::select! {
-                () = tokio::time::sleep_until(wake.into()) => {}
-                driven = self.producer.drive() => driven?,
-            }
-            self.maybe_checkpoint().await?;
-            if stop.load(Ordering::Acquire) {
-                return Ok(false);
-            }
-        }
-        Ok(!stop.load(Ordering::Acquire))
-    }
-
-    /// Calls [`Copier::checkpoint`] if the checkpoint interval has passed.
-    pub(super) async fn maybe_checkpoint(&mut self) -> Result<()> {
-        if self.last_checkpoint.elapsed() >= CHECKPOINT_INTERVAL { self.checkpoint().await } else { Ok(()) }
-    }
-
-    /// Waits for all acknowledgements, then saves the progress and the offsets that the copy may reach before the next
-    /// checkpoint.
-    pub(super) async fn checkpoint(&mut self) -> Result<()> {
-        for (p, tracker) in &self.trackers {
-            let until = self.ends.as_ref().and_then(|ends| ends.get(p)).copied().unwrap_or(i64::MAX);
-            if !self.is_recovery {
-                self.state
-                    .in_flight_limits
-                    .insert(*p, until.min(tracker.position().saturating_add(MAX_OFFSETS_PER_CHECKPOINT)));
-            }
-        }
-        self.save().await
-    }
-
-    /// Saves the final checkpoint, which records that every sent record is accounted for.
-    pub(super) async fn finish(&mut self) -> Result<()> {
-        self.state.finish(self.trackers.keys());
-        self.save().await
-    }
-
-    async fn save(&mut self) -> Result<()> {
-        if self.job.dry_run {
+    /// Accounts for the unread offsets below a new log start offset, or fails if they would be a hole in the copy.
+    fn note_deleted(&mut self, index: i32, log_start: i64) -> Result<()> {
+        let partition = self.partition(index);
+        let is_expected = partition.new_until.is_some_and(|end| log_start <= end);
+        let count = partition.tracker.done().pending_below(log_start);
+        let deleted = Omission::deleted(&BTreeMap::from([(self.at(index), count)]));
+        if is_expected || self.job.keeps_rest {
+            self.remarks.deleted.extend(deleted);
             return Ok(());
         }
-        self.producer.flush().await?;
-        // Records from an earlier run may still need to be found, so the saved end offsets must not advance.
-        let needs_recovery =
-            self.is_recovery || self.state.in_flight_limits.keys().any(|p| !self.trackers.contains_key(p));
-        for delivery in self.producer.take_deliveries() {
-            if let Ok(base) = delivery.result
-                && base >= 0
-                && !needs_recovery
-            {
-                let end = self.state.ends.entry((delivery.topic, delivery.partition)).or_insert(0);
-                *end = (*end).max(base + i64::from(delivery.count));
-            }
+        deleted.iter().try_for_each(|omission| self.accept_gap(omission.fact()))
+    }
+
+    /// Notes a gap if the user has accepted gaps, and fails otherwise.
+    fn accept_gap(&mut self, fact: String) -> Result<()> {
+        if self.options.accepts_gaps {
+            self.remarks.gaps.push(fact);
+            return Ok(());
         }
-        if self.state.in_flight_limits.is_empty() {
-            // Anything written to the destination from now on comes from another producer.
-            self.state.ends.clear();
+        let destination = self.mirror_topic().unwrap_or("the destination topic");
+        Err(TransferError::Ops(OpsError::blocked(
+            format!("cannot continue the copy: {fact}"),
+            format!(
+                "add --accept-gaps to continue all the same; for an exact copy, delete {destination} in the destination, \
+                 and run the command again with --create-topics"
+            ),
+        )))
+    }
+
+    /// Saves the result of the recovery, after which the trackers start again at the first deferred record.
+    async fn end_recovery(&mut self) -> Result<()> {
+        self.flush().await?;
+        // The next recovery starts behind everything that this one has looked at.
+        let partitions: Vec<At> =
+            self.state.ends.keys().filter(|(topic, index)| self.queue(topic, *index).is_some()).cloned().collect();
+        self.acknowledged.extend(fetch::log_offsets(&self.job.destination, &partitions, OffsetAt::Latest).await?);
+        let Some(recovery) = self.recovery.take() else { return Ok(()) };
+        if let (Some(topic), true, count @ 1..) = (self.mirror_topic(), recovery.had_election, recovery.tail.len()) {
+            let (records, from) = (plural(format::grouped(count as u64), "record"), &self.job.from);
+            self.remarks.gaps.push(format!(
+                "{topic} has {records} that {from} lacks: an election removed them from the source, or another producer \
+                 wrote them"
+            ));
         }
-        // An interrupted recovery starts over, because the saved progress must match the saved destination end offsets.
-        let is_recovery_incomplete =
-            self.is_recovery && self.trackers.keys().any(|p| self.state.in_flight_limits.contains_key(p));
-        if !is_recovery_incomplete {
-            self.state.done.extend(self.trackers.iter().map(|(p, tracker)| (*p, tracker.done())));
+        self.partitions.values_mut().for_each(|each| each.tracker = OffsetTracker::new(each.tracker.done()));
+        if self.job.keeps_rest {
+            // The deferred records are read again, so do not count them twice.
+            let Counts { read, filtered, unrouted, .. } = self.counts;
+            self.counts = Counts { read: read - filtered - unrouted, filtered: 0, unrouted: 0, ..self.counts };
         }
-        state::save(&self.job.resume, &self.job.source, &self.job.from, &self.state).await?;
-        self.last_checkpoint = Instant::now();
-        Ok(())
+        self.finish().await
     }
 }
 
-/// Returns whether a topic has `message.timestamp.type=LogAppendTime`.
-pub(super) async fn uses_log_append_time(cluster: &Cluster, topic: &str) -> bool {
-    let Ok(described) = configs::describe(cluster, &[Resource::topic(topic)], false).await else { return false };
-    let entries = described.into_iter().filter_map(|one| one.result.ok()).flatten();
-    entries.into_iter().any(|e| e.name == "message.timestamp.type" && e.value.as_deref() == Some("LogAppendTime"))
-}
-
-impl OwnedRecord {
-    fn size(&self) -> u64 {
-        let len = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
-        let headers: usize = self.headers.iter().map(|(name, value)| name.len() + len(value)).sum();
-        (len(&self.key) + len(&self.value) + headers) as u64
+impl Partition {
+    fn new(done: CompletedOffsets) -> Partition {
+        let (tracker, unmapped) = (OffsetTracker::new(done), VecDeque::new());
+        Partition { tracker, read: None, new_until: None, timestamp_ms: None, map: None, unmapped }
     }
 
-    fn fingerprint(&self, with_time: bool) -> [u8; 32] {
-        let headers = self.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
-        fingerprint(self.timestamp, self.key.as_deref(), self.value.as_deref(), headers, with_time)
+    /// Advances `read`. A redrive reads its deferred records again, which must not move it back.
+    fn note_read(&mut self, end: Position) {
+        if self.read.is_none_or(|read| end.offset >= read.offset) {
+            self.read = Some(end);
+        }
     }
 }
 
-fn to_owned_record(from: i32, record: &Record<'_>, topic: String) -> OwnedRecord {
-    let headers = record.headers.map(|h| (h.key.to_vec(), h.value.map(<[u8]>::to_vec)));
-    OwnedRecord {
-        from,
-        offset: record.offset.0,
-        to: (topic, -1),
-        timestamp: record.timestamp,
-        key: record.key.map(<[u8]>::to_vec),
-        value: record.value.map(<[u8]>::to_vec),
-        headers: headers.collect(),
+/// Returns once the flag is set.
+async fn stopped(stop: &AtomicBool) {
+    while !stop.load(Ordering::Acquire) {
+        tokio::time::sleep(STOP_CHECK_INTERVAL).await;
     }
 }

@@ -1,12 +1,15 @@
 //! Options and results of a copy.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Serialize;
 
 use super::filter::Filter;
 use super::route::{Partitioning, Route};
 use super::state::Resume;
+use crate::transfer::SchemaTransfer;
 use logbus_client::{Cluster, ProducerConfig, StartAt};
 
 /// The point at which a copy stops.
@@ -62,6 +65,41 @@ impl Job {
     }
 }
 
+/// Further options for a copy.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Options {
+    /// The text that the filter's start time was parsed from. A run that resumes with the same text keeps the first
+    /// run's time, even if the text is relative.
+    pub since: Option<String>,
+    /// Whether records keep their compression, instead of getting the producer's.
+    pub keeps_codec: bool,
+    /// Whether to continue, and report it, if either side has lost records.
+    pub accepts_gaps: bool,
+    /// The registries between which the schemas travel.
+    pub schemas: Option<Arc<SchemaTransfer>>,
+    /// Whether to warn about records that have schema IDs.
+    pub warns_about_schemas: bool,
+    /// Time between checkpoints while there is progress.
+    pub checkpoint_interval: Duration,
+    /// Time without an acknowledgement before a retriable error, instead of `delivery.timeout.ms`.
+    pub patience: Option<Duration>,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            since: None,
+            keeps_codec: true,
+            accepts_gaps: false,
+            schemas: None,
+            warns_about_schemas: false,
+            checkpoint_interval: Duration::from_secs(1),
+            patience: None,
+        }
+    }
+}
+
 /// Record counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
@@ -69,7 +107,7 @@ pub struct Counts {
     pub read: u64,
     /// Records sent and acknowledged or, in a dry run, records that would be sent.
     pub copied: u64,
-    /// Total size of the copied records, in bytes.
+    /// Total size of the copied records, in bytes. A batch that was not decompressed counts with its compressed size.
     pub bytes: u64,
     /// Records excluded by the filter.
     pub filtered: u64,

@@ -68,6 +68,11 @@ impl OffsetTracker {
         self.position
     }
 
+    /// Returns the offset after the last one that any run has processed.
+    pub(super) fn reached(&self) -> i64 {
+        self.ahead.back().map_or(self.position, |(_, end)| self.position.max(*end))
+    }
+
     /// Returns whether an earlier run completed the offset or this run has passed it, which can happen by skipping over
     /// an earlier run's range.
     pub(super) fn is_processed(&self, offset: i64) -> bool {

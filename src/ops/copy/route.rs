@@ -1,6 +1,5 @@
 //! Chooses the destination topic and partition of a record.
 
-use logbus_client::At;
 use logbus_model::partition_for_key;
 use logbus_wire::batch::Record;
 
@@ -26,14 +25,14 @@ pub enum Partitioning {
 
 impl Route {
     /// Returns the destination topic, or `None` if no header names one.
-    pub(super) fn topic(&self, record: &Record<'_>) -> Option<String> {
+    pub(super) fn topic<'a>(&'a self, record: &Record<'a>) -> Option<&'a str> {
         match self {
-            Route::Topic(topic) => Some(topic.clone()),
+            Route::Topic(topic) => Some(topic),
             Route::Header(names) => names.iter().find_map(|name| {
                 let mut headers = record.headers;
                 let header = headers.find(|header| header.key == name.as_bytes())?;
                 let topic = std::str::from_utf8(header.value?).ok()?;
-                (!topic.is_empty()).then(|| topic.to_owned())
+                (!topic.is_empty()).then_some(topic)
             }),
         }
     }
@@ -42,12 +41,11 @@ impl Route {
 impl Partitioning {
     /// Returns the destination partition. This must be deterministic, because recovery uses it to find records that
     /// were copied before a kill.
-    pub(super) fn target(self, topic: String, count: i32, from: i32, key: Option<&[u8]>) -> At {
-        let partition = match (self, key) {
+    pub(super) fn target(self, count: i32, from: i32, key: Option<&[u8]>) -> i32 {
+        match (self, key) {
             (Partitioning::Keep, _) => from,
             (Partitioning::ByKey, Some(key)) => partition_for_key(key, count),
             (Partitioning::ByKey, None) => from % count.max(1),
-        };
-        (topic, partition)
+        }
     }
 }

@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::job::Job;
 use super::progress::CompletedOffsets;
+use super::route::Route;
+use crate::transfer::{OffsetMap, Position, TopicIdentity};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, CommittedOffset};
 use logbus_log::files::{FileClass, replace_file};
@@ -57,6 +60,16 @@ pub(super) struct Checkpoint {
     /// Log end offsets of the destination partitions before those records were sent.
     pub(super) ends: BTreeMap<At, i64>,
     pub(super) since: Option<Since>,
+    /// The ID of the source cluster. Release 70414f0 saved neither this nor the fields below.
+    pub(super) source_cluster: Option<String>,
+    /// The topic that the progress is towards. A redrive has none.
+    pub(super) destination: Option<TopicIdentity>,
+    /// The end of the last batch that was read from each source partition.
+    pub(super) read: BTreeMap<i32, Position>,
+    /// The end of what was written to each partition of the destination.
+    pub(super) written: BTreeMap<i32, Position>,
+    /// The new offsets of each partition. A group's offset metadata has no room for them.
+    pub(super) maps: BTreeMap<i32, OffsetMap>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -74,6 +87,16 @@ struct StateFile {
     ends: Vec<EndOffsets>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     since: Option<Since>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source_cluster: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    destination: Option<TopicIdentity>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    read: BTreeMap<i32, Position>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    written: BTreeMap<i32, Position>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    offset_maps: BTreeMap<i32, OffsetMap>,
 }
 
 /// The metadata that a group commits with the offset of a partition.
@@ -90,15 +113,19 @@ struct OffsetMetadata {
     ends: Vec<EndOffsets>,
     #[serde(skip_serializing_if = "Option::is_none")]
     since: Option<Since>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    destination: Option<TopicIdentity>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    read: Option<Position>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    written: Option<Position>,
 }
 
 impl OffsetMetadata {
     fn to_json(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
-}
 
-impl OffsetMetadata {
     fn has_space_for(&self, ends: &EndOffsets) -> bool {
         let length = serde_json::to_string(ends).map_or(usize::MAX, |text| text.len());
         self.to_json().len().saturating_add(length) + 12 <= MAX_METADATA_BYTES
@@ -144,6 +171,9 @@ impl Checkpoint {
                 beyond: done.run_lengths(),
                 ends: Vec::new(),
                 since: self.since.clone(),
+                destination: self.destination.clone(),
+                read: self.read.get(&partition).copied(),
+                written: self.written.get(&partition).copied(),
             };
             while let Some(next) = ends.next_if(|next| note.has_space_for(next)) {
                 note.ends.push(next);
@@ -163,19 +193,47 @@ impl Checkpoint {
         })
     }
 
-    /// Returns whether the checkpoint belongs to an earlier topic with the same name. Without topic IDs, this is
-    /// assumed if the topic ends before a completed offset.
-    pub(super) fn is_for_other_topic(&self, id: &str, ends: &BTreeMap<i32, i64>) -> bool {
-        if !self.id.is_empty() && !id.is_empty() {
-            return self.id != id;
+    /// Fails if the checkpoint is from another source cluster, or is about another destination than a topic of this name.
+    pub(super) fn check_route(
+        &self,
+        resume: &Resume,
+        source: &TopicIdentity,
+        destination: Option<&TopicIdentity>,
+    ) -> Result<()> {
+        let saved_source = TopicIdentity { cluster: self.source_cluster.clone(), ..TopicIdentity::default() };
+        let cluster = |identity: &TopicIdentity| identity.cluster.clone().unwrap_or_default();
+        let other = match self.destination.as_ref().zip(destination) {
+            _ if saved_source.is_in_other_cluster(source) => format!("from cluster {}", cluster(&saved_source)),
+            Some((saved, now)) if saved.is_in_other_cluster(now) => format!("to cluster {}", cluster(saved)),
+            Some((saved, now)) if saved.topic != now.topic => format!("to topic {}", saved.topic),
+            _ => return Ok(()),
+        };
+        let store = match resume {
+            Resume::No => "the progress".to_owned(),
+            Resume::File(path) => path.display().to_string(),
+            Resume::Group(group) => format!("group {group}"),
+        };
+        Err(OpsError::blocked(
+            format!("cannot resume: {store} belongs to a copy of {} {other}", source.topic),
+            "use another --state or --group for this copy",
+        ))
+    }
+
+    /// Returns whether the destination should have records. Offsets that an operator committed have no topic ID, and
+    /// only say where to start.
+    pub(super) fn expects_records(&self) -> bool {
+        match self.destination {
+            Some(_) => self.written.values().any(|written| written.offset > 0),
+            None => !self.id.is_empty() && self.done.values().any(|done| done.next > 0),
         }
-        self.done.iter().any(|(p, done)| ends.get(p).is_some_and(|end| done.next > *end))
     }
 
     /// Drops completed offsets beyond the topic's end. The log was truncated, so new records may reuse those offsets.
     pub(super) fn truncate_to(&mut self, ends: &BTreeMap<i32, i64>) {
         for (p, done) in &mut self.done {
             let Some(&end) = ends.get(p) else { continue };
+            self.read.remove(p);
+            self.maps.remove(p);
             done.next = done.next.min(end);
             done.ranges.retain_mut(|(from, to)| {
                 *to = end.min(*to);
@@ -183,16 +241,23 @@ impl Checkpoint {
             });
         }
     }
+}
 
-    /// Marks these partitions as finished, with every sent record accounted for.
-    pub(super) fn finish<'a>(&mut self, partitions: impl Iterator<Item = &'a i32>) {
-        partitions.for_each(|p| {
-            self.in_flight_limits.remove(p);
-        });
-        if self.in_flight_limits.is_empty() {
-            self.ends.clear();
-        }
-    }
+/// Fails if the saved progress of a job belongs to another copy. It needs no destination topic, so that a refused
+/// command can leave nothing behind. The two IDs are those of the source and the destination cluster.
+///
+/// # Errors
+/// Also fails if the progress cannot be read.
+pub async fn check_progress(job: &Job, [source, destination]: [&Option<String>; 2]) -> Result<()> {
+    let (Some(saved), Route::Topic(to)) = (load(&job.resume, &job.source, &job.from).await?, &job.route) else {
+        return Ok(());
+    };
+    let named = |cluster: &Option<String>, topic: &str| TopicIdentity {
+        cluster: cluster.clone(),
+        topic: topic.to_owned(),
+        id: None,
+    };
+    saved.check_route(&job.resume, &named(source, &job.from), Some(&named(destination, to)))
 }
 
 /// Loads the checkpoint of an earlier run, or returns `None` if there is none.
@@ -214,8 +279,17 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
                     state.done.insert(partition, CompletedOffsets::from_run_lengths(found.offset, &note.beyond));
                     state.in_flight_limits.extend(note.under_way.map(|end| (partition, end)));
                     state.ends.extend(by_partition(note.ends));
-                    state.id = note.id;
+                    state.read.extend(note.read.map(|read| (partition, read)));
+                    state.written.extend(note.written.map(|written| (partition, written)));
+                    state.id = if note.id.is_empty() { state.id } else { note.id };
                     state.since = note.since.or(state.since);
+                    state.destination = match (state.destination, note.destination) {
+                        // Only some partitions have started over, so no topic has the records of all.
+                        (Some(one), Some(other)) if one != other => {
+                            Some(TopicIdentity { id: Some(String::new()), ..one })
+                        }
+                        (one, other) => one.or(other),
+                    };
                 }
             }
             Ok((!state.done.is_empty()).then_some(state))
@@ -229,7 +303,8 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         read => read.map_err(|e| cannot_resume(e.to_string()))?,
     };
-    let file: StateFile = serde_json::from_str(&text).map_err(|e| cannot_resume(e.to_string()))?;
+    let file: StateFile =
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|e| cannot_resume(e.to_string()))?;
     if file.kind != KIND || file.from != from {
         return Err(cannot_resume(format!(
             "the file belongs to a different copy (kind {}, source topic {})",
@@ -244,6 +319,11 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         in_flight_limits: file.under_way,
         ends: by_partition(file.ends).collect(),
         since: file.since,
+        source_cluster: file.source_cluster,
+        destination: file.destination,
+        read: file.read,
+        written: file.written,
+        maps: file.offset_maps,
     }))
 }
 
@@ -267,6 +347,11 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 under_way: state.in_flight_limits.clone(),
                 ends: state.grouped_ends(),
                 since: state.since.clone(),
+                source_cluster: state.source_cluster.clone(),
+                destination: state.destination.clone(),
+                read: state.read.clone(),
+                written: state.written.clone(),
+                offset_maps: state.maps.clone(),
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
             replace_file(path, text.as_bytes(), FileClass::Durable)
@@ -303,7 +388,18 @@ mod tests {
             BTreeMap::from([(0, CompletedOffsets { next: 5, ranges: vec![(7, 9)] }), (1, CompletedOffsets::default())]);
         let ends = BTreeMap::from([(("to".to_owned(), 0), 9)]);
         let since = Some(Since { text: "-5s".into(), ms: 7 });
-        let state = Checkpoint { id: "i".into(), done, in_flight_limits: BTreeMap::from([(0, 20)]), ends, since };
+        let state = Checkpoint {
+            id: "i".into(),
+            done,
+            in_flight_limits: BTreeMap::from([(0, 20)]),
+            ends,
+            since,
+            source_cluster: Some("c".into()),
+            destination: Some(TopicIdentity::default()),
+            read: BTreeMap::from([(0, Position { offset: 9, leader_epoch: 2 })]),
+            written: BTreeMap::from([(0, Position::without_epoch(9))]),
+            maps: BTreeMap::from([(0, OffsetMap::resumed(0, Some(3)))]),
+        };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             assert_eq!(load(&resume, &cluster, "from").await.unwrap(), None);
@@ -316,12 +412,10 @@ mod tests {
     }
 
     #[test]
-    fn detects_truncated_and_recreated_topics() {
+    fn a_truncation_drops_the_completed_offsets_behind_it() {
         let mut state = Checkpoint { id: "a".into(), ..Checkpoint::default() };
         state.done = BTreeMap::from([(0, CompletedOffsets { next: 5, ranges: vec![(7, 9), (12, 15)] })]);
         let ends = |end| BTreeMap::from([(0, end)]);
-        assert!(state.is_for_other_topic("b", &ends(20)) && !state.is_for_other_topic("a", &ends(1)));
-        assert!(state.is_for_other_topic("", &ends(4)) && !state.is_for_other_topic("", &ends(5)));
         state.truncate_to(&ends(8));
         assert_eq!(state.done[&0], CompletedOffsets { next: 5, ranges: vec![(7, 8)] });
         state.truncate_to(&ends(3));

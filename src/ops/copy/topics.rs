@@ -1,14 +1,15 @@
-//! Resolves a pattern to the topics to copy, and creates their destinations.
+//! Resolves a pattern to the topics to copy, compares them with their destinations, and creates those.
 
 use std::collections::BTreeMap;
 
 use super::job::Job;
-use crate::destination_topic::{self, Hints};
+use super::route::Partitioning;
 use crate::topic_patterns::{Rename, TopicSelection, rename_all};
-use crate::topics::{self, NewTopic};
+use crate::topics::{self, DescribedTopic, NewPartitions, NewTopic, log_size};
+use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
 use crate::{OpsError, Result, fetch};
-use logbus_client::{Cluster, OffsetAt, Topics};
-use logbus_model::{ErrorCode, plural};
+use logbus_client::{At, Cluster, Metadata, OffsetAt, Peeked, Topics};
+use logbus_model::{ErrorCode, TimestampMs, plural};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const HINTS: Hints<'_> = Hints {
@@ -16,15 +17,34 @@ const HINTS: Hints<'_> = Hints {
     config: "create it with `logbus topics create` and the configs that the destination accepts, and run the copy again",
 };
 
-/// The result of [`prepare_destinations_with_known_configs`].
-#[doc(hidden)]
+/// A source topic and its destination.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TopicPair {
+    /// The name in the source.
+    pub from: String,
+    /// The name in the destination.
+    pub to: String,
+    /// The partition count of the source.
+    pub partitions: usize,
+    /// The configs of the source, if they could be read.
+    pub configs: Option<SourceConfigs>,
+    /// The partition count of the destination, if it exists.
+    pub destination_partitions: Option<usize>,
+    /// Its effective configs, which are empty if they could not be read.
+    pub destination_configs: Configs,
+}
+
+/// The result of [`create_destinations`].
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Prepared {
     /// The topics that were created.
     pub created: Vec<String>,
-    /// The configs that the destination does not know, each with the source topics that have it.
-    pub left_out: BTreeMap<String, Vec<String>>,
+    /// The topics that got more partitions, with their new count.
+    pub grown: Vec<(String, usize)>,
+    /// Things that the operator should know.
+    pub warnings: Vec<String>,
 }
 
 /// Returns the source topics that match the pattern `from`, each with its destination topic according to `to`.
@@ -37,17 +57,63 @@ pub async fn match_topics(
     from: &str,
     to: &str,
 ) -> Result<Vec<(String, String)>> {
-    let rule = Rename::new(from, to).map_err(OpsError::Invalid)?;
+    Rename::new(from, to).map_err(OpsError::Invalid)?;
     let metadata = source.metadata(Topics::All).await?;
+    TopicSelection { include: vec![from.to_owned()], exclude: Vec::new() }.check_not_hidden(source, &metadata).await?;
+    let is_same_cluster = from != to && metadata.cluster_id == destination.metadata(Topics::None).await?.cluster_id;
+    pairs_in(&metadata, from, to, is_same_cluster)
+}
+
+/// Like [`match_topics`], for the source's metadata.
+///
+/// # Errors
+/// As for [`match_topics`].
+pub fn pairs_in(metadata: &Metadata, from: &str, to: &str, is_same_cluster: bool) -> Result<Vec<(String, String)>> {
+    let rule = Rename::new(from, to).map_err(OpsError::Invalid)?;
     let selection = TopicSelection { include: vec![from.to_owned()], exclude: Vec::new() };
-    selection.check_not_hidden(source, &metadata).await?;
-    let mut pairs = rename_all(selection.select_in_cluster(&metadata)?, &[rule])?;
-    if from != to && metadata.cluster_id == destination.metadata(Topics::None).await?.cluster_id {
+    let mut pairs = rename_all(selection.select_in_cluster(metadata)?, &[rule])?;
+    if is_same_cluster && from != to {
         // The pattern may also match the copies that an earlier run has made.
         let destinations: Vec<String> = pairs.iter().map(|(_, to)| to.clone()).collect();
         pairs.retain(|(from, _)| !destinations.contains(from));
     }
     Ok(pairs)
+}
+
+/// Describes both topics of each pair. A source that does not exist is left out.
+///
+/// # Errors
+/// Fails if a cluster does not respond, or hides a topic.
+pub async fn describe_pairs(job: &Job, pairs: &[(String, String)]) -> Result<Vec<TopicPair>> {
+    let (from, to): (Vec<String>, Vec<String>) = pairs.iter().cloned().unzip();
+    let (sources, destinations) = tokio::try_join!(describe(&job.source, &from), describe(&job.destination, &to))?;
+    let pair = |(from, to): &(String, String)| {
+        let (source, destination) = (sources.get(from)?, destinations.get(to));
+        Some(TopicPair {
+            from: from.clone(),
+            to: to.clone(),
+            partitions: source.partitions.len(),
+            configs: (!source.configs.is_empty()).then(|| SourceConfigs::of(source)),
+            destination_partitions: destination.map(|topic| topic.partitions.len()),
+            destination_configs: destination.map(preflight::effective).unwrap_or_default(),
+        })
+    };
+    Ok(pairs.iter().filter_map(pair).collect())
+}
+
+async fn describe(cluster: &Cluster, names: &[String]) -> Result<BTreeMap<String, DescribedTopic>> {
+    let mut existing = BTreeMap::new();
+    if names.is_empty() {
+        return Ok(existing);
+    }
+    for (name, described) in topics::describe(cluster, Some(names), PARTITIONS_PER_REQUEST).await? {
+        match described {
+            Ok(topic) => drop(existing.insert(name, topic)),
+            Err(refusal) if refusal.code == ErrorCode::UnknownTopicOrPartition => {}
+            Err(refusal) => return Err(refusal.about(name)),
+        }
+    }
+    Ok(existing)
 }
 
 /// Checks that every destination topic exists, before anything is copied. With `create`, missing topics are created
@@ -56,65 +122,119 @@ pub async fn match_topics(
 /// # Errors
 /// Fails if a topic is missing and `create` is not set, or if it cannot be created.
 pub async fn prepare_destinations(job: &Job, pairs: &[(String, String)], create: bool) -> Result<Vec<String>> {
-    Ok(prepare(job, pairs, create, false).await?.created)
+    let mut described = describe_pairs(job, pairs).await?;
+    if let Some((from, _)) = pairs.iter().find(|(from, _)| described.iter().all(|pair| pair.from != *from)) {
+        job.source.topic(from, true).await?;
+    }
+    described.retain(|pair| pair.destination_partitions.is_none());
+    Ok(create_destinations(job, &mut described, create).await?.created)
 }
 
-/// Like [`prepare_destinations`], but leaves out the configs that the destination's release does not have.
+/// Like [`prepare_destinations`], and with `create` also adds the partitions that a destination lacks. It updates
+/// the pairs.
 ///
 /// # Errors
-/// See [`prepare_destinations`].
-#[doc(hidden)]
-pub async fn prepare_destinations_with_known_configs(
-    job: &Job,
-    pairs: &[(String, String)],
-    create: bool,
-) -> Result<Prepared> {
-    prepare(job, pairs, create, true).await
-}
-
-async fn prepare(job: &Job, pairs: &[(String, String)], create: bool, only_known_configs: bool) -> Result<Prepared> {
-    let names: Vec<String> = pairs.iter().map(|(_, to)| to.clone()).collect();
-    let existing = job.destination.metadata(Topics::Named(&names)).await?.topics;
-    let is_missing = |name: &String| existing.get(name).is_none_or(|t| t.error == ErrorCode::UnknownTopicOrPartition);
-    let (sources, missing): (Vec<String>, Vec<String>) = pairs.iter().filter(|(_, to)| is_missing(to)).cloned().unzip();
-    let Some(first) = missing.first() else { return Ok(Prepared::default()) };
-    if !create {
+/// As for [`prepare_destinations`].
+pub async fn create_destinations(job: &Job, pairs: &mut [TopicPair], create: bool) -> Result<Prepared> {
+    let mut prepared = Prepared::default();
+    let mut missing: Vec<&mut TopicPair> =
+        pairs.iter_mut().filter(|pair| pair.destination_partitions.is_none()).collect();
+    prepared.created = missing.iter().map(|pair| pair.to.clone()).collect();
+    if !create && !missing.is_empty() {
         return Err(OpsError::Blocked {
             message: format!("the destination lacks {}", plural(missing.len(), "topic")),
-            details: missing,
+            details: prepared.created,
             hint: "add --create-topics to create them like their sources".to_owned(),
         });
     }
-    // If the destination reports no names, all configs are sent, and it rejects those that it does not know.
-    let mut known = BTreeMap::new();
-    if only_known_configs {
-        let plain = NewTopic { name: first.clone(), partitions: Some(1), ..NewTopic::default() };
-        known =
-            destination_topic::validate(&job.destination, &plain, &BTreeMap::new(), &HINTS).await.unwrap_or_default();
+    prepared.warnings = create_topics(job, &mut missing).await?;
+    let is_narrow = |pair: &&mut TopicPair| create && pair.needs_partitions(job);
+    for pair in pairs.iter_mut().filter(is_narrow) {
+        let grown = [NewPartitions { topic: pair.to.clone(), count: pair.partitions as i32, assignment: Vec::new() }];
+        for outcome in topics::create_partitions(&job.destination, &grown, job.dry_run).await? {
+            outcome.result.map_err(|refusal| refusal.about(format!("cannot add partitions to {}", pair.to)))?;
+        }
+        pair.destination_partitions = Some(pair.partitions);
+        prepared.grown.push((pair.to.clone(), pair.partitions));
     }
-    let (mut new, mut partitions, mut left_out) = (Vec::new(), Vec::new(), BTreeMap::<_, Vec<_>>::new());
-    for (from, described) in topics::describe(&job.source, Some(&sources), PARTITIONS_PER_REQUEST).await? {
-        let source = described.map_err(|refusal| refusal.about(&from))?;
-        if source.configs.is_empty() {
+    let is_changed =
+        |pair: &&TopicPair| prepared.created.contains(&pair.to) || prepared.grown.iter().any(|(to, _)| *to == pair.to);
+    let partitions = pairs.iter().filter(is_changed).flat_map(|pair| partitions_of(&pair.to, pair.partitions));
+    if !job.dry_run {
+        fetch::log_offsets(&job.destination, &partitions.collect::<Vec<_>>(), OffsetAt::Latest).await?;
+    }
+    Ok(prepared)
+}
+
+/// Creates the destinations of these pairs, and returns warnings.
+async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<String>> {
+    let Some(first) = pairs.first() else { return Ok(Vec::new()) };
+    let defaults = preflight::defaults(&job.destination, &first.to, None).await?;
+    let (mut new, mut left_out) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+    for pair in pairs {
+        let Some(source) = &pair.configs else {
             let hint = "use a principal that has DescribeConfigs, or create the destination topic yourself";
-            return Err(OpsError::blocked(format!("cannot read the configs of topic {from}"), hint));
-        }
-        let Some((_, to)) = pairs.iter().find(|(name, _)| *name == from) else { continue };
-        let mut configs = source.portable_overrides();
-        // The topic gets the destination's default replication factor, so the source's minimum may not fit.
-        configs.remove("min.insync.replicas");
-        for (name, _) in configs.extract_if(.., |name, _| !known.is_empty() && !known.contains_key(name)) {
-            left_out.entry(name).or_default().push(from.clone());
-        }
-        partitions.extend(source.partitions.iter().map(|partition| (to.clone(), partition.partition)));
-        let (count, configs) = (i32::try_from(source.partitions.len()).ok(), configs.into_iter().collect());
-        new.push(NewTopic { name: to.clone(), partitions: count, configs, ..NewTopic::default() });
+            return Err(OpsError::blocked(format!("cannot read the configs of topic {}", pair.from), hint));
+        };
+        let (configs, unknown) = TopicPair::wanted_configs(source, &defaults);
+        unknown.into_iter().for_each(|name| left_out.entry(name).or_default().push(pair.from.clone()));
+        pair.destination_partitions = Some(pair.partitions);
+        pair.destination_configs = defaults.clone().into_iter().chain(configs.clone()).collect();
+        let (partitions, configs) = (i32::try_from(pair.partitions).ok(), configs.into_iter().collect());
+        new.push(NewTopic { name: pair.to.clone(), partitions, configs, ..NewTopic::default() });
     }
     for outcome in topics::create(&job.destination, &new, job.dry_run).await? {
         outcome.result.map_err(|refusal| HINTS.error(&outcome.name, refusal))?;
     }
-    if !job.dry_run {
-        fetch::log_offsets(&job.destination, &partitions, OffsetAt::Latest).await?;
+    Ok(left_out.iter().map(|(name, topics)| preflight::unknown_config(name, &topics.join(", "))).collect())
+}
+
+fn partitions_of(topic: &str, count: usize) -> impl Iterator<Item = At> {
+    (0..).take(count).map(move |index| (topic.to_owned(), index))
+}
+
+impl TopicPair {
+    /// Returns the overrides for the destination of a topic, and the names that its cluster does not know.
+    pub fn wanted_configs(source: &SourceConfigs, defaults: &Configs) -> (Configs, Vec<String>) {
+        let (mut configs, unknown) = source.for_destination(defaults);
+        // The topic gets the destination's default replication factor, so the source's minimum may not fit.
+        configs.remove("min.insync.replicas");
+        (configs, unknown)
     }
-    Ok(Prepared { created: missing, left_out })
+
+    /// Returns whether the destination exists, but has too few partitions for the job.
+    pub fn needs_partitions(&self, job: &Job) -> bool {
+        let needed = job.partitions.iter().flatten().max().map_or(self.partitions, |highest| *highest as usize + 1);
+        job.partitioning == Partitioning::Keep
+            && self.destination_partitions.is_some_and(|count| count < needed.min(self.partitions))
+    }
+
+    /// Returns the ways in which the destination treats the records worse than the source.
+    ///
+    /// # Errors
+    /// Fails if the source does not respond.
+    pub async fn risks(&self, job: &Job) -> Result<Vec<Risk>> {
+        let source = self.configs.as_ref().map(SourceConfigs::effective).unwrap_or_default();
+        let compare = |contents| preflight::risks(&self.to, &source, &self.destination_configs, contents);
+        // Without the source's configs, only the records tell whether the destination would delete them.
+        let mut contents =
+            Contents { age_ms: Some(i64::MAX), partition_bytes: Some(i64::MAX), is_live: self.configs.is_some() };
+        let at_worst = compare(contents);
+        let depends_on = |name: &str| at_worst.iter().any(|risk| risk.loses_records && risk.remedy.0 == name);
+        let partitions: Vec<At> = partitions_of(&self.from, self.partitions).collect();
+        (contents.age_ms, contents.partition_bytes) = (None, None);
+        if depends_on("retention.ms") {
+            let start = job.filter.since_ms.map_or(OffsetAt::Earliest, |ms| OffsetAt::Time(TimestampMs(ms)));
+            let starts = fetch::log_offsets(&job.source, &partitions, start).await?;
+            let times = job.source.peek_times(&starts.into_iter().filter(|(_, at)| *at >= 0).collect::<Vec<_>>()).await;
+            let written = |peeked| if let Peeked::Written(ms @ 0..) = peeked { Some(ms) } else { None };
+            contents.age_ms = times.into_values().filter_map(written).min().map(|ms| TimestampMs::now().0 - ms);
+        }
+        if depends_on("retention.bytes") && job.filter.is_empty() {
+            let brokers: Vec<i32> = job.source.metadata(Topics::None).await?.brokers.into_keys().collect();
+            let logs = log_size::measure(&job.source, &partitions, &brokers).await?;
+            contents.partition_bytes = logs.partitions.values().filter_map(|log| log.size.bytes()).max();
+        }
+        Ok(compare(contents))
+    }
 }

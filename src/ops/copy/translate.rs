@@ -1,25 +1,26 @@
 //! Translates group offsets from a topic to its copy.
 //!
-//! No mapping is stored, because the record at a group's offset may have been copied by any earlier run. The record is
-//! found again instead. If it is the n-th last copied record in the source, it is expected at the same distance from
-//! the last copied record in the destination. If another record is there, because of compaction or other producers,
-//! the destination is searched. The search takes the first match, so a consumer may repeat identical records but does
-//! not skip any.
+//! The offset map answers for most offsets. It lacks those that a run with `--group` or an older release copied, and
+//! thins out in a log with many gaps. There, the record is found again. If it is the n-th last copied record before a
+//! known point, it is expected at the same distance from that point in the destination. If another record is there,
+//! because of compaction or other producers, the destination is searched. The search takes the first match, so a
+//! consumer may repeat identical records but does not skip any.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::copier::uses_log_append_time;
+use super::copier::readable_configs;
 use super::job::{Job, Report};
 use super::route::{Partitioning, Route};
 use super::state::Resume;
-use super::tail::{Fingerprint, record_fingerprint};
 use crate::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
+use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
 use crate::{OpsError, Result, fetch};
 use logbus_client::{At, OffsetAt, glob_matches};
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, plural};
 use logbus_wire::batch::Record;
 
 /// Number of records after a group's offset to search for. Compaction may have removed the first ones from the copy.
@@ -37,40 +38,127 @@ pub struct Translation {
     pub failures: Vec<String>,
 }
 
+/// What a copy knows about the new offsets of its records.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Copied {
+    /// The job.
+    pub job: Arc<Job>,
+    /// The offset up to which each source partition is copied.
+    pub next: BTreeMap<i32, i64>,
+    /// The offset maps.
+    pub maps: BTreeMap<i32, OffsetMap>,
+    /// Whether the copies may have other schema IDs.
+    pub rewrites_ids: bool,
+}
+
+impl Copied {
+    /// Returns the destination topic.
+    ///
+    /// # Errors
+    /// Fails if the records did not keep their partitions.
+    pub fn destination(&self) -> Result<&str> {
+        match (&self.job.route, self.job.partitioning) {
+            (Route::Topic(to), Partitioning::Keep) => Ok(to),
+            _ => Err(OpsError::Invalid("offsets can be translated only if records keep their partitions".into())),
+        }
+    }
+
+    /// Looks up an offset of a partition in its map.
+    pub fn look_up(&self, partition: i32, offset: i64) -> Translated {
+        self.maps.get(&partition).map_or(Translated::Unknown { floor: None, next: None }, |map| map.translate(offset))
+    }
+
+    /// Translates offsets of a partition by finding their records in the destination. Those that are not there are
+    /// missing from the result.
+    ///
+    /// # Errors
+    /// Fails if a cluster does not respond.
+    pub async fn search(&self, partition: i32, offsets: &BTreeSet<i64>) -> Result<BTreeMap<i64, i64>> {
+        let (job, to, mut found) = (&*self.job, self.destination()?, BTreeMap::new());
+        let Some(&copied_to) = self.next.get(&partition).filter(|_| !offsets.is_empty()) else { return Ok(found) };
+        let with_time = !preflight::replaces_timestamps(&readable_configs(&job.destination, to).await?);
+        let (from, to) = ((job.from.clone(), partition), (to.to_owned(), partition));
+        let pair = Pair { job, from, to, with_time, ignores_ids: self.rewrites_ids };
+        let mut by_known_point: BTreeMap<Option<(i64, i64)>, BTreeSet<i64>> = BTreeMap::new();
+        for &offset in offsets {
+            let point =
+                if let Translated::Unknown { next, .. } = self.look_up(partition, offset) { next } else { None };
+            by_known_point.entry(point).or_default().insert(offset);
+        }
+        for (point, offsets) in by_known_point {
+            found.extend(
+                pair.locate(&offsets, point.map_or(copied_to, |(old, _)| old), point.map(|(_, new)| new)).await?,
+            );
+        }
+        Ok(found)
+    }
+
+    /// Translates offsets of a partition whose destination starts at `start`.
+    async fn translate(&self, partition: i32, offsets: BTreeSet<i64>, start: i64) -> Result<BTreeMap<i64, i64>> {
+        let mapped = |offset: &i64| match self.look_up(partition, *offset) {
+            Translated::Exact(new) if new >= start => Some((*offset, new)),
+            _ => None,
+        };
+        let mut found: BTreeMap<i64, i64> = offsets.iter().filter_map(mapped).collect();
+        let unmapped = offsets.into_iter().filter(|offset| !found.contains_key(offset)).collect();
+        found.extend(self.search(partition, &unmapped).await?);
+        Ok(found)
+    }
+}
+
+impl Job {
+    /// Returns whether a group matches one of `patterns`, and does not hold the progress of this copy.
+    #[doc(hidden)]
+    pub fn selects_group(&self, patterns: &[String], group: &str) -> bool {
+        !matches!(&self.resume, Resume::Group(own) if own == group)
+            && patterns.iter().any(|glob| glob_matches(glob, group))
+    }
+}
+
 /// Commits, in the destination cluster, the translated offsets of the groups that match one of `patterns`. `copies`
 /// are finished copies between the same two clusters.
 ///
 /// # Errors
 /// Fails if a cluster does not respond, or if a copy did not keep the partitions of its records.
 pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) -> Result<Translation> {
-    let Some((first, _)) = copies.first() else { return Ok(Translation::default()) };
-    let is_own = |group: &str| matches!(&first.resume, Resume::Group(own) if own == group);
-    let is_wanted = |group: &str| !is_own(group) && patterns.iter().any(|glob| glob_matches(glob, group));
-    let source = SourceOffsets::read(&first.source, &is_wanted).await?;
-    let warnings = source.share_group_warning().into_iter().collect();
-    let mut result = Translation { groups: Vec::new(), warnings, failures: source.failures };
+    let copied = |(job, report): &(Job, Report)| Copied {
+        job: Arc::new(job.clone()),
+        next: report.next.clone(),
+        maps: BTreeMap::new(),
+        rewrites_ids: false,
+    };
+    translate_copied(&copies.iter().map(copied).collect::<Vec<_>>(), patterns).await
+}
+
+/// Like [`translate_offsets`], with offset maps.
+///
+/// # Errors
+/// As for [`translate_offsets`].
+pub async fn translate_copied(copies: &[Copied], patterns: &[String]) -> Result<Translation> {
+    let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
+    let source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;
+    let mut result = Translation { failures: source.failures.clone(), ..Translation::default() };
     let mut translated: BTreeMap<&String, Vec<TranslatedOffset>> = BTreeMap::new();
     let mut seen = BTreeSet::new();
-    for (job, report) in copies {
-        let (Route::Topic(to), Partitioning::Keep) = (&job.route, job.partitioning) else {
-            return Err(OpsError::Invalid("offsets can be translated only if records keep their partitions".into()));
-        };
-        let with_time = !uses_log_append_time(&job.destination, to).await;
-        for (&index, &copied_to) in &report.next {
-            let pair = Pair { job, from: (job.from.clone(), index), to: (to.clone(), index), with_time };
-            let committed = || source.groups.iter().filter_map(|(group, all)| Some((group, all.get(&pair.from)?)));
-            let found = pair.locate(&committed().map(|(_, each)| each.offset).collect(), copied_to).await?;
+    for copied in copies {
+        let (topic, to) = (&copied.job.from, copied.destination()?);
+        let is_read = |index: &&i32| source.of((topic.clone(), **index)).next().is_some();
+        let partitions: Vec<At> = copied.next.keys().filter(is_read).map(|index| (to.to_owned(), *index)).collect();
+        for (at, start) in fetch::log_offsets(&first.destination, &partitions, OffsetAt::Earliest).await? {
+            let committed = || source.of((topic.clone(), at.1));
+            let found = copied.translate(at.1, committed().map(|(_, each)| each.offset).collect(), start).await?;
             for (group, committed) in committed() {
                 seen.insert(group);
-                let (old, metadata) = (committed.offset, committed.metadata.clone());
+                let old = committed.offset;
                 match found.get(&old) {
                     Some(&new) => {
-                        let offset = TranslatedOffset::new(pair.to.clone(), old, new, metadata);
+                        let offset = TranslatedOffset::new(at.clone(), old, new, &committed.metadata);
                         translated.entry(group).or_default().push(offset);
                     }
                     None => result.failures.push(format!(
-                        "cannot translate offset {old} of group {group} in {}-{index}: its record is not in {to}",
-                        job.from
+                        "cannot translate offset {old} of group {group} in {topic}-{}: its record is not in {to}",
+                        at.1
                     )),
                 }
             }
@@ -80,8 +168,14 @@ pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) ->
         let messages = if glob == "*" { &mut result.warnings } else { &mut result.failures };
         messages.push(format!("no group that matches {glob} has committed offsets for the copied partitions"));
     }
+    let active: Vec<&str> = seen.iter().filter(|group| source.active.contains(**group)).map(|g| g.as_str()).collect();
+    if !active.is_empty() {
+        let (groups, names) = (plural(active.len(), "group"), active.join(", "));
+        result.warnings.push(format!("{groups} with members in the source may still move on: {names}"));
+    }
     for (group, offsets) in translated {
-        let mut translation = GroupTranslation::plan(&first.destination, group.clone(), offsets).await;
+        let kind = source.kind(group);
+        let mut translation = GroupTranslation::plan(&first.destination, group.clone(), kind, offsets).await;
         translation.commit(&first.destination).await;
         result.groups.push(translation);
     }
@@ -108,22 +202,28 @@ struct Pair<'a> {
     to: At,
     /// Whether the copy kept its timestamps.
     with_time: bool,
+    ignores_ids: bool,
 }
 
 impl Pair<'_> {
-    /// Translates source offsets, given that the source was copied up to `copied_to`. Offsets whose records cannot be
-    /// found are missing from the result.
-    async fn locate(&self, offsets: &BTreeSet<i64>, copied_to: i64) -> Result<BTreeMap<i64, i64>> {
-        if offsets.is_empty() {
-            return Ok(BTreeMap::new());
-        }
+    /// Translates source offsets, given that the source was copied up to `copied_to`. `known_end` is the new offset of
+    /// that point. Offsets whose records cannot be found are missing from the result.
+    async fn locate(
+        &self,
+        offsets: &BTreeSet<i64>,
+        copied_to: i64,
+        known_end: Option<i64>,
+    ) -> Result<BTreeMap<i64, i64>> {
         let copied = fetch::log_offset(&self.job.source, &self.from, OffsetAt::Earliest).await?..copied_to;
         let start = fetch::log_offset(&self.job.destination, &self.to, OffsetAt::Earliest).await?;
         let log = start..fetch::log_offset(&self.job.destination, &self.to, OffsetAt::Latest).await?;
         // The log end will not do, because producers may already have moved to the destination.
-        let end_of_copy = match self.last_copied(&copied).await? {
-            Some(last) => self.find(&last, Some(log.end - 1), &log).await?.map(|offset| offset + 1),
-            None => log.is_empty().then_some(log.end),
+        let end_of_copy = match known_end {
+            Some(end) => Some(end),
+            None => match self.last_copied(&copied).await? {
+                Some(last) => self.find(&last, Some(log.end - 1), &log).await?.map(|offset| offset + 1),
+                None => log.is_empty().then_some(log.end),
+            },
         };
         let (landmarks, total) = self.landmarks(offsets, &copied).await?;
         let mut found = BTreeMap::new();
@@ -140,7 +240,7 @@ impl Pair<'_> {
     }
 
     fn fingerprint(&self, record: &Record<'_>) -> Fingerprint {
-        record_fingerprint(record, self.with_time)
+        fingerprint(&if self.ignores_ids { without_schema_ids(record) } else { *record }, self.with_time)
     }
 
     /// Finds the last source record that was copied, by reading ever larger ranges before the end.

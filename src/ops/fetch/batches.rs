@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::batch_error;
 use crate::Result;
+use crate::transfer::Position;
 use logbus_client::At;
 use logbus_wire::batch::{
     BatchBuilder, BatchError, BatchHeader, BuilderOptions, ControlRecordType, Record, RecordToWrite, RecordsIter,
@@ -35,7 +36,8 @@ impl Batch {
     }
 
     /// Decodes the records.
-    pub(crate) fn records<'a>(&'a self, scratch: &'a mut Vec<u8>) -> Result<RecordsIter<'a>, BatchError> {
+    #[doc(hidden)]
+    pub fn records<'a>(&'a self, scratch: &'a mut Vec<u8>) -> Result<RecordsIter<'a>, BatchError> {
         RecordsIter::of(&self.header, &self.bytes, scratch, MAX_DECOMPRESSED_BYTES)
     }
 
@@ -90,6 +92,13 @@ pub(super) fn committed(at: &At, data: &PartitionData, wanted: &Range<i64>, trim
     let mut next = wanted.start;
     let found = collect(data, wanted, trims, &mut next).map_err(|source| batch_error(at, next, source))?;
     Ok((found, next))
+}
+
+/// Returns the end of the last batch that starts below `next`, or `next` if that lies within the batch.
+pub(super) fn end_below(data: &PartitionData, next: i64) -> Option<Position> {
+    let headers = batches(data.records.as_ref()?).map_while(Result::ok).map(|(header, _)| header);
+    let last = headers.take_while(|header| header.base_offset.0 < next).last()?;
+    Some(Position { offset: last.next_offset().0.min(next), leader_epoch: last.leader_epoch.0 })
 }
 
 /// Checks the CRCs of batches.

@@ -3,34 +3,63 @@
 //! `restore` and `copy` compute the new offsets. This module reads the old ones and commits the new ones. It never
 //! moves a group that has members, and never moves a group backward, so repeating a command does not replay records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::{describe_one, list, saved};
-use crate::Result;
+use super::{describe_one, list, saved, share};
 use crate::workflows::offset_reset;
-use logbus_client::{At, Cluster, CommittedOffset};
+use crate::{OpsError, Result};
+use logbus_client::{At, Cluster, Committed, CommittedOffset};
 use logbus_model::{ErrorCode, plural};
 
 /// Maximum number of groups per OffsetFetch request.
 const MAX_GROUPS_PER_REQUEST: usize = 500;
 
-/// The committed offsets of a cluster's groups.
+/// The group in which a standby notes where its topics come from. Its offsets mean nothing in another cluster.
+#[doc(hidden)]
+pub const STANDBY_GROUP: &str = "logbus-standby";
+
+/// The way in which a group stores its positions.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PositionKind {
+    /// The committed offsets of a classic, consumer or streams group.
+    Committed,
+    /// The start offsets of a share group.
+    Share,
+}
+
+/// The positions of a cluster's groups.
+#[doc(hidden)]
 #[derive(Debug, Default)]
-pub(crate) struct SourceOffsets {
+#[non_exhaustive]
+pub struct SourceOffsets {
     /// The offsets of each group.
-    pub(crate) groups: BTreeMap<String, BTreeMap<At, CommittedOffset>>,
-    /// Share groups, which have no committed offsets.
-    pub(crate) share_groups: Vec<String>,
+    pub groups: BTreeMap<String, BTreeMap<At, CommittedOffset>>,
+    /// The share groups among them.
+    pub share_groups: BTreeSet<String>,
+    /// The groups that have members.
+    pub active: BTreeSet<String>,
     /// Messages about the offsets that could not be read.
-    pub(crate) failures: Vec<String>,
+    pub failures: Vec<String>,
 }
 
 impl SourceOffsets {
-    /// Reads the offsets of the groups that `is_wanted` accepts.
-    pub(crate) async fn read(cluster: &Cluster, is_wanted: &dyn Fn(&str) -> bool) -> Result<SourceOffsets> {
+    /// Reads the offsets of the groups that `is_wanted` accepts, except for [`STANDBY_GROUP`].
+    ///
+    /// # Errors
+    /// Fails if the cluster does not respond.
+    pub async fn read(cluster: &Cluster, is_wanted: &dyn Fn(&str) -> bool) -> Result<SourceOffsets> {
+        SourceOffsets::read_any(cluster, &|group| group != STANDBY_GROUP && is_wanted(group)).await
+    }
+
+    /// Like [`SourceOffsets::read`], without that exception.
+    ///
+    /// # Errors
+    /// Fails if the cluster does not respond.
+    pub async fn read_any(cluster: &Cluster, is_wanted: &dyn Fn(&str) -> bool) -> Result<SourceOffsets> {
         let (listed, failed_brokers) = list(cluster, &[], &[]).await?;
         let mut read = SourceOffsets::default();
         for (broker, refusal) in failed_brokers {
@@ -38,8 +67,11 @@ impl SourceOffsets {
         }
         let mut by_coordinator: BTreeMap<i32, Vec<String>> = BTreeMap::new();
         for group in listed.into_iter().filter(|listed| is_wanted(&listed.group)) {
+            if !matches!(group.state.as_str(), "" | "Empty" | "Dead") {
+                read.active.insert(group.group.clone());
+            }
             if group.kind.eq_ignore_ascii_case("share") {
-                read.share_groups.push(group.group);
+                read.share_groups.insert(group.group);
             } else {
                 by_coordinator.entry(group.coordinator).or_default().push(group.group);
             }
@@ -47,15 +79,32 @@ impl SourceOffsets {
         for (coordinator, groups) in by_coordinator {
             for groups in groups.chunks(MAX_GROUPS_PER_REQUEST) {
                 for (group, result) in cluster.committed_by_many(coordinator, groups).await? {
-                    match result {
-                        Ok(offsets) => offsets.into_iter().for_each(|(at, offset)| read.add(&group, at, offset)),
-                        Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => {}
-                        Err(e) => read.failures.push(e.to_string()),
-                    }
+                    read.add_all(&group, result.map_err(Into::into));
                 }
             }
         }
+        for group in read.share_groups.clone() {
+            read.add_all(&group, start_offsets(cluster, &group).await);
+        }
         Ok(read)
+    }
+
+    /// Returns the groups that have an offset in a partition.
+    pub fn of(&self, at: At) -> impl Iterator<Item = (&String, &CommittedOffset)> {
+        self.groups.iter().filter_map(move |(group, offsets)| Some((group, offsets.get(&at)?)))
+    }
+
+    /// Returns the kind of a group's positions.
+    pub fn kind(&self, group: &str) -> PositionKind {
+        if self.share_groups.contains(group) { PositionKind::Share } else { PositionKind::Committed }
+    }
+
+    fn add_all(&mut self, group: &str, result: Result<Committed>) {
+        match result {
+            Ok(offsets) => offsets.into_iter().for_each(|(at, offset)| self.add(group, at, offset)),
+            Err(e) if is_missing_group(&e) => {}
+            Err(e) => self.failures.push(e.to_string()),
+        }
     }
 
     fn add(&mut self, group: &str, at: At, result: Result<CommittedOffset, ErrorCode>) {
@@ -69,12 +118,31 @@ impl SourceOffsets {
             }
         }
     }
+}
 
-    /// Returns a warning about the share groups, if there are any.
-    pub(crate) fn share_group_warning(&self) -> Option<String> {
-        let names = self.share_groups.join(", ");
-        (!names.is_empty()).then(|| format!("the positions of share groups are not included: {names}"))
-    }
+fn is_missing_group(error: &OpsError) -> bool {
+    matches!(error, OpsError::Client(error) if error.code() == Some(ErrorCode::GroupIdNotFound))
+}
+
+/// Returns the start offsets of a share group, in the form of committed ones.
+async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Committed> {
+    let committed = |row: share::StartOffset| {
+        let start = CommittedOffset { offset: row.start.unwrap_or(-1), leader_epoch: -1, metadata: String::new() };
+        ((row.topic, row.partition), row.error.map_or(Ok(start), Err))
+    };
+    Ok(share::start_offsets(cluster, group).await?.into_iter().map(committed).collect())
+}
+
+/// Returns the metadata for a translated offset. That of a named query has a topic ID and a second offset, which
+/// would stop the query in the new topic.
+fn translated_metadata(metadata: &str, shift: i64) -> String {
+    let mut json: serde_json::Value = serde_json::from_str(metadata).unwrap_or_default();
+    let (Some(read_to), Some(topic_id)) = (json["read_to"].as_i64(), json.pointer_mut("/query/topic_id")) else {
+        return metadata.to_owned();
+    };
+    *topic_id = "".into();
+    json["read_to"] = read_to.saturating_add(shift).into();
+    json.to_string()
 }
 
 /// A group's offset in one destination partition.
@@ -93,15 +161,27 @@ pub struct TranslatedOffset {
     pub previous: Option<i64>,
     #[serde(skip)]
     metadata: String,
+    /// A previous offset that may be replaced even if it is a later one.
+    #[serde(skip)]
+    replaces: Option<i64>,
 }
 
 impl TranslatedOffset {
-    pub(crate) fn new((topic, partition): At, source_offset: i64, offset: i64, metadata: String) -> TranslatedOffset {
-        TranslatedOffset { topic, partition, source_offset, offset, previous: None, metadata }
+    #[doc(hidden)]
+    pub fn new((topic, partition): At, source_offset: i64, offset: i64, metadata: &str) -> TranslatedOffset {
+        let metadata = translated_metadata(metadata, offset - source_offset);
+        TranslatedOffset { topic, partition, source_offset, offset, previous: None, metadata, replaces: None }
+    }
+
+    /// Lets the group move backward from an offset that the caller has set itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replacing(self, previous: Option<i64>) -> TranslatedOffset {
+        TranslatedOffset { replaces: previous, ..self }
     }
 
     fn needs_commit(&self) -> bool {
-        self.previous.is_none_or(|previous| previous < self.offset)
+        self.previous.is_none_or(|previous| previous < self.offset || Some(previous) == self.replaces)
     }
 }
 
@@ -133,13 +213,21 @@ pub struct GroupTranslation {
     pub undo_file: Option<PathBuf>,
     /// The offsets, by partition.
     pub offsets: Vec<TranslatedOffset>,
+    #[serde(skip)]
+    kind: PositionKind,
 }
 
 impl GroupTranslation {
     /// Compares translated offsets with the group's state in the destination cluster.
-    pub(crate) async fn plan(cluster: &Cluster, group: String, offsets: Vec<TranslatedOffset>) -> GroupTranslation {
+    #[doc(hidden)]
+    pub async fn plan(
+        cluster: &Cluster,
+        group: String,
+        kind: PositionKind,
+        offsets: Vec<TranslatedOffset>,
+    ) -> GroupTranslation {
         let mut plan =
-            GroupTranslation { group, state: TranslationState::Planned, reason: None, undo_file: None, offsets };
+            GroupTranslation { group, state: TranslationState::Planned, reason: None, undo_file: None, offsets, kind };
         if let Err(e) = plan.inspect(cluster).await {
             plan.skip(e.to_string());
         }
@@ -156,8 +244,12 @@ impl GroupTranslation {
     }
 
     async fn inspect(&mut self, cluster: &Cluster) -> Result<()> {
-        let current = match cluster.committed(&self.group, None).await {
-            Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
+        let current = match self.kind {
+            PositionKind::Committed => cluster.committed(&self.group, None).await.map_err(Into::into),
+            PositionKind::Share => start_offsets(cluster, &self.group).await,
+        };
+        let current = match current {
+            Err(e) if is_missing_group(&e) => BTreeMap::new(),
             result => result?,
         };
         for each in &mut self.offsets {
@@ -169,7 +261,11 @@ impl GroupTranslation {
             self.state = TranslationState::Unchanged;
             return Ok(());
         }
-        match describe_one(cluster, &self.group).await {
+        let described = match self.kind {
+            PositionKind::Committed => describe_one(cluster, &self.group).await,
+            PositionKind::Share => share::describe(cluster, &self.group).await,
+        };
+        match described {
             Ok(described) if !described.is_inactive() => {
                 self.skip(format!("it has {}", plural(described.members.len(), "active member")));
             }
@@ -181,16 +277,38 @@ impl GroupTranslation {
 
     /// Commits the offsets. The group is inspected again first, because a long time may have passed since the plan.
     pub(crate) async fn commit(&mut self, cluster: &Cluster) {
-        if let Err(e) = self.try_commit(cluster).await {
-            self.skip(e.to_string());
+        match self.inspect(cluster).await {
+            Ok(()) => self.apply(cluster, true).await,
+            Err(e) => self.skip(e.to_string()),
         }
     }
 
-    async fn try_commit(&mut self, cluster: &Cluster) -> Result<()> {
-        self.inspect(cluster).await?;
+    /// Commits a plan that was just made. With `saves_undo`, the offsets that it replaces go to an undo file.
+    #[doc(hidden)]
+    pub async fn apply(&mut self, cluster: &Cluster, saves_undo: bool) {
         if self.state != TranslationState::Planned {
-            return Ok(());
+            return;
         }
+        let committed = match self.kind {
+            PositionKind::Committed => self.commit_offsets(cluster, saves_undo).await,
+            PositionKind::Share => self.set_start_offsets(cluster).await,
+        };
+        match committed {
+            Ok(()) => self.state = TranslationState::Committed,
+            Err(e) => self.skip(e.to_string()),
+        }
+    }
+
+    async fn set_start_offsets(&self, cluster: &Cluster) -> Result<()> {
+        let changes = self.offsets.iter().filter(|each| each.needs_commit());
+        let offsets: Vec<(At, i64)> = changes.map(|each| ((each.topic.clone(), each.partition), each.offset)).collect();
+        for ((topic, partition), result) in share::alter(cluster, &self.group, &offsets).await? {
+            result.map_err(|refusal| refusal.about(format!("cannot set the start offset of {topic}-{partition}")))?;
+        }
+        Ok(())
+    }
+
+    async fn commit_offsets(&mut self, cluster: &Cluster, saves_undo: bool) -> Result<()> {
         let changes = || self.offsets.iter().filter(|each| each.needs_commit());
         // The source's leader epochs mean nothing here, and would make consumers suspect a truncation.
         let offsets = changes().map(|each| saved::SavedOffset {
@@ -201,12 +319,11 @@ impl GroupTranslation {
             metadata: each.metadata.clone(),
         });
         let offsets = saved::SavedOffsets::new(&self.group, offsets.collect());
-        if changes().any(|each| each.previous.is_some()) {
+        if saves_undo && changes().any(|each| each.previous.is_some()) {
             self.undo_file = Some(offset_reset::restore(cluster, &offsets, None).await.map_err(|e| e.cause)?.undo_file);
         } else {
             saved::restore(cluster, &offsets).await?;
         }
-        self.state = TranslationState::Committed;
         Ok(())
     }
 }

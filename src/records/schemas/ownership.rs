@@ -6,6 +6,7 @@ use crate::Part;
 
 const SEPARATORS: [char; 3] = ['.', '-', '_'];
 
+/// How a schema relates to a topic.
 pub enum Ownership {
     /// A subject is named after the topic, after a topic that it derives from, or after the schema's record.
     Own,
@@ -16,6 +17,7 @@ pub enum Ownership {
 }
 
 impl Ownership {
+    /// Judges a schema by its subjects, if the registry lists them.
     pub fn of(subjects: Option<&[String]>, schema: &Schema, topic: &str, part: Part) -> Ownership {
         let Some(subjects @ [first, ..]) = subjects else { return Ownership::Possible };
         let names = || subjects.iter().map(|subject| without_context(subject));

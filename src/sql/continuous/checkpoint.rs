@@ -30,6 +30,7 @@ pub struct Position {
 /// The properties of a query that must not change while it keeps its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
+    /// Empty in an offset that a copy or a restore has translated.
     pub topic_id: String,
     pub target: String,
     pub window_ms: Option<i64>,
@@ -78,7 +79,9 @@ impl Checkpoint {
             let mut position = Position { resume_at: committed.offset, read_to: committed.offset };
             if let Ok(Metadata { query, read_to, closed_until, .. }) = serde_json::from_str(&committed.metadata) {
                 match query {
-                    _ if query.topic_id != identity.topic_id => return Err("read an earlier topic of the same name"),
+                    _ if !query.topic_id.is_empty() && query.topic_id != identity.topic_id => {
+                        return Err("read an earlier topic of the same name");
+                    }
                     _ if query.target != identity.target => return Err("wrote to another topic"),
                     _ if query.window_ms != identity.window_ms => return Err("had other windows"),
                     _ => position.read_to = read_to,

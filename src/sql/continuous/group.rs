@@ -36,9 +36,11 @@ impl Group {
     ) -> Result<(Checkpoint, Definition)> {
         let cluster = &execution.engine.cluster;
         let mut committed = execution.wait(cluster.committed(&self.id, None))??;
-        if committed.keys().any(|(other, _)| other != topic) {
+        // A restore or a copy under another name also gives the group offsets there.
+        if !committed.is_empty() && committed.keys().all(|(other, _)| other != topic) {
             return Err(self.changed("read another topic"));
         }
+        committed.retain(|(other, _), _| other == topic);
         if is_stable {
             let partitions = require_topic(execution, topic)?.partitions;
             let wanted: Vec<_> = partitions.iter().map(|partition| (topic.to_owned(), partition.index)).collect();

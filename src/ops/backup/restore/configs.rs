@@ -1,25 +1,20 @@
 //! The configs of a restored topic, while its records are loaded and afterward.
 
-use std::collections::BTreeMap;
-
 use super::super::manifest::Topic;
 use super::RestoreOptions;
-
-pub(super) type Configs = BTreeMap<String, String>;
+use crate::transfer::preflight::{Configs, DEFAULT_MAX_MESSAGE_BYTES};
 
 /// A config that marks a topic as being loaded. The value means "unlimited", and no operator would choose it by hand.
 pub(super) const LOADING_MARKER: (&str, &str) = ("retention.bytes", "9223372036854775806");
-/// Kafka's default of `max.message.bytes`.
-pub(super) const DEFAULT_MAX_MESSAGE_BYTES: i64 = 1_048_588;
 
 const AFTER_MAX: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_LIMITS: [&str; 3] =
     [AFTER_MAX, "message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"];
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// Returns the configs that the topic has after the restore.
-pub(super) fn after_loading(topic: &Topic, options: &RestoreOptions) -> Configs {
-    let mut configs = topic.configs.clone();
+/// Returns the configs that the topic has after the restore, in a cluster with these defaults.
+pub(super) fn after_loading(topic: &Topic, options: &RestoreOptions, defaults: &Configs) -> Configs {
+    let (mut configs, _) = topic.source_configs().for_destination(defaults);
     // Fewer replicas than `min.insync.replicas` could never accept a write.
     if let (Some(factor), Some(min_isr)) = (options.replication_factor, configs.get_mut(MIN_ISR))
         && min_isr.parse::<i64>().is_ok_and(|min_isr| min_isr > factor.into())
@@ -37,8 +32,8 @@ pub(super) fn after_loading(topic: &Topic, options: &RestoreOptions) -> Configs 
 }
 
 /// Returns configs with which the topic accepts every record of the backup unchanged, and deletes none.
-pub(super) fn while_loading(topic: &Topic, options: &RestoreOptions, now_ms: i64) -> Configs {
-    let mut configs = after_loading(topic, options);
+pub(super) fn while_loading(topic: &Topic, options: &RestoreOptions, defaults: &Configs, now_ms: i64) -> Configs {
+    let mut configs = after_loading(topic, options, defaults);
     let is_chosen = |name: &str| options.configs.iter().any(|(chosen, _)| chosen == name);
     configs.retain(|name, _| !TIMESTAMP_LIMITS.contains(&name.as_str()) || is_chosen(name));
     let mut set = |name: &str, value: &str| configs.insert(name.to_owned(), value.to_owned());
@@ -72,7 +67,7 @@ mod tests {
         let topic = Topic { configs: pairs("min.insync.replicas=2 retention.ms=5 vendor.x=1"), ..Topic::default() };
         let configs = pairs("retention.ms=-1 vendor.x=").into_iter().collect();
         let options = RestoreOptions { replication_factor: Some(1), configs, ..RestoreOptions::default() };
-        assert_eq!(after_loading(&topic, &options), pairs("min.insync.replicas=1 retention.ms=-1"));
+        assert_eq!(after_loading(&topic, &options, &Configs::new()), pairs("min.insync.replicas=1 retention.ms=-1"));
     }
 
     #[test]
@@ -83,6 +78,6 @@ mod tests {
         let expected = "cleanup.policy=delete message.timestamp.type=CreateTime retention.ms=-1 \
                         retention.bytes=9223372036854775806 max.message.bytes=6000000 \
                         message.timestamp.after.max.ms=9223372036854775807";
-        assert_eq!(while_loading(&topic, &RestoreOptions::default(), 0), pairs(expected));
+        assert_eq!(while_loading(&topic, &RestoreOptions::default(), &Configs::new(), 0), pairs(expected));
     }
 }

@@ -1,10 +1,10 @@
 //! Numbers the records of one partition as a restore will, without I/O. A batch is decoded only if the point in time, a
 //! group's offset or the last restored record lies inside it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::copy::{Fingerprint, record_fingerprint};
 use crate::fetch::Batch;
+use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint};
 use logbus_wire::batch::BatchError;
 
 /// The facts about one partition's records that a restore needs in advance.
@@ -13,7 +13,8 @@ pub(super) struct Survey {
     before_ms: Option<i64>,
     /// Source offsets that are yet to be translated.
     pending: BTreeSet<i64>,
-    translated: BTreeMap<i64, i64>,
+    /// The records at which they resume.
+    translated: OffsetMap,
     /// The new offset of the record to fingerprint, and whether to include its timestamp.
     probe: Option<(i64, bool)>,
     has_reached_point_in_time: bool,
@@ -58,12 +59,12 @@ impl Survey {
                 self.late_records += i64::from(!is_too_new(record.timestamp.0));
                 continue;
             }
-            while let Some(offset) = self.pending.first().copied().filter(|&offset| offset <= record.offset.0) {
-                self.pending.remove(&offset);
-                self.translated.insert(offset, self.records);
+            if self.pending.first().is_some_and(|&offset| offset <= record.offset.0) {
+                self.pending = self.pending.split_off(&record.offset.0.saturating_add(1));
+                self.translated.push(record.offset.0, self.records, 1);
             }
             if let Some((_, with_time)) = self.probe.filter(|(offset, _)| *offset == self.records) {
-                self.fingerprint = Some(record_fingerprint(&record, with_time));
+                self.fingerprint = Some(fingerprint(&record, with_time));
             }
             self.records += 1;
         }
@@ -73,7 +74,10 @@ impl Survey {
     /// Returns the new offset of the first record at or after a source offset that was passed to [`Survey::new`]. If
     /// there is no such record, returns the new end offset.
     pub(super) fn translate(&self, offset: i64) -> i64 {
-        self.translated.get(&offset).copied().unwrap_or(self.records)
+        match self.translated.translate(offset) {
+            Translated::Exact(new) if !self.pending.contains(&offset) => new,
+            _ => self.records,
+        }
     }
 }
 

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::super::manifest::{Manifest, Topic};
-use super::configs::{self, Configs, DEFAULT_MAX_MESSAGE_BYTES, LOADING_MARKER};
-use super::load::ProducerState;
+use super::configs::{self, LOADING_MARKER};
 use super::survey::Survey;
 use super::{RestoreOptions, RestoredTopic};
 use crate::configs::{Change, Resource};
-use crate::copy::record_fingerprint;
-use crate::destination_topic::{self, Hints};
 use crate::topics::{self, DescribedTopic, NewTopic};
+use crate::transfer::preflight::{self, Configs, Contents, Hints, max_message_bytes};
+use crate::transfer::{ProducerState, fingerprint};
 use crate::{OpsError, Result, fetch};
 use logbus_client::{At, Cluster, OffsetAt};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format, plural};
@@ -34,12 +33,16 @@ pub(super) struct TargetTopic {
     /// Whether the broker replaces the timestamps of the restored records.
     replaces_timestamps: bool,
     extra_partitions: usize,
+    /// The configs of the backup that the cluster does not know.
+    unknown_configs: Vec<String>,
 }
 
 /// A partition to restore to.
 #[derive(Debug, Default)]
 pub(super) struct TargetPartition {
     pub(super) survey: Survey,
+    /// The log start offset before the restore.
+    start: i64,
     /// The end offset before the restore.
     pub(super) end: i64,
     /// The producer of the interrupted restore that this one continues.
@@ -59,23 +62,25 @@ pub(super) async fn inspect(
     let mut targets = BTreeMap::new();
     for (from, name) in pairs {
         let stored = &manifest.topics[from];
-        let (mut target, ends) = match described.remove(name) {
+        let (mut target, starts, ends) = match described.remove(name) {
             Some(Ok(existing)) => {
                 let target = TargetTopic::existing(cluster, &existing, stored, options).await?;
                 let partitions = partitions_of(name, stored.partitions.len());
-                (target, fetch::log_offsets(cluster, &partitions, OffsetAt::Latest).await?)
+                let starts = fetch::log_offsets(cluster, &partitions, OffsetAt::Earliest).await?;
+                (target, starts, fetch::log_offsets(cluster, &partitions, OffsetAt::Latest).await?)
             }
             Some(Err(refusal)) if refusal.code != ErrorCode::UnknownTopicOrPartition => {
                 return Err(refusal.about(format!("cannot describe topic {name}")));
             }
-            _ => (TargetTopic::missing(cluster, name, stored, options).await?, BTreeMap::new()),
+            _ => (TargetTopic::missing(cluster, name, stored, options).await?, BTreeMap::new(), BTreeMap::new()),
         };
         for (index, partition) in (0..).zip(&stored.partitions) {
-            let end = ends.get(&(name.clone(), index)).copied().unwrap_or(0);
-            let offsets = stored.groups.values().filter_map(|offsets| Some(offsets.get(&index)?.offset)).collect();
+            let [start, end] =
+                [&starts, &ends].map(|offsets| offsets.get(&(name.clone(), index)).copied().unwrap_or(0));
+            let offsets = stored.positions().filter_map(|(.., offsets)| Some(offsets.get(&index)?.offset)).collect();
             let probe = (end.min(partition.records) - 1, !target.replaces_timestamps);
             let survey = Survey::new(options.before_ms, offsets, Some(probe));
-            target.partitions.push(TargetPartition { survey, end, producer: None });
+            target.partitions.push(TargetPartition { survey, start, end, producer: None });
         }
         targets.insert(from.clone(), target);
     }
@@ -106,30 +111,29 @@ fn changes(current: &Configs, wanted: &Configs) -> Vec<(String, Change)> {
     unset.chain(wanted.iter().map(|(name, value)| (name.clone(), Change::Set(value.clone())))).collect()
 }
 
-fn max_message_bytes(value: Option<&str>) -> i64 {
-    value.and_then(|value| value.parse().ok()).unwrap_or(DEFAULT_MAX_MESSAGE_BYTES)
-}
-
 /// Validates the creation of a topic, and returns the configs that it would have, including defaults.
 async fn validate_creation(cluster: &Cluster, topic: &NewTopic, configs: &Configs) -> Result<Configs> {
     let hints = Hints {
         replication_factor: "choose another one with --replication-factor",
         config: "replace a config with --config NAME=VALUE, or remove it with --config NAME=",
     };
-    let reported = destination_topic::validate(cluster, topic, configs, &hints).await?;
-    let mut effective = configs.clone();
-    effective.extend(reported.into_iter().filter_map(|(name, value)| Some((name, value?))));
-    Ok(effective)
+    let reported =
+        preflight::validate(cluster, topic, configs).await?.map_err(|refusal| hints.error(&topic.name, refusal))?;
+    Ok(configs.clone().into_iter().chain(reported).collect())
 }
 
 impl TargetTopic {
     async fn missing(cluster: &Cluster, name: &str, stored: &Topic, options: &RestoreOptions) -> Result<TargetTopic> {
-        let wanted = configs::after_loading(stored, options);
-        let loading = configs::while_loading(stored, options, TimestampMs::now().0);
+        let replication_factor = Some(options.replication_factor.unwrap_or(stored.replication_factor));
+        let defaults = preflight::defaults(cluster, name, replication_factor).await?;
+        let wanted = configs::after_loading(stored, options, &defaults);
+        let loading = configs::while_loading(stored, options, &defaults, TimestampMs::now().0);
+        let (_, mut unknown_configs) = stored.source_configs().for_destination(&defaults);
+        unknown_configs.retain(|name| options.configs.iter().all(|(chosen, _)| chosen != name));
         let new = NewTopic {
             name: name.to_owned(),
             partitions: i32::try_from(stored.partitions.len()).ok(),
-            replication_factor: Some(options.replication_factor.unwrap_or(stored.replication_factor)),
+            replication_factor,
             assignment: Vec::new(),
             configs: loading.clone().into_iter().collect(),
         };
@@ -137,10 +141,11 @@ impl TargetTopic {
         validate_creation(cluster, &new, &loading).await?;
         Ok(TargetTopic {
             name: name.to_owned(),
-            max_message_bytes: max_message_bytes(loading.get("max.message.bytes").map(String::as_str)),
+            max_message_bytes: max_message_bytes(&loading),
             new: Some(new),
             final_changes: changes(&loading, &wanted),
             effective,
+            unknown_configs,
             ..TargetTopic::default()
         })
     }
@@ -173,19 +178,21 @@ impl TargetTopic {
             let message = format!("cannot read the configs of topic {name}");
             return Err(OpsError::blocked(message, "use a principal that has DescribeConfigs on the topic"));
         }
+        let effective = preflight::effective(topic);
         let mut target = TargetTopic {
             name: name.clone(),
-            max_message_bytes: max_message_bytes(topic.config("max.message.bytes")),
-            effective: topic.configs.iter().filter_map(|c| Some((c.name.clone(), c.value.clone()?))).collect(),
-            replaces_timestamps: topic.config("message.timestamp.type") == Some("LogAppendTime"),
+            max_message_bytes: max_message_bytes(&effective),
+            replaces_timestamps: preflight::replaces_timestamps(&effective),
+            effective,
             extra_partitions,
             ..TargetTopic::default()
         };
         if topic.config(LOADING_MARKER.0) == Some(LOADING_MARKER.1) {
-            let wanted = configs::after_loading(stored, options);
+            let defaults = preflight::defaults(cluster, name, i16::try_from(topic.replication_factor()).ok()).await?;
+            let wanted = configs::after_loading(stored, options, &defaults);
             target.final_changes = changes(&topic.portable_overrides(), &wanted);
             crate::configs::alter(cluster, &Resource::topic(name), &target.final_changes, true).await?;
-            target.effective.extend(wanted);
+            target.effective.extend(defaults.into_iter().chain(wanted));
         }
         Ok(target)
     }
@@ -204,9 +211,13 @@ impl TargetTopic {
             if shared == 0 {
                 continue;
             }
+            if partition.start > 0 {
+                let deleted = plural(format::grouped(partition.start.min(shared)), "record");
+                return Err(conflict(&format!("lacks the first {deleted}, which cannot be put back in front")));
+            }
             let mut found = None;
             fetch::scan(cluster, &(name.clone(), index), shared - 1..shared, &mut |header, record| {
-                found = Some((record_fingerprint(record, !self.replaces_timestamps), *header));
+                found = Some((fingerprint(record, !self.replaces_timestamps), *header));
                 false
             })
             .await?;
@@ -247,10 +258,8 @@ impl TargetTopic {
 
     pub(super) fn warnings(&self, stored: &Topic) -> Vec<String> {
         let name = &self.name;
-        let mut warnings = Vec::from_iter(self.retention_warning(stored));
-        if self.replaces_timestamps && self.partitions.iter().any(|each| each.end < each.survey.records) {
-            warnings.push(format!("topic {name} uses LogAppendTime, so the restored records get new timestamps"));
-        }
+        let mut warnings = self.risks(stored);
+        warnings.extend(self.unknown_configs.iter().map(|config| preflight::unknown_config(config, name)));
         if self.extra_partitions > 0 {
             warnings.push(format!("topic {name} has more partitions than its backup, so keys map to other partitions"));
         }
@@ -268,24 +277,24 @@ impl TargetTopic {
         warnings
     }
 
-    /// Warns if retention will delete restored records, which keep their old timestamps.
-    fn retention_warning(&self, stored: &Topic) -> Option<String> {
-        if self.effective.get("cleanup.policy").is_some_and(|policy| !policy.contains("delete")) {
-            return None;
-        }
-        let limit = |name: &str| self.effective.get(name)?.parse::<i64>().ok().filter(|&limit| limit >= 0);
-        let oldest = self.partitions.iter().filter_map(|partition| partition.survey.oldest_ms).min()?;
-        let largest = stored.partitions.iter().map(|partition| partition.bytes).max()?;
-        let is_too_old = limit("retention.ms").is_some_and(|limit| TimestampMs::now().0 - oldest > limit);
-        let config = match limit("retention.bytes") {
-            _ if is_too_old && !self.replaces_timestamps => "retention.ms",
-            Some(limit) if largest > limit => "retention.bytes",
-            _ => return None,
+    /// Warns if the topic will not keep the restored records as the source did. They keep their old timestamps.
+    fn risks(&self, stored: &Topic) -> Vec<String> {
+        let oldest = self.partitions.iter().filter_map(|partition| partition.survey.oldest_ms).min();
+        let contents = Contents {
+            age_ms: oldest.map(|oldest| TimestampMs::now().0 - oldest),
+            partition_bytes: stored.partitions.iter().map(|partition| partition.bytes).max(),
+            is_live: false,
         };
-        let remedy = if self.final_changes.is_empty() { "set" } else { "add --config" };
-        Some(format!(
-            "records of {} exceed its {config}, so the cluster will soon delete them; to keep them, {remedy} {config}=-1",
-            self.name
-        ))
+        let mut configs = self.effective.clone();
+        if !self.replaces_timestamps || self.partitions.iter().all(|each| each.end >= each.survey.records) {
+            // A new topic is loaded with CreateTime, whatever it has afterwards.
+            configs.remove("message.timestamp.type");
+        }
+        let describe = |risk: preflight::Risk| match &risk.remedy {
+            _ if self.final_changes.is_empty() => risk.with_command(&self.name),
+            (name, value) => format!("{}; to avoid that, add --config {name}={value}", risk.fact),
+        };
+        let risks = preflight::risks(&self.name, &stored.source_configs().effective(), &configs, contents);
+        risks.into_iter().map(describe).collect()
     }
 }

@@ -1,0 +1,269 @@
+//! The options that `copy` and `redrive` share, and the job that they describe.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::key;
+use crate::connect::{Connect, block_on};
+use crate::display;
+use crate::error::CliError;
+use crate::output::Output;
+use logbus_client::{
+    ClientConfig, ClientError, Cluster, Guard, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap,
+};
+use logbus_java_regex::JavaRegex;
+use logbus_machine::profiles::Profiles;
+use logbus_mirror::StateLock;
+use logbus_model::TimestampMs;
+use logbus_ops::copy::{Filter, Job, Options, Partitioning, Resume, Route, Until};
+use logbus_ops::transfer::{IdConflict, SchemaTransfer};
+use logbus_registry::{RegistryClient, URL_CONFIG};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Common {
+    /// Bootstrap servers of the destination cluster
+    #[arg(long, value_name = "HOST:PORT,…")]
+    to_bootstrap_server: Option<String>,
+    /// Connection profile of the destination cluster
+    #[arg(long, value_name = "NAME")]
+    to_profile: Option<String>,
+    /// Client properties file for the destination cluster
+    #[arg(long, value_name = "FILE")]
+    to_command_config: Option<PathBuf>,
+    /// Read only these partitions
+    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',')]
+    partitions: Vec<i32>,
+    /// Only records with this key
+    #[arg(long, value_name = "TEXT")]
+    key: Option<String>,
+    /// Format in which --key is serialized, such as long or uuid [default: from the profile, or text]
+    #[arg(long, value_name = "FORMAT", requires = "key", conflicts_with = "key_regex")]
+    key_format: Option<logbus_records::Format>,
+    /// Only records whose key matches
+    #[arg(long, value_name = "REGEX")]
+    key_regex: Option<JavaRegex>,
+    /// Only records with this header, and with this value if given; may be repeated
+    #[arg(long = "header", value_name = "NAME[=VALUE]")]
+    headers: Vec<String>,
+    /// Only records at or after this time, such as 2026-11-22T00:00:00Z, `yesterday 14:00Z` or -1h
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = Since::parse)]
+    since: Option<Since>,
+    /// Only records before this time
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
+    before: Option<i64>,
+    /// Stop after this many records
+    #[arg(short = 'n', long, value_name = "N")]
+    limit: Option<u64>,
+    /// Maximum records per second
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    rate: Option<u64>,
+    /// Maximum bytes per second, such as 10MB
+    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
+    byte_rate: Option<u64>,
+    /// Save progress in this file and resume from it
+    #[arg(long, value_name = "FILE", conflicts_with = "group")]
+    state: Option<PathBuf>,
+    /// Commit progress as this consumer group and resume from it
+    #[arg(short, long, value_name = "GROUP")]
+    group: Option<String>,
+    /// Compression codec: none, gzip, snappy, lz4 or zstd [default: that of the source]
+    #[arg(short = 'z', long, value_name = "CODEC")]
+    compression: Option<String>,
+    /// Schema Registry of the source [env: LOGBUS_SCHEMA_REGISTRY] [default: from the profile]
+    #[arg(long, value_name = "URL", help_heading = "Schemas")]
+    schema_registry: Option<String>,
+    /// Schema Registry of the destination, to which the records' schemas are imported [default: from its profile]
+    #[arg(long, value_name = "URL", help_heading = "Schemas")]
+    to_schema_registry: Option<String>,
+    /// Register the schemas under new IDs, and write those into the records
+    #[arg(long, help_heading = "Schemas")]
+    rewrite_schema_ids: bool,
+    /// Leave the registries alone, for example because both clusters use the same one
+    #[arg(long, conflicts_with_all = ["to_schema_registry", "rewrite_schema_ids"], help_heading = "Schemas")]
+    no_schemas: bool,
+    /// Count the records to send without sending them
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    #[command(flatten)]
+    pub(super) connect: Connect,
+    #[command(flatten)]
+    pub(super) output: Output,
+}
+
+/// The value of `--since`. Its text tells whether a later run means the same time.
+#[derive(Clone, Debug)]
+struct Since {
+    text: String,
+    ms: i64,
+}
+
+impl Since {
+    fn parse(text: &str) -> Result<Since, String> {
+        Ok(Since { text: text.trim().to_owned(), ms: parse_time(text)? })
+    }
+}
+
+/// Parses a time relative to now, as milliseconds since the Unix epoch.
+pub(crate) fn parse_time(text: &str) -> Result<i64, String> {
+    display::parse_time(text, TimestampMs::now().0)
+}
+
+impl Common {
+    pub(super) fn resume(&self) -> Option<Resume> {
+        let file = self.state.clone().map(Resume::File);
+        file.or_else(|| self.group.clone().map(Resume::Group))
+    }
+
+    /// Returns the position at which a partition without progress starts.
+    pub(super) fn start(&self) -> StartAt {
+        self.since.as_ref().map_or(StartAt::Earliest, |since| StartAt::Time(TimestampMs(since.ms)))
+    }
+
+    fn filter(&self) -> Filter {
+        let header = |text: &String| match text.split_once('=') {
+            Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
+            None => (text.clone(), None),
+        };
+        Filter {
+            key: self.key.clone(),
+            key_regex: self.key_regex.clone(),
+            headers: self.headers.iter().map(header).collect(),
+            since_ms: self.since.as_ref().map(|since| since.ms),
+            before_ms: self.before,
+        }
+    }
+
+    /// Returns the destination cluster and its properties.
+    fn destination(&self, source: &ClientConfig, properties: &Properties) -> Result<(Cluster, Properties), CliError> {
+        let file = match &self.to_command_config {
+            Some(path) => Some(Properties::load(path).map_err(|e| CliError::file("read", path, &e))?),
+            None => None,
+        };
+        let profile = match &self.to_profile {
+            Some(name) => Some(Profiles::of_user()?.load(name)?),
+            None => None,
+        };
+        let named = match (file, profile) {
+            (Some(file), Some(profile)) => Some(file.over(&profile)),
+            (file, profile) => file.or(profile),
+        };
+        let (mut config, own) = match (&self.to_bootstrap_server, named) {
+            (None, None) => (source.clone(), properties.clone()),
+            (Some(list), None) => {
+                let mut config = source.clone();
+                config.bootstrap = parse_bootstrap(list)?;
+                // A profile's restrictions apply to its own cluster, through any of its brokers, but not to other
+                // clusters.
+                if source.guard != Guard::default() && !is_same_cluster(source, &config)? {
+                    config.guard = Guard::default();
+                }
+                (config, Properties::default())
+            }
+            (list, Some(own)) => {
+                let own = own.resolved()?;
+                let list = list.as_deref().or(own.get("bootstrap.servers")).ok_or_else(|| {
+                    CliError::usage(
+                        "the destination has no bootstrap.servers: set it in --to-command-config, or add \
+                         --to-bootstrap-server",
+                    )
+                })?;
+                (ClientConfig::from_properties(Some(list), &own)?, own)
+            }
+        };
+        config.set_timeout(self.connect.timeout());
+        Ok((Cluster::new(config), own))
+    }
+
+    /// Returns the options that `copy` and `redrive` share. With `is_read_only`, no schema is imported.
+    fn options(&self, job: &Job, destination: &Properties, is_read_only: bool) -> Result<Options, CliError> {
+        let mut options = Options::default();
+        options.since = self.since.as_ref().map(|since| since.text.clone());
+        options.keeps_codec = self.compression.is_none() && destination.get("compression.type").is_none();
+        let is_named = self.to_profile.is_some() || self.to_command_config.is_some();
+        let to_url = self.to_schema_registry.as_deref().or(destination.get(URL_CONFIG).filter(|_| is_named));
+        let url = self.schema_registry.clone().map_or_else(|| self.connect.registry_url(), |url| Ok(Some(url)))?;
+        if self.no_schemas || (to_url.is_some() && to_url == url.as_deref()) {
+            return Ok(options);
+        }
+        let registries = match to_url {
+            Some(to_url) => {
+                // The source's credentials stay with the source.
+                let properties = if is_named { destination.clone() } else { Properties::default() };
+                let destination = RegistryClient::from_properties(Some(to_url), &properties)?;
+                self.connect.registry_client(self.schema_registry.as_deref())?.zip(destination)
+            }
+            None => None,
+        };
+        match registries {
+            Some((source, destination)) => {
+                let on_conflict = if self.rewrite_schema_ids { IdConflict::Rewrite } else { IdConflict::Refuse };
+                let destination = destination.with_timeout(self.connect.timeout());
+                options.schemas = Some(Arc::new(SchemaTransfer::new(source, destination, on_conflict, is_read_only)));
+            }
+            None if self.to_schema_registry.is_some() || self.rewrite_schema_ids => {
+                let hint = "pass both --schema-registry and --to-schema-registry";
+                return Err(CliError::usage("schemas can only move between two registries").with_hint(hint));
+            }
+            None => options.warns_about_schemas = !is_same_cluster(job.source.config(), job.destination.config())?,
+        }
+        Ok(options)
+    }
+
+    /// Builds the part of the job that `copy` and `redrive` share. With `is_read_only`, it will not be run.
+    pub(super) fn job(
+        &self,
+        from: String,
+        route: Route,
+        resume: Resume,
+        is_read_only: bool,
+    ) -> Result<(Job, Options), CliError> {
+        let (config, properties) = self.connect.settings()?;
+        if let Resume::Group(group) = &resume {
+            let hint = "use --state FILE to save progress in a file instead of committing offsets";
+            config.guard.check_commit(group, &from).map_err(|e| CliError::from(e).with_hint(hint))?;
+        }
+        let (destination, own) = self.destination(&config, &properties)?;
+        let mut producer = own.clone();
+        self.compression.iter().for_each(|codec| producer.set("compression.type", codec));
+        let producer = ProducerConfig::from_properties(&producer)?;
+        let filter = key::serialized(self.filter(), self.key_format, &from, &properties)?;
+        let job = Job {
+            source: Cluster::new(config),
+            destination,
+            from,
+            route,
+            partitioning: Partitioning::Keep,
+            partitions: (!self.partitions.is_empty()).then(|| self.partitions.clone()),
+            start: StartAt::Earliest,
+            until: Until::End,
+            filter,
+            keeps_rest: false,
+            limit: self.limit,
+            records_per_second: self.rate.map(|n| n as f64),
+            bytes_per_second: self.byte_rate,
+            resume,
+            producer,
+            dry_run: self.dry_run,
+        };
+        let options = self.options(&job, &own, is_read_only || self.dry_run)?;
+        Ok((job, options))
+    }
+
+    /// Keeps other processes from using `--state`.
+    pub(super) fn lock(&self, is_directory: bool) -> Result<Option<StateLock>, CliError> {
+        let path = self.state.as_ref().filter(|_| !self.dry_run);
+        Ok(path.map(|path| StateLock::take(path, is_directory)).transpose()?)
+    }
+}
+
+/// Returns whether two configs point to the same cluster. Without a cluster id, only the addresses can be compared.
+pub(super) fn is_same_cluster(one: &ClientConfig, other: &ClientConfig) -> Result<bool, CliError> {
+    if other.bootstrap.iter().any(|address| one.bootstrap.contains(address)) {
+        return Ok(true);
+    }
+    let id = async |config: &ClientConfig| {
+        Cluster::new(config.clone()).metadata(Topics::None).await.map(|metadata| metadata.cluster_id)
+    };
+    let (one, other) = block_on(async { Ok::<_, ClientError>((id(one).await?, id(other).await?)) })??;
+    Ok(one.is_some() && one == other)
+}

@@ -1,0 +1,98 @@
+//! `logbus redrive`.
+
+use super::bar::Bar;
+use super::common::Common;
+use super::report;
+use crate::connect::block_on;
+use crate::consume::stop_on_interrupt;
+use crate::error::{CliError, Exit};
+use logbus_model::{SuggestedCommand, plural};
+use logbus_ops::copy::{self, Job, Partitioning, Report, Resume, Route};
+
+/// Headers in which common frameworks store the original topic of a dead-letter record.
+const ORIGIN_HEADERS: [&str; 4] =
+    ["kafka_dlt-original-topic", "__connect.errors.topic", "x-original-topic", "original-topic"];
+
+/// Send dead-letter records back to their original topics
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus redrive orders.DLT --dry-run            count the records to send
+  logbus redrive orders.DLT                      send each record to the topic in its header
+  logbus redrive orders.DLT orders --header error=timeout --rate 100
+
+Progress is committed as the group logbus-redrive-TOPIC, so no record is sent twice or lost. Records that a
+filter excludes, or that have no origin header, remain for a later run. Use --group to choose another group,
+or --state to save progress in a file.")]
+pub struct RedriveArgs {
+    /// Dead-letter topic
+    #[arg(value_name = "FROM")]
+    from: String,
+    /// Destination topic for all records [default: the topic in each record's origin header]
+    #[arg(value_name = "TO")]
+    to: Option<String>,
+    /// Header that holds the original topic; may be repeated [default: the Spring and Kafka Connect headers]
+    #[arg(long = "origin-header", value_name = "NAME", conflicts_with = "to")]
+    origins: Vec<String>,
+    /// Keep each record's partition from the dead-letter topic instead of partitioning by key
+    #[arg(long)]
+    keep_partition: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+impl RedriveArgs {
+    /// Runs the command.
+    pub fn run(self) -> Result<Exit, CliError> {
+        let partitioning = if self.keep_partition { Partitioning::Keep } else { Partitioning::ByKey };
+        let origins = ORIGIN_HEADERS.map(str::to_owned).to_vec();
+        let route = match &self.to {
+            Some(topic) => Route::Topic(topic.clone()),
+            None => Route::Header(if self.origins.is_empty() { origins } else { self.origins.clone() }),
+        };
+        let default_group = || Resume::Group(format!("logbus-redrive-{}", self.from));
+        let resume = self.common.resume().unwrap_or_else(default_group);
+        report::validate(&self.common.output)?;
+        let (job, mut options) = self.common.job(self.from.clone(), route, resume, false)?;
+        // A redrive loses nothing when the time of --since moves, because it keeps the records that it skips.
+        options.since = None;
+        let (job, _lock, bar) = (Job { partitioning, keeps_rest: true, ..job }, self.common.lock(false)?, Bar::new());
+        let outcome = block_on(async {
+            copy::run_with(&job, &options, &stop_on_interrupt(), |progress| bar.show(&progress)).await
+        })?;
+        bar.finish();
+        let outcome = outcome?;
+        report::show_one(&self.common.output, &job, &outcome)?;
+        let exit = if outcome.report.interrupted { Exit::Done } else { report_rest(&job, &outcome.report) };
+        Ok(exit.or(report::problems(&job, std::slice::from_ref(&outcome), false)))
+    }
+}
+
+/// Reports the records that remain for a later run.
+fn report_rest(job: &Job, report: &Report) -> Exit {
+    if let (true, Resume::Group(group)) = (report.out_of_room, &job.resume) {
+        CliError::failed(format!(
+            "group {group} cannot track more progress past the skipped records: its offset metadata is full"
+        ))
+        .with_hint(
+            "run without the filter to send the skipped records first; --state FILE has no such limit, but \
+                     starts from the beginning",
+        )
+        .print();
+        return Exit::Partly;
+    }
+    if report.counts.filtered > 0 {
+        note!("{} skipped and left in {} for a later run", plural(report.counts.filtered, "record"), job.from);
+    }
+    if report.counts.unrouted > 0 {
+        let n = report.counts.unrouted;
+        CliError::failed(format!("found {} without an origin header", plural(n, "record")))
+            .with_hint(format!(
+                "`{}` sends them without duplicates; or name another header with --origin-header",
+                SuggestedCommand::new("redrive").arg(&job.from).arg("TOPIC")
+            ))
+            .print();
+        return Exit::Partly;
+    }
+    Exit::Done
+}

@@ -1,0 +1,84 @@
+//! Runs `logbus copy --follow`, and tells the operator how it is doing.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::net::TcpListener;
+
+use super::{metrics, report};
+use crate::consume::stop_on_interrupt;
+use crate::note;
+use logbus_cli_common::terminal::line_for_err;
+use logbus_mirror::{Finished, Notice, Plan, Preflight, Status, follow};
+use logbus_model::{TimestampMs, format};
+
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
+const TICK: Duration = Duration::from_millis(250);
+/// Time after the start at which the first summary is printed.
+const FIRST_SUMMARY: Duration = Duration::from_secs(1);
+/// Time between summaries while nothing happens.
+const QUIET_INTERVAL: Duration = Duration::from_secs(600);
+
+pub(super) async fn run(
+    plan: &Plan,
+    preflight: &Preflight,
+    interval: Option<Duration>,
+    listener: Option<TcpListener>,
+) -> Finished {
+    report::changes(preflight, plan.template.dry_run).for_each(|line| note!("{line}"));
+    let (status, interval) = (Arc::new(Mutex::new(Status::default())), interval.unwrap_or(DEFAULT_INTERVAL));
+    if let Some(listener) = listener {
+        metrics::serve(listener, Arc::clone(&status));
+    }
+    let finished = tokio::select! {
+        finished = follow(plan.clone(), preflight, interval, Arc::clone(&status), stop_on_interrupt()) => finished,
+        never = narrate(&status, interval) => match never {},
+    };
+    print_notices(&status);
+    finished
+}
+
+fn print_notices(status: &Mutex<Status>) {
+    let notices = std::mem::take(&mut status.lock().notices);
+    for notice in notices {
+        match notice {
+            Notice::Info(text) => note!("{}", line_for_err(&text)),
+            Notice::Warning(text) => note::warn(&[text]),
+        }
+    }
+}
+
+/// Prints events as they happen, and a summary at each interval unless the standby is idle and caught up.
+async fn narrate(status: &Mutex<Status>, interval: Duration) -> Infallible {
+    let (mut next_summary, mut last_quiet, mut outage_start) = (Instant::now() + FIRST_SUMMARY, None, None);
+    loop {
+        tokio::time::sleep(TICK).await;
+        print_notices(status);
+        let (status, now) = (status.lock(), Instant::now());
+        match (status.outage(), outage_start) {
+            (Some(cause), None) => {
+                note::warn(&[format!("waiting for {cause}")]);
+                outage_start = Some(now);
+            }
+            (None, Some(start)) => {
+                note!("the outage has ended after {}", format::duration(now - start));
+                outage_start = None;
+            }
+            _ => {}
+        }
+        if now < next_summary {
+            continue;
+        }
+        next_summary = now + interval;
+        let copied: u64 = status.topics.values().map(|topic| topic.counts.copied).sum();
+        let state = (copied, status.topics.len(), status.groups.map(|(counts, _)| counts));
+        let is_quiet = status.lag_records() == Some(0) && outage_start.is_none();
+        if is_quiet && last_quiet.is_some_and(|(before, time)| before == state && now < time + QUIET_INTERVAL) {
+            continue;
+        }
+        last_quiet = is_quiet.then_some((state, now));
+        note!("{}{}", if outage_start.is_some() { "waiting: " } else { "" }, status.summary(TimestampMs::now().0));
+    }
+}

@@ -1,0 +1,90 @@
+//! Copies topics up to their current ends, one after another. With groups, this is the last copy before a cutover.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+
+use logbus_client::{At, Isolation, Topics};
+use logbus_model::{format, plural};
+use logbus_ops::bounded::{Extents, Leaders};
+use logbus_ops::copy::{self, CopyProgress, Outcome, Translation};
+use logbus_ops::transfer::TransferError;
+
+use crate::{Plan, Preflight, Result};
+
+/// The result of a copy of many topics.
+#[derive(Default)]
+pub struct Finished {
+    /// The topics that did not fail.
+    pub outcomes: Vec<Outcome>,
+    /// The others, with their errors.
+    pub failures: Vec<(String, TransferError)>,
+    /// The translated offsets, if the copy got that far.
+    pub translation: Option<Translation>,
+    /// The reasons why a cutover would lose records, although every topic was copied.
+    pub left_behind: Vec<String>,
+}
+
+/// Runs a plan until the end offsets are reached or `stop` is set. A topic that fails does not keep the others from
+/// being copied.
+///
+/// # Errors
+/// Fails if a cluster stops responding after the records were copied.
+pub async fn copy_once(
+    plan: &Plan,
+    preflight: &Preflight,
+    stop: &AtomicBool,
+    on_progress: &mut dyn FnMut(CopyProgress),
+) -> Result<Finished> {
+    let (mut finished, is_dry_run) = (Finished::default(), plan.template.dry_run);
+    let is_unprepared =
+        |to: &String| preflight.created.contains(to) || preflight.grown.iter().any(|(name, _)| name == to);
+    for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && is_unprepared(&pair.to))) {
+        match copy::run_with(&plan.job(&pair.from, &pair.to), &plan.options, stop, &mut *on_progress).await {
+            Ok(outcome) if outcome.report.interrupted => {
+                finished.outcomes.push(outcome);
+                return Ok(finished);
+            }
+            Ok(outcome) => finished.outcomes.push(outcome),
+            Err(error) => {
+                // Every other topic would wait for its timeout too.
+                let is_outage = error.is_retriable() && plan.cluster_ids().await.is_err();
+                finished.failures.push((pair.from.clone(), error));
+                if is_outage {
+                    break;
+                }
+            }
+        }
+    }
+    let is_whole = finished.failures.is_empty() && finished.outcomes.iter().all(|outcome| outcome.held_back.is_empty());
+    if let Some(groups) = plan.groups.as_ref().filter(|_| is_whole && !is_dry_run) {
+        let copies: Vec<_> = finished.outcomes.iter().map(|outcome| outcome.copied.clone()).collect();
+        finished.translation = Some(copy::translate_copied(&copies, groups).await?);
+        finished.left_behind = uncopied(plan, &finished.outcomes).await?;
+        finished.left_behind.extend_from_slice(&preflight.losses);
+    }
+    Ok(finished)
+}
+
+/// Looks at the source again, and describes the offsets, partitions and topics that the copy has not reached.
+async fn uncopied(plan: &Plan, outcomes: &[Outcome]) -> Result<Vec<String>> {
+    let job = &plan.template;
+    let names: Vec<String> = plan.topics().await?.into_iter().map(|(from, _)| from).collect();
+    let metadata = job.source.metadata(Topics::Named(&names)).await?;
+    let partitions = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index)));
+    let partitions: Vec<At> =
+        partitions.filter(|at| job.partitions.as_ref().is_none_or(|p| p.contains(&at.1))).collect();
+    let extents = Extents::take(Leaders::All(&job.source), &partitions, Isolation::ReadUncommitted, Default::default());
+    let extents = extents.await?.require_all()?;
+    let copied: BTreeMap<&String, _> = outcomes.iter().map(|each| (&each.report.from, &each.report.next)).collect();
+    let mut offsets: BTreeMap<&String, i64> = BTreeMap::new();
+    for ((topic, index), extent) in extents.known() {
+        let next = copied.get(topic).and_then(|next| next.get(index)).copied().unwrap_or(extent.start);
+        if extent.end != next {
+            *offsets.entry(topic).or_default() += (extent.end - next).abs();
+        }
+    }
+    let describe = |(topic, count): (&String, i64)| {
+        format!("{topic} has {} that the copy lacks", plural(format::grouped(count), "offset"))
+    };
+    Ok(offsets.into_iter().map(describe).collect())
+}

@@ -1,0 +1,151 @@
+//! Keeps topics and group offsets up to date in another cluster, so that a failover needs nothing from the source.
+//!
+//! Each topic has a task that copies in short `rounds`, of which only a few run at once. That bounds the memory, and an
+//! idle topic costs nothing. Three loops drive them: one `polls` the end offsets, one follows the `topics`, and one
+//! translates the `offsets`. All of them publish their `status`.
+
+mod lag;
+mod offsets;
+mod polls;
+mod rounds;
+mod status;
+mod topics;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::{JoinSet, LocalSet};
+
+pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
+use crate::{Finished, Plan, Preflight, Result};
+use logbus_ops::copy::{Copied, Outcome, TopicPair};
+use logbus_ops::transfer::TransferError;
+
+/// Maximum number of topics whose records are in memory at once.
+const MAX_ROUNDS: usize = 6;
+/// Time without an acknowledgement after which a topic reports that it waits.
+const PATIENCE: Duration = Duration::from_secs(3);
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// What the loops and the task of a topic tell each other.
+#[derive(Default)]
+struct Topic {
+    /// The last stable offsets of the source.
+    ends: BTreeMap<i32, i64>,
+    /// What the destination has acknowledged, while the copier is open.
+    copied: Option<Copied>,
+    /// New offsets that were found by searching for their records, by partition and source offset.
+    searched: BTreeMap<i32, BTreeMap<i64, i64>>,
+    /// Whether one of the two topics may have changed.
+    must_revalidate: bool,
+    lag: lag::Lag,
+    wake: Rc<Notify>,
+}
+
+struct Standby {
+    plan: Plan,
+    /// Time between two syncs of topics, configs and offsets.
+    interval: Duration,
+    /// The topics by their name in the source.
+    topics: RefCell<BTreeMap<String, Topic>>,
+    tasks: RefCell<JoinSet<(String, Result<Outcome>)>>,
+    rounds: Semaphore,
+    /// The reason why no topic may be copied any more.
+    refusal: RefCell<Option<TransferError>>,
+    status: Arc<Mutex<Status>>,
+    stop: Arc<AtomicBool>,
+    /// Follows `stop`, so that idle tasks need not poll it.
+    stopping: watch::Sender<bool>,
+}
+
+impl Standby {
+    fn start(self: &Rc<Standby>, pair: &TopicPair) {
+        self.topics.borrow_mut().insert(pair.from.clone(), Topic::default());
+        self.status.lock().topics.insert(pair.from.clone(), TopicStatus::default());
+        let (standby, job) = (Rc::clone(self), self.plan.job(&pair.from, &pair.to));
+        self.tasks.borrow_mut().spawn_local(async move { (job.from.clone(), rounds::run(&standby, job).await) });
+    }
+
+    fn topic<T>(&self, name: &str, visit: impl FnOnce(&mut Topic) -> T) -> T {
+        visit(self.topics.borrow_mut().entry(name.to_owned()).or_default())
+    }
+
+    fn report(&self, name: &str, change: impl FnOnce(&mut TopicStatus)) {
+        if let Some(topic) = self.status.lock().topics.get_mut(name) {
+            change(topic);
+        }
+    }
+
+    fn notify(&self, notice: Notice) {
+        self.status.lock().notices.push(notice);
+    }
+
+    async fn stopped(&self) {
+        // The sender outlives the receiver.
+        let _ = self.stopping.subscribe().wait_for(|is_stopping| *is_stopping).await;
+    }
+
+    /// Returns once the stop flag is set, or no topic is left that could make progress.
+    async fn ended(&self) {
+        let has_ended = |topic: &TopicStatus| matches!(topic.health, Health::Failed(_) | Health::Done);
+        while !self.stop.load(Ordering::Acquire)
+            && self.refusal.borrow().is_none()
+            && !self.status.lock().topics.values().all(has_ended)
+        {
+            tokio::time::sleep(STOP_CHECK_INTERVAL).await;
+        }
+    }
+}
+
+/// Runs a plan until `stop` is set, or every topic has failed or reached its limit. It waits out outages.
+pub async fn follow(
+    mut plan: Plan,
+    preflight: &Preflight,
+    interval: Duration,
+    status: Arc<Mutex<Status>>,
+    stop: Arc<AtomicBool>,
+) -> Finished {
+    // Each checkpoint of each topic syncs a file.
+    plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;
+    plan.options.patience = Some(PATIENCE);
+    let (topics, tasks, refusal, stopping) = Default::default();
+    let standby = Rc::new(Standby {
+        plan,
+        interval,
+        topics,
+        tasks,
+        rounds: Semaphore::new(MAX_ROUNDS),
+        refusal,
+        status,
+        stop,
+        stopping,
+    });
+    let run = async {
+        preflight.pairs.iter().for_each(|pair| standby.start(pair));
+        tokio::select! {
+            () = standby.ended() => {}
+            never = polls::run(&standby) => match never {},
+            never = topics::run(&standby, preflight) => match never {},
+            never = offsets::run(&standby) => match never {},
+        }
+        standby.stopping.send_replace(true);
+        let mut ended = standby.tasks.take().join_all().await;
+        ended.sort_by(|one, other| one.0.cmp(&other.0));
+        let mut finished = Finished::default();
+        for (name, result) in ended {
+            match result {
+                Ok(outcome) => finished.outcomes.push(outcome),
+                Err(error) => finished.failures.push((name, error)),
+            }
+        }
+        finished.failures.extend(standby.refusal.take().map(|error| (standby.plan.from.clone(), error)));
+        finished
+    };
+    LocalSet::new().run_until(run).await
+}

@@ -1,0 +1,202 @@
+//! Follows new and deleted topics, partitions and configs, and notes the topics' origins in the destination.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::rc::Rc;
+
+use super::polls::{SILENCE, after_silence};
+use super::rounds::with_hint;
+use super::{Health, Notice, Standby, TopicStatus};
+use crate::origins::Origins;
+use crate::{Preflight, Result};
+use logbus_client::{Metadata, Topics};
+use logbus_model::{Uuid, format, plural};
+use logbus_ops::configs::{self, Change, Resource};
+use logbus_ops::copy::{self, TopicPair};
+use logbus_ops::transfer::TransferError;
+use logbus_ops::transfer::preflight::{self, Configs, SourceConfigs};
+
+/// A topic's ID and the leader epoch of each partition. While they stay the same, so does its log.
+type Shape = Option<(Uuid, Vec<i32>)>;
+
+struct Follower<'a> {
+    standby: &'a Rc<Standby>,
+    /// The topics as they were last prepared.
+    pairs: BTreeMap<String, TopicPair>,
+    shapes: BTreeMap<String, [Shape; 2]>,
+    /// The warnings that were shown.
+    warned: BTreeSet<String>,
+}
+
+pub(super) async fn run(standby: &Rc<Standby>, preflight: &Preflight) -> Infallible {
+    let pairs = preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.clone())).collect();
+    let mut follower =
+        Follower { standby, pairs, shapes: BTreeMap::new(), warned: preflight.warnings.iter().cloned().collect() };
+    loop {
+        match follower.sync().await {
+            // The polls and the rounds report outages.
+            Err(error) if !error.is_retriable() => {
+                follower.warn(format!("cannot follow the topics: {}", with_hint(&error)))
+            }
+            _ => {}
+        }
+        tokio::time::sleep(standby.interval).await;
+    }
+}
+
+fn shape(metadata: &Metadata, name: &str) -> Shape {
+    let topic = metadata.topics.get(name).filter(|topic| topic.error.is_ok())?;
+    Some((topic.id, topic.partitions.iter().map(|partition| partition.leader_epoch).collect()))
+}
+
+impl Follower<'_> {
+    fn warn(&mut self, warning: String) {
+        if self.warned.insert(warning.clone()) {
+            self.standby.notify(Notice::Warning(warning));
+        }
+    }
+
+    async fn sync(&mut self) -> Result<()> {
+        let (standby, plan) = (self.standby, &self.standby.plan);
+        let (job, only) = (&plan.template, std::slice::from_ref(&plan.from));
+        let known: Vec<String> = self.pairs.values().map(|pair| pair.to.clone()).collect();
+        let set_outage = |cause| standby.status.lock().destination_outage = cause;
+        let on_silence = || set_outage(Some(format!("no response within {}", format::duration(SILENCE))));
+        let destination = after_silence(job.destination.metadata(Topics::Named(&known)), on_silence).await;
+        set_outage(destination.as_ref().err().map(ToString::to_string));
+        let source = job.source.metadata(if plan.has_pattern() { Topics::All } else { Topics::Named(only) }).await?;
+        let destination = destination?;
+        let is_same_cluster = source.cluster_id == destination.cluster_id;
+        let names = match plan.has_pattern() {
+            true if source.topics.keys().any(|name| logbus_client::glob_matches(&plan.from, name)) => {
+                copy::pairs_in(&source, &plan.from, &plan.to, is_same_cluster)?
+            }
+            true => Vec::new(),
+            false => vec![(plan.from.clone(), plan.to.clone())],
+        };
+        if plan.has_pattern() {
+            self.note_deletions(&names);
+        }
+        let origins = Origins::read(plan, &names).await?;
+        // The preflight cannot see a loop whose other copies start at the same time, or whose notes are still spreading.
+        if let Err(error) = origins.refuse_loops() {
+            *standby.refusal.borrow_mut() = Some(error);
+            return Ok(());
+        }
+        let pairs = copy::describe_pairs(job, &names).await?;
+        for pair in pairs {
+            let shapes = [shape(&source, &pair.from), shape(&destination, &pair.to)];
+            let (name, has_changed) = (
+                pair.from.clone(),
+                self.shapes.insert(pair.from.clone(), shapes.clone()).is_none_or(|old| old != shapes),
+            );
+            let was_prepared = self.follow(pair).await;
+            if has_changed || !matches!(was_prepared, Ok(false)) {
+                standby.topics.borrow_mut().entry(name.clone()).and_modify(|topic| {
+                    topic.must_revalidate = true;
+                    topic.wake.notify_one();
+                });
+            }
+            if let Err(error) = was_prepared {
+                self.report_failure(&name, &error);
+            }
+        }
+        let complete_until_ms = |from: &str| standby.status.lock().topics.get(from)?.complete_until_ms;
+        if !job.dry_run
+            && let Err(error) = origins.write(&job.destination, complete_until_ms).await
+        {
+            let is_outage = error.is_retriable() && job.destination.metadata(Topics::None).await.is_err();
+            if !is_outage {
+                self.warn(format!("a copy in the opposite direction would not be refused: {error}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn note_deletions(&mut self, names: &[(String, String)]) {
+        let existing: BTreeSet<&String> = names.iter().map(|(from, _)| from).collect();
+        let mut status = self.standby.status.lock();
+        let status = &mut *status;
+        for (name, topic) in &mut status.topics {
+            let was_deleted = std::mem::replace(&mut topic.is_deleted, !existing.contains(name));
+            if topic.is_deleted && !was_deleted {
+                status.notices.push(Notice::Warning(format!("topic {name} is gone from the source; its copy stays")));
+            }
+        }
+    }
+
+    /// Reports a topic that could not be prepared. A new one has no task that could say so.
+    fn report_failure(&mut self, name: &str, error: &TransferError) {
+        let is_new = !self.pairs.contains_key(name);
+        if is_new {
+            let health = if error.is_retriable() { Health::Waiting } else { Health::Failed }(error.to_string());
+            self.standby.status.lock().topics.insert(name.to_owned(), TopicStatus { health, ..TopicStatus::default() });
+        }
+        if !error.is_retriable() {
+            let effect = if is_new { "is not being copied" } else { "has changed, but its copy cannot follow" };
+            self.warn(format!("{name} {effect}: {}", with_hint(error)));
+        }
+    }
+
+    /// Prepares a topic if it is new or has changed, and returns whether it did.
+    async fn follow(&mut self, mut pair: TopicPair) -> Result<bool> {
+        let (standby, old) = (self.standby, self.pairs.get(&pair.from).cloned());
+        let is_same = |old: &TopicPair| {
+            (old.partitions, &old.configs, old.destination_partitions, &old.destination_configs)
+                == (pair.partitions, &pair.configs, pair.destination_partitions, &pair.destination_configs)
+        };
+        if old.as_ref().is_some_and(is_same) {
+            return Ok(false);
+        }
+        if let (Some(before), Some(now)) = (old.as_ref().and_then(|old| old.configs.as_ref()), pair.configs.clone())
+            && standby.plan.create_topics
+            && pair.destination_partitions.is_some()
+            && *before != now
+        {
+            self.copy_config_changes(&mut pair, before, &now).await?;
+        }
+        let Preflight { pairs, created, grown, warnings, .. } = standby.plan.prepare(vec![pair]).await?;
+        created.iter().for_each(|name| standby.notify(Notice::Info(format!("created topic {name}"))));
+        for (name, count) in grown {
+            standby.notify(Notice::Info(format!("topic {name} now has {}", plural(count, "partition"))));
+        }
+        warnings.into_iter().for_each(|warning| self.warn(warning));
+        for pair in pairs {
+            if old.is_none() {
+                standby.notify(Notice::Info(format!("following new topic {}", pair.from)));
+                standby.start(&pair);
+            }
+            self.pairs.insert(pair.from.clone(), pair);
+        }
+        Ok(true)
+    }
+
+    /// Applies only what has changed in the source, so that the destination keeps the values that an operator chose.
+    async fn copy_config_changes(
+        &self,
+        pair: &mut TopicPair,
+        before: &SourceConfigs,
+        now: &SourceConfigs,
+    ) -> Result<()> {
+        let job = &self.standby.plan.template;
+        let defaults = preflight::defaults(&job.destination, &pair.to, None).await?;
+        let [before, now] = [before, now].map(|configs| TopicPair::wanted_configs(configs, &defaults).0);
+        let changes = changes(&before, &now);
+        if changes.is_empty() {
+            return Ok(());
+        }
+        configs::alter(&job.destination, &Resource::topic(&pair.to), &changes, job.dry_run).await?;
+        for (name, _) in &changes {
+            let value = now.get(name).or(defaults.get(name)).cloned().unwrap_or_default();
+            self.standby.notify(Notice::Info(format!("topic {} now has {name}={value}", pair.to)));
+            pair.destination_configs.insert(name.clone(), value);
+        }
+        Ok(())
+    }
+}
+
+fn changes(before: &Configs, now: &Configs) -> Vec<(String, Change)> {
+    let unset = before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name.clone(), Change::Unset));
+    let set = now.iter().filter(|(name, value)| before.get(*name) != Some(value));
+    unset.chain(set.map(|(name, value)| (name.clone(), Change::Set(value.clone())))).collect()
+}

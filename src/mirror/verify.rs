@@ -1,0 +1,312 @@
+//! Compares topics with their copies by count and content, and groups by the record at which they resume.
+//!
+//! It reads both clusters and no saved progress, so it does not depend on the copy that it checks.
+
+mod comparison;
+mod entries;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use serde::Serialize;
+
+use self::comparison::{Comparison, Remaining};
+use self::entries::{Entries, Side};
+use crate::{Plan, Result};
+use logbus_client::{At, Cluster, Isolation};
+use logbus_model::{format, plural};
+use logbus_ops::OpsError;
+use logbus_ops::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
+use logbus_ops::copy::{self, Filter, Partitioning, TopicPair};
+use logbus_ops::groups::translated::SourceOffsets;
+use logbus_ops::transfer::preflight::{self, SourceConfigs};
+use logbus_ops::transfer::{SchemaTransfer, TransferError};
+
+/// The result of a verification.
+#[derive(Debug, Default, Serialize)]
+pub struct Verification {
+    /// The topics that exist on both sides.
+    pub topics: Vec<TopicCounts>,
+    /// The groups whose positions were compared.
+    pub groups: BTreeSet<String>,
+    /// The differences.
+    pub differences: Vec<String>,
+    /// The things that could not be compared.
+    pub unverified: Vec<String>,
+}
+
+/// The records of a topic and of its copy.
+#[derive(Debug, Default, Serialize)]
+pub struct TopicCounts {
+    /// The name in the source.
+    pub from: String,
+    /// The name in the destination.
+    pub to: String,
+    /// The committed records of the source that the filter selects.
+    pub source_records: u64,
+    /// The committed records of the copy.
+    pub destination_records: u64,
+    /// Those among them that the source has deleted since.
+    pub older_records: u64,
+    /// Whether no difference was found, and nothing was left unverified.
+    pub is_equal: bool,
+}
+
+struct Verifier<'a> {
+    plan: &'a Plan,
+    schemas: Option<&'a SchemaTransfer>,
+    /// The group offsets of the source and of the destination.
+    offsets: [SourceOffsets; 2],
+    result: Verification,
+}
+
+/// Compares the topics and the groups of a plan, whose schema transfer must be a dry run. `on_topic` gets the name of
+/// each topic before it is read.
+///
+/// # Errors
+/// Fails if a cluster or a registry does not respond.
+pub async fn verify(plan: &Plan, on_topic: &mut dyn FnMut(&str)) -> Result<Verification> {
+    let (job, names) = (&plan.template, plan.topics().await?);
+    let [source, destination] = plan.cluster_ids().await?;
+    if source.is_some() && source == destination && plan.from == plan.to {
+        return Err(OpsError::Invalid(format!("cannot compare topic {} with itself", plan.from)).into());
+    }
+    let mut verifier = Verifier {
+        plan,
+        schemas: plan.options.schemas.as_deref(),
+        offsets: Default::default(),
+        result: Default::default(),
+    };
+    if let Some(patterns) = &plan.groups {
+        for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
+            *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
+            verifier.result.unverified.extend_from_slice(&offsets.failures);
+        }
+    }
+    if let Some(schemas) = verifier.schemas {
+        let topics: Vec<String> = names.iter().map(|(from, _)| from.clone()).collect();
+        let transferred = schemas.transfer_subjects(Some(&topics[..]).filter(|_| plan.from != "*")).await;
+        verifier.tolerate_conflict(transferred)?;
+    }
+    for pair in copy::describe_pairs(job, &names).await? {
+        on_topic(&pair.from);
+        let compared = verifier.compare_topic(&pair).await;
+        if verifier.schemas.is_none() {
+            compared?;
+        } else if verifier.tolerate_conflict(compared)? {
+            verifier.compare_topic(&pair).await?;
+        }
+    }
+    let mut result = verifier.result;
+    if let Some(schemas) = &plan.options.schemas {
+        let describe = |(subject, version)| format!("the destination's registry lacks version {version} of {subject}");
+        result.differences.extend(schemas.missing_versions().await.into_iter().map(describe));
+    }
+    for glob in plan.groups.iter().flatten().filter(|glob| *glob != "*") {
+        if !result.groups.iter().any(|group| logbus_client::glob_matches(glob, group)) {
+            result.unverified.push(format!("no group that matches {glob} has offsets that could be compared"));
+        }
+    }
+    Ok(result)
+}
+
+async fn extents(cluster: &Cluster, topic: &str, partitions: impl Iterator<Item = i32>) -> Result<Extents> {
+    let partitions: Vec<At> = partitions.map(|index| (topic.to_owned(), index)).collect();
+    Ok(Extents::take(Leaders::All(cluster), &partitions, Isolation::ReadCommitted, TRANSACTION_WAIT).await?)
+}
+
+impl Verifier<'_> {
+    /// Turns a conflict between the registries into differences, after which schemas are no longer compared. Returns
+    /// whether there was one.
+    fn tolerate_conflict(&mut self, result: Result<()>) -> Result<bool> {
+        match result {
+            Err(TransferError::Ops(OpsError::Blocked { details, .. })) if !details.is_empty() => {
+                self.result
+                    .differences
+                    .extend(details.iter().map(|detail| format!("in the destination's registry, {detail}")));
+                self.schemas = None;
+                Ok(true)
+            }
+            result => result.map(|()| false),
+        }
+    }
+
+    async fn compare_topic(&mut self, pair: &TopicPair) -> Result<()> {
+        let job = &self.plan.template;
+        let Some(count) = pair.destination_partitions else {
+            self.result.differences.push(format!("the destination lacks topic {}", pair.to));
+            return Ok(());
+        };
+        let problems = self.result.differences.len() + self.result.unverified.len();
+        let is_chosen = |index: &i32| job.partitions.as_ref().is_none_or(|chosen| chosen.contains(index));
+        let source = extents(&job.source, &pair.from, (0..pair.partitions as i32).filter(is_chosen)).await?;
+        let is_by_key = job.partitioning == Partitioning::ByKey;
+        let copy = extents(&job.destination, &pair.to, (0..count as i32).filter(|index| is_by_key || is_chosen(index)))
+            .await?;
+        for (extents, place) in [(&source, "source"), (&copy, "destination")] {
+            let unknown =
+                Omission::unreachable(extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into()))));
+            let omissions = unknown.into_iter().chain(Omission::held_back(extents.held_back()));
+            self.result.unverified.extend(omissions.map(|omission| format!("in the {place}, {omission}")));
+        }
+        let configs =
+            pair.configs.as_ref().map(SourceConfigs::effective).unwrap_or_else(|| pair.destination_configs.clone());
+        let with_keys = preflight::has_policy(&configs, "compact");
+        let with_time = !preflight::replaces_timestamps(&pair.destination_configs);
+        let (schemas, everything) = (self.schemas, Filter::default());
+        let sides = [
+            Side { cluster: &job.source, filter: &job.filter, schemas, with_time, with_keys },
+            Side { cluster: &job.destination, filter: &everything, schemas: None, with_time, with_keys },
+        ];
+        let may_expire = !with_keys || preflight::has_policy(&configs, "delete");
+        let is_trimmed = |extent: Extent| (extent.start > 0 && may_expire) || job.filter.since_ms.is_some();
+        let mut counts = TopicCounts { from: pair.from.clone(), to: pair.to.clone(), ..TopicCounts::default() };
+        if is_by_key {
+            self.compare_unordered(&mut counts, sides, [&source, &copy]).await?;
+        }
+        let indexes: BTreeSet<i32> =
+            source.iter().chain(copy.iter()).map(|(at, _)| at.1).filter(|_| !is_by_key).collect();
+        for index in indexes {
+            let partitions = [(pair.from.clone(), index), (pair.to.clone(), index)];
+            // A partition that one side lacks counts as empty.
+            let empty = Extent { start: 0, end: 0, high_watermark: 0 };
+            let extent = |extents: &Extents, at: &At, count: usize| {
+                if (index as usize) < count { extents.of(at).ok() } else { Some(empty) }
+            };
+            let (Some(one), Some(other)) =
+                (extent(&source, &partitions[0], pair.partitions), extent(&copy, &partitions[1], count))
+            else {
+                continue;
+            };
+            let compared = self.compare_partition(sides, &partitions, [one, other], is_trimmed(one)).await?;
+            counts.source_records += compared.records[0];
+            counts.destination_records += compared.records[1];
+            counts.older_records += compared.older;
+        }
+        if !is_by_key && count != pair.partitions && job.partitions.is_none() {
+            let (to, has) = (&pair.to, plural(count, "partition"));
+            self.result
+                .differences
+                .push(format!("{to} has {has} in the destination, but its source has {}", pair.partitions));
+        }
+        counts.is_equal = problems == self.result.differences.len() + self.result.unverified.len();
+        self.result.topics.push(counts);
+        Ok(())
+    }
+
+    async fn compare_partition(
+        &mut self,
+        sides: [Side<'_>; 2],
+        partitions: &[At; 2],
+        extents: [Extent; 2],
+        may_have_older: bool,
+    ) -> Result<Comparison> {
+        let open =
+            || [0, 1].map(|side| Entries::new(sides[side], vec![(partitions[side].clone(), extents[side].readable())]));
+        let start =
+            Comparison::new([0, 1].map(|side| {
+                Remaining::new(self.offsets[side].of(partitions[side].clone()).map(|(_, each)| each.offset))
+            }));
+        let mut entries = open();
+        let mut compared = match (sides[0].with_keys, may_have_older) {
+            (true, _) => by_key(&mut entries, start.clone(), may_have_older).await?,
+            (false, false) => in_order(&mut entries, start.clone(), Some(0)).await?,
+            (false, true) => in_order(&mut entries, start.clone(), None).await?,
+        };
+        let surplus = compared.records[1].saturating_sub(compared.records[0]);
+        if !sides[0].with_keys && may_have_older && compared.difference().is_some() && surplus != compared.older {
+            // The source's first record may equal an older one, or be missing. Then the ends must line up.
+            entries = open();
+            let aligned = in_order(&mut entries, start, Some(surplus)).await?;
+            if aligned.difference().is_none() || compared.older == compared.records[1] {
+                compared = aligned;
+            }
+        }
+        let name = format!("{}-{}", partitions[0].0, partitions[0].1);
+        match compared.difference() {
+            _ if entries.iter().any(|side| side.was_cut) => {
+                self.result.unverified.push(format!("retention deleted records of {name} while they were compared"));
+            }
+            Some(difference) => self.result.differences.push(format!("{name}: {difference}")),
+            None => self.compare_groups(partitions, &name, &compared.remaining),
+        }
+        Ok(compared)
+    }
+
+    fn compare_groups(&mut self, [from, to]: &[At; 2], name: &str, [source, copy]: &[Remaining; 2]) {
+        let copied: BTreeMap<_, _> = self.offsets[1].of(to.clone()).collect();
+        for (group, committed) in self.offsets[0].of(from.clone()) {
+            self.result.groups.insert(group.clone());
+            let records = |count: u64| plural(format::grouped(count), "record");
+            let difference = match (source.from(committed.offset), copied.get(group).map(|each| copy.from(each.offset)))
+            {
+                (_, None) => format!("has no offset in the copy of {name}"),
+                (here, Some(there)) if there < here => {
+                    format!("would skip {} in the copy of {name}", records(here - there))
+                }
+                (here, Some(there)) if there > here => {
+                    format!("would repeat {} in the copy of {name}", records(there - here))
+                }
+                _ => continue,
+            };
+            self.result.differences.push(format!("group {group} {difference}"));
+        }
+    }
+
+    /// Compares two topics whose records have other partitions, and thus no common order.
+    async fn compare_unordered(
+        &mut self,
+        counts: &mut TopicCounts,
+        sides: [Side<'_>; 2],
+        extents: [&Extents; 2],
+    ) -> Result<()> {
+        let mut sums = [(0_u64, 0_u128); 2];
+        for ((side, extents), (records, sum)) in sides.into_iter().zip(extents).zip(&mut sums) {
+            let mut entries =
+                Entries::new(side, extents.known().map(|(at, extent)| (at.clone(), extent.readable())).collect());
+            while let Some(entry) = entries.next().await? {
+                (*records, *sum) = (*records + 1, sum.wrapping_add(u128::from_le_bytes(entry.content)));
+            }
+        }
+        [counts.source_records, counts.destination_records] = sums.map(|(records, _)| records);
+        if sums[0] != sums[1] {
+            let [source, copy] = sums.map(|(records, _)| format::grouped(records));
+            self.result
+                .differences
+                .push(format!("{}: the {copy} records of the copy are not the {source} of the source", counts.from));
+        }
+        Ok(())
+    }
+}
+
+/// Compares records in order, after `older` records of the copy. With `None`, those are the ones before its first
+/// record that equals the source's first.
+async fn in_order(
+    [source, copy]: &mut [Entries<'_>; 2],
+    mut comparison: Comparison,
+    older: Option<u64>,
+) -> Result<Comparison> {
+    let mut pair = [source.next().await?, copy.next().await?];
+    while let Some(entry) = pair[1]
+        && older.map_or(pair[0].is_none_or(|first| first.content != entry.content), |older| comparison.older < older)
+    {
+        comparison.add_older();
+        pair[1] = copy.next().await?;
+    }
+    while pair.iter().any(Option::is_some) {
+        comparison.add(pair);
+        pair = [source.next().await?, copy.next().await?];
+    }
+    Ok(comparison)
+}
+
+async fn by_key(sides: &mut [Entries<'_>; 2], mut comparison: Comparison, may_have_older: bool) -> Result<Comparison> {
+    let mut last = [HashMap::new(), HashMap::new()];
+    for (side, entries) in sides.iter_mut().enumerate() {
+        while let Some(entry) = entries.next().await? {
+            comparison.records[side] += 1;
+            last[side].insert(entry.key, entry);
+        }
+    }
+    comparison.add_keys(last, may_have_older);
+    Ok(comparison)
+}

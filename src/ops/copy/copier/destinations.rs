@@ -1,0 +1,138 @@
+//! The topics that a copy writes to, and what they have acknowledged.
+
+use super::{Copier, Result};
+use crate::configs::{self, Resource};
+use crate::copy::job::{Job, Options};
+use crate::transfer::preflight::{self, Configs};
+use crate::transfer::{Ack, Position, QueueId, Writer, WriterOptions};
+use crate::{OpsError, fetch};
+use logbus_client::{At, ClientError, Cluster, OffsetAt};
+use logbus_model::{ErrorCode, SuggestedCommand, plural};
+
+/// Maximum number of entries in the offset map of a partition.
+const MAX_MAP_RUNS: usize = 256;
+
+/// A destination topic.
+pub(super) struct Destination {
+    /// The queue of each partition.
+    queues: Vec<QueueId>,
+    pub(super) keeps_timestamps: bool,
+}
+
+pub(super) fn new_writer(job: &Job, options: &Options) -> Writer {
+    let options = WriterOptions {
+        compression: (!options.keeps_codec).then_some(job.producer.compression),
+        is_idempotent: job.producer.idempotent,
+        max_in_flight: job.producer.max_in_flight,
+        patience: options.patience.unwrap_or(job.producer.delivery_timeout),
+    };
+    Writer::new(&job.destination, options)
+}
+
+/// Returns the effective configs of a topic, or none if the principal may not read them.
+pub(in crate::copy) async fn readable_configs(cluster: &Cluster, topic: &str) -> crate::Result<Configs> {
+    let described = match configs::describe(cluster, &[Resource::topic(topic)], false).await {
+        Err(error) if error.is_retriable() => return Err(error),
+        described => described.unwrap_or_default(),
+    };
+    let entries = described.into_iter().filter_map(|one| one.result.ok()).flatten();
+    Ok(entries.filter_map(|entry| Some((entry.name, entry.value?))).collect())
+}
+
+/// Returns the error for a source partition that has no counterpart among `count` partitions.
+pub(super) fn too_few_partitions(from: &str, partition: i32, to: &str, count: usize) -> OpsError {
+    let alter = SuggestedCommand::new("topics alter").arg(to).option("--partitions", partition + 1);
+    OpsError::blocked(
+        format!("{to}: it has {}, so partition {partition} of {from} does not fit", plural(count, "partition")),
+        format!("add partitions in the destination with `{alter}`; `copy --create-topics` also does"),
+    )
+}
+
+impl Copier {
+    /// Adds a destination topic, or its new partitions. Notes their end offsets before anything is sent there.
+    pub(super) async fn add_destination(&mut self, topic: &str) -> Result<()> {
+        let cluster = &self.job.destination;
+        let known = self.destinations.get(topic).map(|found| found.queues.clone()).unwrap_or_default();
+        let count = cluster.topic(topic, true).await?.partitions.len();
+        let added: Vec<At> = (known.len()..count).map(|index| (topic.to_owned(), index as i32)).collect();
+        if added.is_empty() {
+            return Ok(());
+        }
+        let ends = fetch::found_offsets(cluster, &added, OffsetAt::Latest).await?;
+        let configs = readable_configs(cluster, topic).await?;
+        let mut queues = known;
+        for (at, end) in ends {
+            // After a resume without this position, the end may follow the records of other producers.
+            if self.mirror_topic().is_some() && !self.state.done.contains_key(&at.1) {
+                self.written.entry(at.1).or_insert(Position { offset: end.offset, leader_epoch: end.leader_epoch });
+            }
+            self.state.ends.entry(at.clone()).or_insert(end.offset);
+            queues.push(self.writer.add(at, end.offset, preflight::max_message_bytes(&configs), None));
+        }
+        let keeps_timestamps = !preflight::replaces_timestamps(&configs);
+        self.destinations.insert(topic.to_owned(), Destination { queues, keeps_timestamps });
+        Ok(())
+    }
+
+    pub(super) fn queue(&self, topic: &str, partition: i32) -> Option<QueueId> {
+        self.destinations.get(topic)?.queues.get(usize::try_from(partition).ok()?).copied()
+    }
+
+    pub(super) fn partition_count(&self, topic: &str) -> usize {
+        self.destinations.get(topic).map_or(0, |found| found.queues.len())
+    }
+
+    /// Returns the queue for a record of source partition `from`.
+    pub(super) fn route(&self, topic: &str, from: i32, key: Option<&[u8]>) -> Result<QueueId> {
+        let count = self.partition_count(topic);
+        if count == 0 {
+            return Err(ClientError::refused(topic, ErrorCode::UnknownTopicOrPartition, None).into());
+        }
+        let partition = self.job.partitioning.target(count as i32, from, key);
+        Ok(self.queue(topic, partition).ok_or_else(|| too_few_partitions(&self.job.from, from, topic, count))?)
+    }
+
+    pub(super) async fn make_room(&mut self) -> Result<()> {
+        let result = self.writer.make_room().await;
+        self.apply_acks();
+        Ok(result?)
+    }
+
+    /// Waits until the destination has acknowledged every record that was read.
+    ///
+    /// # Errors
+    /// Fails if it refuses one, or does not respond.
+    pub async fn flush(&mut self) -> Result<()> {
+        let result = self.writer.flush().await;
+        self.apply_acks();
+        Ok(result?)
+    }
+
+    fn apply_acks(&mut self) {
+        for Ack { queue, base_offset, records } in self.writer.take_acks() {
+            let (at, end) = (self.writer.partition(queue).clone(), base_offset + records);
+            if let Some(partition) = self.partitions.get_mut(&at.1)
+                && let Some(map) = &mut partition.map
+            {
+                let mut next = base_offset;
+                while let Some(offsets) = partition.unmapped.front_mut().filter(|_| next < end) {
+                    let len = (offsets.end - offsets.start).min(end - next);
+                    map.push(offsets.start, next, len);
+                    (offsets.start, next) = (offsets.start + len, next + len);
+                    partition.unmapped.pop_front_if(|offsets| offsets.is_empty());
+                }
+                map.thin(MAX_MAP_RUNS);
+            }
+            self.note_acknowledged(at, end);
+        }
+    }
+
+    /// Advances the end of what a partition has got. The next checkpoint finds its leader epoch.
+    pub(super) fn note_acknowledged(&mut self, at: At, end: i64) {
+        if self.mirror_topic().is_some() {
+            let written = self.written.entry(at.1).or_insert(Position::without_epoch(end));
+            written.offset = written.offset.max(end);
+        }
+        self.acknowledged.entry(at).and_modify(|known| *known = end.max(*known)).or_insert(end);
+    }
+}

@@ -1,0 +1,275 @@
+//! Starts or resumes a copy. Saved progress counts only if both topics are the same, and neither has lost records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::destinations::{new_writer, too_few_partitions};
+use super::{CHANGE_HINT, Copier, Partition, Recovery, Result};
+use crate::bounded::{Extents, Leaders};
+use crate::copy::progress::{CompletedOffsets, OffsetTracker};
+use crate::copy::state::{self, Checkpoint, Since};
+use crate::copy::tail::Tail;
+use crate::copy::{Partitioning, Route};
+use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
+use crate::{OpsError, fetch};
+use logbus_client::{At, Cluster, Isolation, OffsetAt, StartAt, Topic, Topics};
+use logbus_model::{ErrorCode, TimestampMs};
+
+impl Copier {
+    /// Loads the saved progress, checks it, and prepares the destination. It may be called again after an error, and
+    /// then continues from the last checkpoint. Returns the source's offsets, after waiting up to `transaction_wait`.
+    ///
+    /// # Errors
+    /// Fails if a topic is missing, if the progress belongs to another copy, or if the copy would have a gap.
+    pub async fn open(&mut self, transaction_wait: Duration) -> Result<Extents> {
+        let job = Arc::clone(&self.job);
+        let (source, topic) = TopicIdentity::look_up(&job.source, &job.from).await?;
+        let destination = match &job.route {
+            Route::Topic(to) => Some(TopicIdentity::look_up(&job.destination, to).await?),
+            Route::Header(_) => None,
+        };
+        if destination.as_ref().is_some_and(|(to, _)| source.cluster.is_some() && to.matches(&source)) {
+            return Err(OpsError::Invalid(format!("cannot copy topic {} into itself", job.from)).into());
+        }
+        let destination = destination.filter(|_| !job.keeps_rest);
+        let extents = self.extents(&self.chosen(&topic), transaction_wait).await?;
+        // Without a store, only this process knows the progress.
+        let in_memory = (!self.state.done.is_empty()).then(|| self.state.clone());
+        let saved = match state::load(&job.resume, &job.source, &job.from).await?.or(in_memory) {
+            Some(saved) => self.applicable(saved, &source, destination.as_ref()).await?,
+            None => None,
+        };
+        let is_resumed = saved.is_some();
+        let mut state = saved.unwrap_or_default();
+        self.check_logs(&mut state).await?;
+        (state.id, state.source_cluster) = (source.id.unwrap_or_default(), source.cluster);
+        state.destination = destination.map(|(identity, _)| identity).or(state.destination);
+        if state.in_flight_limits.is_empty() {
+            state.ends.clear();
+        }
+        self.keep_start_time(&mut state);
+        self.start_from(state, &extents).await?;
+        self.is_resumed.get_or_insert(is_resumed);
+        Ok(extents)
+    }
+
+    /// Limits the copy to these offsets for good, so that recovery after a kill checks no later record.
+    pub fn bound(&mut self, ends: &BTreeMap<i32, i64>) {
+        self.bounds.clone_from(ends);
+    }
+
+    /// Checks that both topics are unchanged, and follows new partitions.
+    ///
+    /// # Errors
+    /// Fails if one was deleted, recreated or truncated, or if the destination lacks a partition.
+    pub async fn revalidate(&mut self) -> Result<()> {
+        let job = Arc::clone(&self.job);
+        let id = Some(self.state.id.clone()).filter(|id| !id.is_empty());
+        let source = TopicIdentity { cluster: self.state.source_cluster.clone(), topic: job.from.clone(), id };
+        let topic = unchanged(&job.source, &source, "source").await?;
+        let mut has_grown = false;
+        if let Some(destination) = self.state.destination.clone().filter(|_| !job.keeps_rest) {
+            let count = unchanged(&job.destination, &destination, "destination").await?.partitions.len();
+            has_grown = count > self.partition_count(&destination.topic);
+            let written = self.state.written.iter().map(|(index, end)| ((destination.topic.clone(), *index), *end));
+            refuse_truncations("in the destination, ", &find_truncations(&job.destination, &written.collect()).await?)?;
+        }
+        let read = self.read_positions().into_iter().map(|(index, position)| (self.at(index), position));
+        refuse_truncations("", &find_truncations(&job.source, &read.collect()).await?)?;
+        let added: Vec<i32> = self.chosen(&topic).into_iter().filter(|p| !self.partitions.contains_key(p)).collect();
+        if (added.is_empty() && !has_grown) || self.recovery.is_some() {
+            return Ok(());
+        }
+        // Recovery routes records by the current partition count, so nothing may be in doubt when it changes.
+        self.checkpoint().await?;
+        let extents = self.extents(&added, Duration::ZERO).await?;
+        self.add_partitions(&extents).await?;
+        self.checkpoint().await
+    }
+
+    fn chosen(&self, topic: &Topic) -> Vec<i32> {
+        self.job.partitions.clone().unwrap_or_else(|| topic.partitions.iter().map(|p| p.index).collect())
+    }
+
+    async fn extents(&self, partitions: &[i32], wait: Duration) -> Result<Extents> {
+        let partitions: Vec<At> = partitions.iter().map(|index| self.at(*index)).collect();
+        let leaders = Leaders::All(&self.job.source);
+        Ok(Extents::take(leaders, &partitions, Isolation::ReadCommitted, wait).await?.require_all()?)
+    }
+
+    /// Returns the checkpoint if it is about these two topics, and `None` if the copy starts over.
+    async fn applicable(
+        &mut self,
+        saved: Checkpoint,
+        source: &TopicIdentity,
+        destination: Option<&(TopicIdentity, Topic)>,
+    ) -> Result<Option<Checkpoint>> {
+        saved.check_route(&self.job.resume, source, destination.map(|(identity, _)| identity))?;
+        if let Some((identity, topic)) = destination {
+            let partitions: Vec<At> = topic.partitions.iter().map(|p| (topic.name.clone(), p.index)).collect();
+            let ends = fetch::log_offsets(&self.job.destination, &partitions, OffsetAt::Latest).await?;
+            let is_recreated = saved.destination.as_ref().is_some_and(|saved| !saved.matches(identity));
+            if ends.values().all(|end| *end == 0) && (is_recreated || saved.expects_records()) {
+                let warning = format!("{} is new and empty in the destination, so its copy starts over", topic.name);
+                self.remarks.warnings.push(warning);
+                return Ok(None);
+            }
+            if is_recreated {
+                self.accept_gap(format!("{} was recreated in the destination, and has other records", topic.name))?;
+                let (ends, written, maps) = Default::default();
+                return Ok(Some(Checkpoint { ends, written, maps, ..saved }));
+            }
+        }
+        if source.id.as_ref().is_none_or(|id| saved.id.is_empty() || saved.id == *id) {
+            return Ok(Some(saved));
+        }
+        // None of the dead letters in a new topic has been sent.
+        if !self.job.keeps_rest {
+            self.accept_gap(format!("topic {} was deleted and recreated", self.job.from))?;
+        }
+        Ok(None)
+    }
+
+    /// Checks that neither log was truncated below the checkpoint, and moves the checkpoint back if that is accepted.
+    async fn check_logs(&mut self, state: &mut Checkpoint) -> Result<()> {
+        let position = |(index, done): (&i32, &CompletedOffsets)| {
+            let reached = Position::without_epoch(OffsetTracker::new(done.clone()).reached());
+            (self.at(*index), state.read.get(index).copied().unwrap_or(reached))
+        };
+        let is_chosen =
+            |(index, _): &(&i32, &CompletedOffsets)| self.job.partitions.as_ref().is_none_or(|p| p.contains(index));
+        let read = state.done.iter().filter(is_chosen).map(position).collect();
+        let truncations = find_truncations(&self.job.source, &read).await?;
+        if !truncations.is_empty() && !self.job.keeps_rest {
+            self.accept_gap(format!("{} after its records were copied", describe_truncations(&truncations)))?;
+        }
+        state.truncate_to(&truncations.into_iter().map(|(at, end)| (at.1, end)).collect());
+        let Some(topic) = self.mirror_topic() else { return Ok(()) };
+        let written = state.written.iter().map(|(index, end)| ((topic.to_owned(), *index), *end)).collect();
+        let truncations = find_truncations(&self.job.destination, &written).await?;
+        if !truncations.is_empty() {
+            self.accept_gap(format!("in the destination, {}", describe_truncations(&truncations)))?;
+        }
+        for (at, end) in truncations {
+            state.written.remove(&at.1);
+            state.maps.remove(&at.1);
+            state.ends.entry(at).and_modify(|saved| *saved = end.min(*saved));
+        }
+        Ok(())
+    }
+
+    /// Keeps the instant that the text of `--since` meant in the first run.
+    fn keep_start_time(&mut self, state: &mut Checkpoint) {
+        let Some((text, ms)) = self.options.since.clone().zip(self.job.filter.since_ms) else { return };
+        let since = state.since.take().filter(|saved| saved.text == text).unwrap_or(Since { text, ms });
+        let job = Arc::make_mut(&mut self.job);
+        job.filter.since_ms = Some(since.ms);
+        if let StartAt::Time(start) = &mut job.start {
+            *start = TimestampMs(since.ms);
+        }
+        state.since = Some(since);
+    }
+
+    async fn start_from(&mut self, state: Checkpoint, extents: &Extents) -> Result<()> {
+        self.writer = new_writer(&self.job, &self.options);
+        (self.partitions, self.destinations, self.acknowledged) = Default::default();
+        (self.written, self.state, self.recovery) = (state.written.clone(), state, None);
+        let limit = |at: &At| self.state.in_flight_limits.get(&at.1).copied();
+        let ends: BTreeMap<i32, i64> =
+            extents.known().filter_map(|(at, extent)| Some((at.1, limit(at)?.min(extent.end)))).collect();
+        let is_recovery = !ends.is_empty() && !self.job.dry_run;
+        self.recovery = is_recovery.then(|| Recovery { ends, tail: Tail::default(), had_election: false });
+        let starts = self.state.ends.clone();
+        self.add_partitions(extents).await?;
+        for (at, extent) in extents.known() {
+            self.note_deleted(at.1, extent.start)?;
+            self.partition(at.1).tracker.advance_to(extent.start);
+        }
+        if is_recovery {
+            self.read_tail(starts).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds source partitions, and the partitions of a single destination topic.
+    async fn add_partitions(&mut self, extents: &Extents) -> Result<()> {
+        let job = Arc::clone(&self.job);
+        if let Route::Topic(to) = &job.route {
+            self.add_destination(to).await?;
+            let (count, highest) = (self.partition_count(to), extents.known().map(|(at, _)| at.1).max());
+            if let Some(highest) = highest.filter(|p| job.partitioning == Partitioning::Keep && *p as usize >= count) {
+                return Err(too_few_partitions(&job.from, highest, to, count).into());
+            }
+        }
+        let new: Vec<At> =
+            extents.known().map(|(at, _)| at.clone()).filter(|at| !self.state.done.contains_key(&at.1)).collect();
+        let by_time = match job.start {
+            StartAt::Time(time) => fetch::log_offsets(&job.source, &new, OffsetAt::Time(time)).await?,
+            _ => BTreeMap::new(),
+        };
+        for (at, extent) in extents.known() {
+            let (index, saved) = (at.1, self.state.done.get(&at.1).cloned());
+            let next = match job.start {
+                StartAt::Earliest => extent.start,
+                StartAt::Latest => extent.end,
+                StartAt::Offset(offset) => offset,
+                StartAt::BeforeEnd(count) => (extent.end - count).max(extent.start),
+                StartAt::Time(_) => {
+                    by_time.get(at).copied().filter(|found| *found >= 0).unwrap_or(extent.end).min(extent.end)
+                }
+            };
+            let end = self.written.get(&index).map(|written| written.offset);
+            let map = self.keeps_partitions().then(|| match (&saved, self.state.maps.get(&index)) {
+                (None, _) => OffsetMap::resumed(0, end),
+                (Some(_), Some(map)) => map.clone(),
+                (Some(saved), None) => OffsetMap::resumed(saved.next, end),
+            });
+            let (read, new_until) = (self.state.read.get(&index).copied(), saved.is_none().then_some(extent.end));
+            let done = saved.unwrap_or(CompletedOffsets { next, ranges: Vec::new() });
+            self.partitions.insert(index, Partition { read, new_until, map, ..Partition::new(done) });
+        }
+        Ok(())
+    }
+
+    /// Reads the records that the killed run may have sent.
+    async fn read_tail(&mut self, mut starts: BTreeMap<At, i64>) -> Result<()> {
+        let names: Vec<String> = starts.keys().map(|at| at.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+        for (name, topic) in self.job.destination.metadata(Topics::Named(&names)).await?.topics {
+            if topic.error != ErrorCode::UnknownTopicOrPartition {
+                self.add_destination(&name).await?;
+            }
+        }
+        starts.retain(|(topic, index), _| self.queue(topic, *index).is_some());
+        let keeps_timestamps = |topic: &str| self.destinations.get(topic).is_none_or(|found| found.keeps_timestamps);
+        let tail = Tail::read(&self.job.destination, &starts, keeps_timestamps).await?;
+        let topic = self.job.source.topic(&self.job.from, false).await?;
+        let had_election = topic.partitions.iter().any(|now| {
+            self.state.read.get(&now.index).map_or(now.leader_epoch > 0, |read| read.leader_epoch != now.leader_epoch)
+        });
+        if let Some(recovery) = &mut self.recovery {
+            (recovery.tail, recovery.had_election) = (tail, had_election);
+        }
+        Ok(())
+    }
+}
+
+/// Returns a topic's partitions, or fails if the topic is no longer the known one.
+async fn unchanged(cluster: &Cluster, known: &TopicIdentity, side: &str) -> Result<Topic> {
+    let metadata = cluster.metadata(Topics::Named(std::slice::from_ref(&known.topic))).await?;
+    let change = match metadata.topics.get(&known.topic) {
+        Some(topic) if topic.error == ErrorCode::UnknownTopicOrPartition => "deleted",
+        Some(topic) if topic.error.is_ok() && !TopicIdentity::of(&metadata, topic).matches(known) => "recreated",
+        _ => return Ok(cluster.topic(&known.topic, false).await?),
+    };
+    let message = format!("topic {} was {change} in the {side} during the copy", known.topic);
+    Err(OpsError::blocked(message, CHANGE_HINT).into())
+}
+
+fn refuse_truncations(place: &str, truncations: &BTreeMap<At, i64>) -> Result<()> {
+    if truncations.is_empty() {
+        return Ok(());
+    }
+    let message = format!("{place}{} during the copy", describe_truncations(truncations));
+    Err(OpsError::blocked(message, CHANGE_HINT).into())
+}

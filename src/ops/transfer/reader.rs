@@ -1,0 +1,87 @@
+//! Reads a source, and fails instead of continuing in a log that is no longer the one that was read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use super::position::{Position, describe_truncations, find_truncations};
+use crate::bounded::Reader;
+use crate::fetch::Chunk;
+use crate::{OpsError, Result};
+use logbus_client::{At, Cluster, Topics};
+
+/// Time for which a topic ID is trusted. Fetch requests name their topics, so they do not notice a new one.
+const ID_LIFETIME: Duration = Duration::from_secs(1);
+
+/// A [`Reader`] that checks topic IDs and leader epochs.
+pub struct SourceReader {
+    cluster: Cluster,
+    reader: Reader,
+    /// The ID of each topic that has one, and the time at which it was last confirmed.
+    ids: BTreeMap<String, (String, Option<Instant>)>,
+    positions: BTreeMap<At, Position>,
+    hint: &'static str,
+}
+
+impl SourceReader {
+    /// Creates a reader that continues after `positions`. `hint` says what to do if a log has changed.
+    pub fn new(
+        cluster: &Cluster,
+        ranges: Vec<(At, Range<i64>)>,
+        ids: impl IntoIterator<Item = (String, String)>,
+        positions: BTreeMap<At, Position>,
+        hint: &'static str,
+    ) -> SourceReader {
+        let ids = ids.into_iter().map(|(topic, id)| (topic, (id, None))).collect();
+        SourceReader { cluster: cluster.clone(), reader: Reader::new(cluster, ranges), ids, positions, hint }
+    }
+
+    /// See [`Reader::with_whole_batches`].
+    #[must_use]
+    pub fn with_whole_batches(self) -> SourceReader {
+        SourceReader { reader: self.reader.with_whole_batches(), ..self }
+    }
+
+    /// Returns the chunks of the next response, or `None` after the last one.
+    ///
+    /// # Errors
+    /// Fails as [`Reader::next`] does, and if a topic was recreated or a log was truncated below its position.
+    pub async fn next(&mut self) -> Result<Option<Vec<Chunk>>> {
+        let Some(chunks) = self.reader.next().await? else { return Ok(None) };
+        self.confirm_ids(&chunks).await?;
+        // Records that replace truncated ones always have a later epoch.
+        let after_election = |chunk: &Chunk| {
+            let position = *self.positions.get(&chunk.at)?;
+            (position.leader_epoch >= 0 && chunk.end?.leader_epoch > position.leader_epoch)
+                .then(|| (chunk.at.clone(), position))
+        };
+        let to_check: BTreeMap<At, Position> = chunks.iter().filter_map(after_election).collect();
+        let truncations = find_truncations(&self.cluster, &to_check).await?;
+        if !truncations.is_empty() {
+            let message = format!("{} while it was read", describe_truncations(&truncations));
+            return Err(OpsError::blocked(message, self.hint));
+        }
+        self.positions.extend(chunks.iter().filter_map(|chunk| Some((chunk.at.clone(), chunk.end?))));
+        Ok(Some(chunks))
+    }
+
+    async fn confirm_ids(&mut self, chunks: &[Chunk]) -> Result<()> {
+        let is_stale = |topic: &&String| {
+            self.ids.get(*topic).is_some_and(|(_, at)| at.is_none_or(|at| at.elapsed() > ID_LIFETIME))
+        };
+        let stale: BTreeSet<&String> = chunks.iter().map(|chunk| &chunk.at.0).filter(is_stale).collect();
+        if stale.is_empty() {
+            return Ok(());
+        }
+        let (names, now) = (stale.into_iter().cloned().collect::<Vec<_>>(), Instant::now());
+        for (name, topic) in self.cluster.metadata(Topics::Named(&names)).await?.topics {
+            let Some((id, confirmed)) = self.ids.get_mut(&name).filter(|_| !topic.id.is_zero()) else { continue };
+            if *id != topic.id.to_string() {
+                let message = format!("topic {name} was deleted and recreated while it was read");
+                return Err(OpsError::blocked(message, self.hint));
+            }
+            *confirmed = Some(now);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,317 @@
+//! Takes schemas to the destination's registry before the records that use them.
+//!
+//! The subjects that are named after the topics go first, so that a conflict stops a transfer before it starts. Any other
+//! schema follows when a record with its ID appears.
+
+mod register;
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::Mutex;
+
+use super::TransferError;
+use crate::OpsError;
+use crate::fetch::{Batch, batch_error};
+use logbus_client::At;
+use logbus_model::plural;
+use logbus_records::framing::{Frame, header_name};
+use logbus_records::{Ownership, Part};
+use logbus_registry::backup::{Import, export};
+use logbus_registry::{RegistryClient, SchemaId};
+use logbus_schema::{JsonStyle, Schema, SchemaType};
+use logbus_wire::batch::{BatchBuilder, BatchError, BatchHeader, BuilderOptions, Headers, Record, RecordToWrite};
+use logbus_wire::compression::Compression;
+
+/// Maximum number of conflicts that an error lists.
+const MAX_LISTED: usize = 20;
+/// Maximum number of IDs to remember for a topic. Numeric keys can look like any ID.
+const MAX_CACHED_IDS: usize = 100_000;
+/// Size of the magic byte and the ID.
+const PREFIX_LEN: usize = 5;
+const PARTS: [Part; 2] = [Part::Key, Part::Value];
+
+/// What to do if the destination's registry uses an ID or a version for another schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdConflict {
+    /// Fail. Schemas are imported under their IDs, and records stay unchanged.
+    Refuse,
+    /// Register the schemas under whatever IDs the destination assigns, and write those into the records.
+    Rewrite,
+}
+
+/// Moves schemas between two registries.
+pub struct SchemaTransfer {
+    source: RegistryClient,
+    destination: RegistryClient,
+    on_conflict: IdConflict,
+    /// Whether to leave the destination unchanged, and only note what it lacks.
+    is_dry_run: bool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The schemas by topic, and by the part and the ID in a record. `None` is an ID that the source does not know.
+    schemas: HashMap<String, HashMap<(usize, SchemaId), Option<Known>>>,
+    /// The ID in the destination for each transferred ID of the source.
+    new_ids: HashMap<i32, i32>,
+    /// The versions that the destination lacked, as subject and version.
+    missing: BTreeSet<(String, i32)>,
+}
+
+struct Known {
+    /// `None` if it cannot be parsed.
+    schema: Option<Arc<Schema>>,
+    subjects: Vec<String>,
+    /// Whether a subject ties it to the topic.
+    is_own: bool,
+    is_transferred: bool,
+}
+
+impl Known {
+    /// Returns whether data that starts like a frame of this schema is one. A long has the same first byte.
+    fn is_schema_of(&self, data: &[u8], frame: &Frame<'_>, is_in_header: bool) -> bool {
+        let decodes = |schema: &Arc<Schema>| {
+            let payload = frame.payload(schema.kind() == SchemaType::Protobuf);
+            payload
+                .is_ok_and(|(bytes, path)| schema.decode(bytes, &path, JsonStyle::default(), &mut Vec::new()).is_ok())
+        };
+        self.is_own || is_in_header || (data.len() != size_of::<i64>() && self.schema.as_ref().is_none_or(decodes))
+    }
+}
+
+/// Returns the data of a key or value, its frame, and whether the ID is in a header.
+fn frame<'a>(record: &Record<'a>, part: Part) -> Option<(&'a [u8], Frame<'a>, bool)> {
+    let data = if part == Part::Key { record.key? } else { record.value? };
+    let header = record.headers.filter(|header| header.key == header_name(part)).last().and_then(|header| header.value);
+    let is_in_header = header.is_some() && Frame::find(&[], header).is_some();
+    Some((data, Frame::find(data, header)?, is_in_header))
+}
+
+/// Returns whether a record probably has a schema ID.
+pub(crate) fn looks_framed(record: &Record<'_>) -> bool {
+    let is_likely = |(data, _, is_in_header): (&[u8], _, bool)| is_in_header || data.len() != size_of::<i64>();
+    frame(record, Part::Value).is_some_and(is_likely)
+}
+
+/// Returns a record without the parts that a rewrite may change.
+pub(crate) fn without_schema_ids<'a>(record: &Record<'a>) -> Record<'a> {
+    let payload = |data: &'a [u8]| if Frame::find(data, None).is_some() { &data[PREFIX_LEN..] } else { data };
+    let has_id_header = PARTS.iter().any(|part| frame(record, *part).is_some_and(|(.., is_in_header)| is_in_header));
+    let headers = if has_id_header { Headers::default() } else { record.headers };
+    Record { key: record.key.map(payload), value: record.value.map(payload), headers, ..*record }
+}
+
+/// Returns whether a subject follows `TopicNameStrategy` or `TopicRecordNameStrategy` for a topic.
+fn is_subject_of(subject: &str, topic: &str) -> bool {
+    let rest = subject.strip_prefix(topic).and_then(|rest| rest.strip_prefix('-'));
+    rest.is_some_and(|rest| matches!(rest, "key" | "value") || (rest.contains('.') && !rest.contains('-')))
+}
+
+impl SchemaTransfer {
+    /// Creates a transfer. A dry run changes nothing, and leaves the IDs of missing schemas as they are.
+    pub fn new(
+        source: RegistryClient,
+        destination: RegistryClient,
+        on_conflict: IdConflict,
+        is_dry_run: bool,
+    ) -> SchemaTransfer {
+        SchemaTransfer { source, destination, on_conflict, is_dry_run, state: Mutex::default() }
+    }
+
+    /// Returns whether records may get other IDs.
+    pub fn rewrites_ids(&self) -> bool {
+        self.on_conflict == IdConflict::Rewrite
+    }
+
+    /// Returns the versions that the destination lacked, as subject and version.
+    pub async fn missing_versions(&self) -> BTreeSet<(String, i32)> {
+        self.state.lock().await.missing.clone()
+    }
+
+    /// Transfers the subjects that are named after these topics, or all subjects.
+    ///
+    /// # Errors
+    /// Fails on a conflict, or if a registry does.
+    pub async fn transfer_subjects(&self, topics: Option<&[String]>) -> Result<(), TransferError> {
+        let subjects = self.subjects_of(topics).await?;
+        self.transfer(&mut *self.state.lock().await, subjects, None).await
+    }
+
+    async fn subjects_of(&self, topics: Option<&[String]>) -> Result<Vec<String>, TransferError> {
+        let mut subjects = self.source.subjects(true).await?;
+        subjects.retain(|subject| topics.is_none_or(|topics| topics.iter().any(|topic| is_subject_of(subject, topic))));
+        Ok(subjects)
+    }
+
+    /// Transfers subjects. `needed` is an ID that records use, even if its version is deleted.
+    async fn transfer(
+        &self,
+        state: &mut State,
+        subjects: Vec<String>,
+        needed: Option<i32>,
+    ) -> Result<(), TransferError> {
+        if subjects.is_empty() {
+            return Ok(());
+        }
+        let exported = export(&self.source, subjects).await?;
+        if self.rewrites_ids() {
+            return register::register(self, state, &exported, needed).await;
+        }
+        let import = Import::plan(&self.destination, &exported).await?;
+        if !import.conflicts.is_empty() {
+            let conflicts = plural(import.conflicts.len(), "conflict");
+            return Err(TransferError::Ops(OpsError::Blocked {
+                message: format!("the destination's Schema Registry has {conflicts} with the source's"),
+                details: import.conflicts.into_iter().take(MAX_LISTED).collect(),
+                hint: "records would be decoded with the wrong schemas; use an empty registry, or add \
+                       --rewrite-schema-ids"
+                    .to_owned(),
+            }));
+        }
+        if !self.is_dry_run {
+            import.run(&self.destination).await?;
+        }
+        state.missing.extend(import.missing_versions().map(|(subject, version)| (subject.to_owned(), version)));
+        let versions = exported.subjects.values().flat_map(|subject| &subject.versions);
+        state.new_ids.extend(versions.map(|version| (version.id(), version.id())));
+        Ok(())
+    }
+
+    /// Transfers the schemas of a batch's records. Returns the batch with its new IDs, if any has changed.
+    ///
+    /// # Errors
+    /// Fails on a conflict, if a registry does, or if the batch is corrupt.
+    pub async fn admit(&self, at: &At, batch: &Batch) -> Result<Option<Batch>, TransferError> {
+        let invalid = |source| batch_error(at, batch.header.base_offset.0, source);
+        let (mut state, mut scratch) = (self.state.lock().await, Vec::new());
+        let mut schemas = state.schemas.remove(&at.0).filter(|all| all.len() < MAX_CACHED_IDS).unwrap_or_default();
+        // The index of a record and of its part, whether the ID is in a header, and the new ID.
+        let mut changes = Vec::new();
+        for (index, record) in batch.records(&mut scratch).map_err(invalid)?.enumerate() {
+            let record = record.map_err(invalid)?;
+            for (side, part) in PARTS.into_iter().enumerate() {
+                let Some((data, frame, is_in_header)) = frame(&record, part) else { continue };
+                let known = match schemas.entry((side, frame.id)) {
+                    std::collections::hash_map::Entry::Occupied(entry) => entry.into_mut(),
+                    std::collections::hash_map::Entry::Vacant(entry) => {
+                        entry.insert(self.look_up(&at.0, part, frame.id).await?)
+                    }
+                };
+                let new_id = |state: &State| match frame.id {
+                    SchemaId::Id(id) => state.new_ids.get(&id).copied().filter(|new| *new != id),
+                    SchemaId::Guid(_) => None,
+                };
+                let Some(known) = known.as_mut().filter(|known| !known.is_transferred || new_id(&state).is_some())
+                else {
+                    continue;
+                };
+                if !known.is_schema_of(data, &frame, is_in_header) {
+                    continue;
+                }
+                if !known.is_transferred {
+                    self.transfer_schema(&mut state, &at.0, frame.id, &known.subjects).await?;
+                    known.is_transferred = true;
+                }
+                changes.extend(new_id(&state).map(|id| Change { index, part, is_in_header, id }));
+            }
+        }
+        state.schemas.insert(at.0.clone(), schemas);
+        Ok((!changes.is_empty()).then(|| rewritten(batch, &changes, &mut scratch)).transpose().map_err(invalid)?)
+    }
+
+    async fn look_up(&self, topic: &str, part: Part, id: SchemaId) -> Result<Option<Known>, TransferError> {
+        let subject = part.subject(topic);
+        let Some(definition) = self.source.by_id(id, Some(&subject)).await? else { return Ok(None) };
+        let subjects = match id {
+            SchemaId::Id(id) => self.source.subjects_of(id, &subject).await?,
+            // A registry does not list the subjects of a GUID.
+            SchemaId::Guid(_) => self.subjects_of(Some(&[topic.to_owned()])).await?,
+        };
+        let schema = match self.source.parse(&definition).await {
+            Err(error) if error.is_unavailable() => return Err(error.into()),
+            parsed => parsed.ok().map(Arc::new),
+        };
+        let is_owner =
+            |schema: &Arc<Schema>| matches!(Ownership::of(Some(&subjects), schema, topic, part), Ownership::Own);
+        let is_own = subjects.contains(&subject) || schema.as_ref().is_some_and(is_owner);
+        Ok(Some(Known { schema, subjects, is_own, is_transferred: false }))
+    }
+
+    async fn transfer_schema(
+        &self,
+        state: &mut State,
+        topic: &str,
+        id: SchemaId,
+        subjects: &[String],
+    ) -> Result<(), TransferError> {
+        let is_there = match id {
+            SchemaId::Id(id) if state.new_ids.contains_key(&id) => true,
+            SchemaId::Id(id) => {
+                self.transfer(state, subjects.to_vec(), Some(id)).await?;
+                state.new_ids.contains_key(&id)
+            }
+            SchemaId::Guid(_) => {
+                self.transfer(state, subjects.to_vec(), None).await?;
+                self.is_dry_run || self.destination.by_id(id, None).await?.is_some()
+            }
+        };
+        if is_there {
+            return Ok(());
+        }
+        Err(TransferError::Ops(OpsError::blocked(
+            format!("cannot find the subject of schema {id}, which records of {topic} use"),
+            "move the schemas with `logbus schemas export` and `import`, and add --no-schemas",
+        )))
+    }
+}
+
+/// A new ID for a part of the record at an index of its batch.
+struct Change {
+    index: usize,
+    part: Part,
+    is_in_header: bool,
+    id: i32,
+}
+
+fn rewritten(batch: &Batch, changes: &[Change], scratch: &mut Vec<u8>) -> Result<Batch, BatchError> {
+    let (compression, base_offset) = (Compression::of(batch.header.codec()?), batch.header.base_offset);
+    let mut builder = BatchBuilder::new(BuilderOptions { compression, base_offset, ..BuilderOptions::default() });
+    let mut changes = changes.iter().peekable();
+    for (index, record) in batch.records(scratch)?.enumerate() {
+        let record = record?;
+        let (mut key, mut value) = (record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec));
+        let mut headers: Vec<_> = record.headers.map(|header| (header.key, header.value.map(<[u8]>::to_vec))).collect();
+        while let Some(Change { part, is_in_header, id, .. }) = changes.next_if(|change| change.index == index) {
+            let framed = match (is_in_header, part) {
+                (true, _) => {
+                    headers.iter_mut().rfind(|(name, _)| *name == header_name(*part)).and_then(|h| h.1.as_mut())
+                }
+                (false, Part::Key) => key.as_mut(),
+                (false, Part::Value) => value.as_mut(),
+            };
+            if let Some(bytes) = framed.and_then(|bytes| bytes.get_mut(1..PREFIX_LEN)) {
+                bytes.copy_from_slice(&id.to_be_bytes());
+            }
+        }
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, value.as_deref())).collect();
+        let (timestamp, key, value) = (record.timestamp, key.as_deref(), value.as_deref());
+        builder.append_at(record.offset_delta, &RecordToWrite { timestamp, key, value, headers: &headers });
+    }
+    let bytes = Bytes::from(builder.build()?);
+    Ok(Batch { header: BatchHeader::parse(&bytes)?, bytes })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_owns_its_key_value_and_record_subjects_but_not_those_of_longer_names() {
+        let subjects =
+            ["a-key", "a-value", "a-com.shop.Order", "a-b-value", "a.b-value", "a-b.c-value", "com.shop.Order"];
+        assert_eq!(subjects.map(|subject| is_subject_of(subject, "a")), [true, true, true, false, false, false, false]);
+    }
+}
