@@ -34,3 +34,4 @@ mod sql;
 mod text_encodings;
 mod top;
 mod transactional_producer;
+mod transfer;

@@ -1,0 +1,66 @@
+//! A destination keeps what its source keeps, or the command says why not.
+
+use logbus::model::TimestampMs;
+use logbus::wire::batch::batches;
+
+use super::{Codec, sites, values};
+use crate::support::test_client::batch_of;
+
+#[test]
+fn a_new_topic_gets_the_effective_configs_of_its_source() {
+    let (source, destination) = sites([&["log.retention.ms=-1", "log.cleanup.policy=compact,delete"], &[]]);
+    source.done("topics create t");
+    source.produce("t -k :", "k:v\n");
+    source.done("backup create b");
+    let runs = [
+        source.expect(0, "copy t copied @TO --create-topics", ""),
+        destination.expect(0, "backup restore b --rename t=restored --execute", ""),
+    ];
+    assert!(runs.iter().all(|ran| !ran.err.contains("warning")));
+    for topic in ["copied", "restored"] {
+        assert_eq!(
+            ["retention.ms", "cleanup.policy"].map(|name| destination.config(topic, name)),
+            ["-1", "compact,delete"]
+        );
+    }
+}
+
+#[test]
+fn a_last_copy_fails_if_the_destination_will_delete_the_records_or_the_source_has_more() {
+    let (source, destination) = sites([&["log.retention.ms=-1"], &[]]);
+    source.done("topics create t stamped");
+    destination.done("topics create t");
+    destination.done("topics create stamped -c message.timestamp.type=LogAppendTime -c retention.ms=-1");
+    source.client().produce("t", 0, batch_of(b"old", TimestampMs(TimestampMs::now().0 - 30 * 86_400_000)));
+    source.expect(0, "copy t t @TO --state s", "records of t exceed its retention.ms");
+    source.expect(4, "copy t t @TO --state s --translate-offsets", "a cutover now would leave records behind");
+    source.fill("stamped", 0..10);
+    source.expect(0, "copy stamped stamped @TO --limit 1", "uses LogAppendTime");
+    source.expect(
+        4,
+        "copy stamped stamped @TO --limit 3 --translate-offsets",
+        "stamped has 7 offsets that the copy lacks",
+    );
+}
+
+#[test]
+fn batches_keep_their_codec_and_fit_the_destination() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..20_000);
+    let shapes = |site: &super::Site, topic| {
+        let records = site.client().fetch(topic, 0, 0).records.unwrap();
+        let shapes =
+            batches(&records).map_while(Result::ok).map(|(header, _)| (header.codec().unwrap(), header.record_count));
+        shapes.collect::<Vec<_>>()
+    };
+    source.done("copy t same @TO --create-topics");
+    assert!(shapes(&destination, "same").iter().all(|(codec, _)| *codec == Codec::Zstd));
+    source.done("copy t plain @TO --create-topics -z none");
+    assert_eq!(shapes(&destination, "plain")[0].0, Codec::None);
+    destination.done("topics create small -c max.message.bytes=2000");
+    source.expect(0, "copy t small @TO", "may refuse a large record");
+    for topic in ["same", "plain", "small"] {
+        assert!(destination.values(topic, 0) == values(0..20_000), "{topic}");
+    }
+}

@@ -1,0 +1,144 @@
+//! Saved progress counts only for the topics and logs that it was made with.
+
+use super::{sites, values};
+
+const COPY: &str = "copy t t @TO --create-topics --translate-offsets";
+
+#[test]
+fn a_copy_starts_over_after_a_rehearsal_and_refuses_any_other_destination() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..100);
+    for (round, store) in [(1, "--state s"), (2, "--group g")] {
+        let copy = format!("{COPY} {store}");
+        source.done(&copy);
+        destination.done("topics delete t --yes");
+        source.fill("t", round * 100..round * 100 + 100);
+        source.expect(0, &copy, "t is new and empty in the destination, so its copy starts over");
+        assert_eq!(destination.values("t", 0), values(0..round * 100 + 100));
+
+        source.expect(1, &format!("copy t u @TO --create-topics {store}"), "belongs to a copy of t to topic t");
+        source.expect(1, &format!("copy t u --create-topics {store}"), "belongs to a copy of t to cluster");
+        assert_eq!([&source, &destination].map(|site| site.done("topics list -o name")), ["t\n"; 2]);
+        destination.recreate("t", 1);
+        destination.fill("t", 0..1);
+        source.expect(1, &copy, "t was recreated in the destination, and has other records");
+        destination.done("topics delete t --yes");
+    }
+}
+
+#[test]
+fn a_log_that_was_truncated_and_has_grown_again_stops_a_copy_and_a_backup() {
+    let (mut source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..10);
+    let snapshot = source.snapshot("t");
+    source.fill("t", 10..20);
+    let lines = ["copy t t @TO --create-topics --state s", "copy t u @TO --create-topics --group g", "backup create b"];
+    lines.iter().for_each(|line| drop(source.done(line)));
+    source.broker.kill();
+    source.broker.restart();
+    lines.iter().for_each(|line| drop(source.done(line)));
+
+    source.lose_later_records("t", &snapshot);
+    source.fill("t", 100..115);
+    lines.iter().for_each(|line| drop(source.expect(1, line, "t-0 was truncated to offset 10")));
+    source.expect(4, &format!("{} --accept-gaps", lines[0]), "t-0 was truncated to offset 10");
+    assert_eq!(destination.values("t", 0), [values(0..20), values(100..115)].concat());
+    source.done(lines[0]);
+}
+
+#[test]
+fn a_refused_record_is_followed_by_nothing() {
+    let (source, destination) = sites([&["message.max.bytes=9000000"], &[]]);
+    [&source, &destination].iter().for_each(|site| drop(site.done("topics create t")));
+    let records = ["a".to_owned(), "x".repeat(2_000_000), "b".to_owned()];
+    for record in &records {
+        source.client().produce_all("t", 0, super::Codec::None, [record.clone().into_bytes()]);
+    }
+    for _ in 0..3 {
+        source.expect(1, "copy t t @TO --state s", "max.message.bytes");
+    }
+    destination.done("configs set --topic t max.message.bytes=9000000");
+    source.done("copy t t @TO --state s");
+    assert!(destination.values("t", 0) == records);
+}
+
+#[test]
+fn the_state_of_release_70414f0_resumes_unless_its_destination_is_empty() {
+    let (source, destination) = sites([&[], &[]]);
+    [&source, &destination].iter().for_each(|site| drop(site.done("topics create t")));
+    source.fill("t", 0..30);
+    source.done("topics trim t --offset 5 --yes");
+    source.commit("app", "t", 8);
+    let id = source.json("topics describe t").to_string().split("\"id\":\"").nth(1).unwrap()[..22].to_owned();
+    // A run that was killed after offset 14, with its last checkpoint at 10.
+    let state = format!(
+        r#"{{"kind":"logbus-copy","from":"t","id":"{id}","next":{{"0":10}},"under_way":{{"0":30}},"ends":[["t",0,[5]]]}}"#
+    );
+    source.done("copy t t @TO --limit 10");
+    std::fs::write(source.path("s"), &state).unwrap();
+    let copied = &source.json(&format!("{COPY} --state s"))["topics"][0];
+    assert_eq!((&copied["already_there"], &copied["copied"]), (&5.into(), &15.into()));
+    assert_eq!((destination.values("t", 0), destination.offset("app", "t")), (values(5..30), Some(3)));
+
+    destination.recreate("t", 1);
+    std::fs::write(source.path("s"), &state).unwrap();
+    source.expect(0, &format!("{COPY} --state s"), "starts over");
+    assert_eq!(destination.values("t", 0), values(5..30));
+}
+
+#[test]
+fn a_restore_does_not_count_deleted_records_as_restored() {
+    let (source, _) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..100);
+    source.done("backup create b");
+    source.done("topics trim t --offset 90 --yes");
+    let refused = source.expect(1, "backup restore b --execute", "partition 0 lacks the first 90 records");
+    assert!(refused.err.contains("--rename"), "{}", refused.err);
+}
+
+#[test]
+fn a_named_query_resumes_after_a_restore() {
+    let (source, destination) = sites([&[], &[]]);
+    let run_until = |site: &super::Site, count: u32| {
+        std::fs::write(site.path("q.sql"), "INSERT INTO out SELECT value FROM t").unwrap();
+        let mut query = site.spawn("sql --name q -f q.sql");
+        query.wait(|| site.values("out", 0).len() >= count as usize);
+        query.stop();
+        assert_eq!(site.values("out", 0), values(0..count));
+    };
+    source.done("topics create t out");
+    source.fill("t", 0..5);
+    run_until(&source, 5);
+    source.done("backup create b");
+    source.done("backup restore b --topic t --rename t=t-old --execute");
+    destination.done("backup restore b --execute");
+    for site in [&source, &destination] {
+        site.fill("t", 5..8);
+        run_until(site, 8);
+    }
+}
+
+#[test]
+fn share_groups_keep_their_place_in_a_copy_and_a_restore() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..30);
+    source.done("topics trim t --offset 10 --yes");
+    let share_groups = |site: &super::Site, words: &str| {
+        site.done(&format!("kafka-share-groups --bootstrap-server {} --group workers {words}", site.broker.bootstrap()))
+    };
+    share_groups(&source, "--reset-offsets --topic t --to-latest --execute");
+    source.fill("t", 30..35);
+    source.done(COPY);
+    source.expect(0, "copy t t @TO --verify", "1 group");
+    source.done("backup create b");
+    destination.done("backup restore b --rename t=restored --execute");
+    let described = share_groups(&destination, "--describe --offsets");
+    let start = |topic| {
+        described.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).find(|row| row.get(1) == Some(&topic))
+    };
+    assert_eq!(["t", "restored"].map(|topic| start(topic).map(|row| row[3])), [Some("20"); 2], "{described}");
+}

@@ -1,0 +1,71 @@
+//! Records mean the same in the destination.
+
+use super::{Site, sites};
+
+fn register(site: &Site, subject: &str, fields: &[&str]) {
+    let fields: Vec<String> =
+        fields.iter().map(|name| format!(r#"{{"name":"{name}","type":"int","default":0}}"#)).collect();
+    let schema = format!(r#"{{"type":"record","name":"Entry","fields":[{}]}}"#, fields.join(","));
+    std::fs::write(site.path("schema.avsc"), schema).unwrap();
+    site.done(&format!("schemas register {subject} -f schema.avsc --schema-registry @R"));
+}
+
+fn decoded(site: &Site, topic: &str) -> String {
+    site.run(&format!("consume {topic} --from-beginning --until end -q --schema-registry @R"), "").out
+}
+
+const ENTRY: &str = "{\"debit\":100,\"credit\":1}\n";
+
+#[test]
+fn a_conflicting_id_is_refused_or_rewritten() {
+    let (source, destination) = sites([&[], &[]]);
+    register(&source, "t-value", &["debit", "credit"]);
+    register(&destination, "other-value", &["credit", "debit"]);
+    source.done("topics create t");
+    // This key starts like a record with schema ID 1.
+    source.produce("t -k = --key-format long --schema-registry @R", &format!("16777216={ENTRY}"));
+    source.commit("app", "t", 0);
+    source.expect(1, "copy t t @TO --create-topics @SCHEMAS", "ID 1 (version 1 of t-value) belongs to another schema");
+    assert_eq!(destination.done("topics list -o name").replace("_schemas\n", ""), "");
+    source.expect(0, "copy t blind @TO --create-topics", "the records of t have schema IDs");
+    source.expect(5, "copy t blind @TO --verify --no-groups @SCHEMAS", "belongs to another schema");
+
+    let copy = "copy t t @TO --create-topics --group g --translate-offsets=app @SCHEMAS --rewrite-schema-ids";
+    source.done(copy);
+    source.done(copy);
+    assert_eq!(decoded(&destination, "t"), ENTRY);
+    assert_eq!(destination.done("consume t --from-beginning --until end -q --key-format long -f {key}"), "16777216\n");
+    source.done(&format!("{copy} --verify"));
+}
+
+#[test]
+fn a_standby_imports_a_schema_before_its_first_record() {
+    let (source, destination) = sites([&[], &[]]);
+    register(&source, "unrelated-value", &["x"]);
+    register(&source, "t-value", &["debit"]);
+    source.done("topics create t");
+    source.produce("t --schema-registry @R", "{\"debit\":1}\n");
+    let standby = source.spawn("copy t t @TO --create-topics --follow @SCHEMAS");
+    standby.wait(|| decoded(&destination, "t") == "{\"debit\":1}\n");
+    register(&source, "t-value", &["debit", "credit"]);
+    source.produce("t --schema-registry @R", ENTRY);
+    standby.wait(|| destination.values("t", 0).len() > 1 && decoded(&destination, "t").ends_with(ENTRY));
+    assert_eq!(destination.done("schemas list -o name --schema-registry @R"), "t-value\n");
+}
+
+#[test]
+fn a_backup_keeps_the_schemas_of_the_records_that_it_keeps() {
+    let (source, destination) = sites([&[], &[]]);
+    register(&source, "t-value", &["debit", "credit"]);
+    source.done("topics create t kept");
+    source.produce("t --schema-registry @R", ENTRY);
+    source.done("backup create b --schema-registry @R");
+    source.done("topics delete t --yes");
+    source.done("schemas delete t-value --yes --schema-registry @R");
+    source.done("schemas delete t-value --permanent --yes --schema-registry @R");
+    register(&source, "t-value", &["other"]);
+    source.done("backup create b --schema-registry @R");
+    destination.done("backup restore b --execute --schema-registry @R");
+    assert_eq!(decoded(&destination, "t"), ENTRY);
+    source.expect(0, "backup verify b", "");
+}

@@ -1,0 +1,50 @@
+//! `copy --verify`.
+
+use super::{Transaction, sites, values};
+
+#[test]
+fn verification_names_each_kind_of_difference() {
+    let (source, destination) = sites([&[], &[]]);
+    let (copy, verify) = ("copy * * @TO --state s --create-topics --translate-offsets", "copy * * @TO --verify");
+    source.done("topics create t");
+    source.expect(5, verify, "the destination lacks topic t");
+    source.fill("t", 0..10);
+    Transaction::open(&source, "t", &values(90..95)).end(false);
+    Transaction::open(&source, "t", &values(10..20)).end(true);
+    source.commit("app", "t", 18);
+    source.done(copy);
+    assert_eq!(destination.offset("app", "t"), Some(12));
+    source.expect(0, verify, "the copy is equal: 1 topic, 1 group");
+    source.done("topics trim t --offset 4 --yes");
+    assert_eq!(source.json(verify)["topics"][0]["older_records"], 4);
+
+    for (offset, difference) in [(15, "group app would skip 3 records"), (11, "group app would repeat 1 record")] {
+        destination.commit("app", "t", offset);
+        source.expect(5, verify, difference);
+    }
+    source.done(&format!("{verify} --no-groups"));
+    source.done(copy);
+    let open = Transaction::open(&source, "t", &values(20..22));
+    source.expect(4, verify, "an open transaction holds back 2 offsets of t-0");
+    open.end(true);
+    source.expect(5, verify, "t-0: the copy lacks 2 records");
+    destination.fill("t", 50..52);
+    source.expect(5, verify, "differs from offset 20 of the copy");
+}
+
+#[test]
+fn compacted_topics_and_copies_by_key_are_compared_by_what_they_hold() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t -p 1 -c cleanup.policy=compact");
+    source.produce("t -k :", "a:1\nb:1\na:2\n");
+    destination.done("topics create t -p 1 -c cleanup.policy=compact");
+    destination.done("topics create wide -p 3");
+    source.done("copy t t @TO --key b");
+    source.expect(5, "copy t t @TO --verify", "the copy lacks 1 key");
+    source.done("copy t t @TO");
+    source.done("copy t t @TO --verify");
+    source.done("copy t wide @TO --by-key");
+    source.done("copy t wide @TO --by-key --verify");
+    destination.produce("wide", "extra\n");
+    source.expect(5, "copy t wide @TO --by-key --verify", "the 4 records of the copy are not the 3 of the source");
+}
