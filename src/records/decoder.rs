@@ -220,6 +220,21 @@ impl Decoder {
         self.warnings.lock().withdraw(part);
     }
 
+    /// Returns whether a topic's keys or values stay as they are, unless [`Decoder::may_be_framed`].
+    #[doc(hidden)]
+    pub fn decodes_only_frames(&self, topic: &str, part: Part) -> bool {
+        let has_format =
+            self.chosen[part as usize].is_some() || self.topic(topic).formats[part as usize] != Format::default();
+        !has_format && self.mask.is_empty() && self.files[part as usize].is_none()
+    }
+
+    /// Returns whether data may name a schema, judging only by its first byte.
+    #[doc(hidden)]
+    #[inline]
+    pub const fn may_be_framed(data: &[u8], headers: &Headers<'_>) -> bool {
+        guess::starts_like_frame(data) || !headers.is_empty()
+    }
+
     /// Decodes a key or a value. The result borrows from `data` or from `buffer`.
     pub fn decode<'a>(
         &self,

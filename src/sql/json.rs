@@ -1,5 +1,7 @@
 //! Reads parts of JSON text without building a tree. Every function validates the whole text.
 
+mod plain;
+
 use std::borrow::Cow;
 use std::fmt;
 
@@ -26,8 +28,23 @@ pub fn is_container(text: &str) -> bool {
 pub fn members<'a, K>(
     object: &'a str,
     select: impl Fn(&str) -> Option<K>,
-    visit: impl FnMut(K, &'a str),
+    mut visit: impl FnMut(K, &'a str),
 ) -> Result<(), NotJson> {
+    let mut visited = 0_usize;
+    let visit_selected = |name: &str, value| {
+        if let Some(key) = select(name) {
+            visited += 1;
+            visit(key, value);
+        }
+    };
+    if plain::members(object, visit_selected).is_some() {
+        return Ok(());
+    }
+    // The full parser starts over.
+    let visit = |key, value| match visited.checked_sub(1) {
+        Some(left) => visited = left,
+        None => visit(key, value),
+    };
     let mut deserializer = serde_json::Deserializer::from_str(object);
     deserializer.deserialize_map(Members { select, visit }).and_then(|()| deserializer.end()).map_err(|_| NotJson)
 }
@@ -177,6 +194,14 @@ mod tests {
     use super::*;
 
     const DOCUMENT: &str = r#" {"a":{"b.c":[1,2.5,"x\né",null,true]},"n":9223372036854775807,"":"","e":1e3}"#;
+
+    #[test]
+    fn each_member_is_visited_once_although_a_later_name_has_an_escape() {
+        let mut found = Vec::new();
+        members(r#"{"a":1,"\u0062":2}"#, |name| Some(name.to_owned()), |name, value| found.push((name, value)))
+            .unwrap();
+        assert_eq!(found, [("a".to_owned(), "1"), ("b".to_owned(), "2")]);
+    }
 
     #[test]
     fn paths_give_the_results_of_sqlites_own_operator() {

@@ -147,7 +147,7 @@ impl Omission {
         let command = |name, topic| SuggestedCommand::new(name).arg(topic);
         match self {
             Omission::HeldBack(topic, _) => format!("`{}` shows the producer", command("explain lso", topic)),
-            Omission::Deleted(topic, _) => format!("`{}` shows the offsets that remain", command("offsets", topic)),
+            Omission::Deleted(topic, _) => format!("`{}` shows the offsets that remain", command("offsets get", topic)),
             Omission::Unreachable(..) => "`logbus health` shows the cause".to_owned(),
             Omission::Uncompared(topic, _) => {
                 format!("`{}` shows the records", command("consume", topic).flag("--from-beginning -f json"))

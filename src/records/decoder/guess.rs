@@ -21,6 +21,11 @@ const FRAMED: u8 = 2;
 
 const CHOOSE_LONG: &str = "name the format: long or confluent";
 
+/// Returns whether data has the magic byte of Confluent's, Apicurio's or Glue's framing.
+pub const fn starts_like_frame(data: &[u8]) -> bool {
+    matches!(data, [0 | 3, ..])
+}
+
 impl Reader<'_> {
     pub fn guess(&mut self, source: &Source<'_>) -> Outcome {
         let outcome = match self.file(source.part) {
@@ -55,7 +60,7 @@ impl Reader<'_> {
         if let Some(frame) = Frame::find(source.data, source.confluent_id) {
             return self.guess_confluent(source, frame).map(Some);
         }
-        if !matches!(source.data, [0 | 3, ..]) && source.apicurio_id.is_none() {
+        if !starts_like_frame(source.data) && source.apicurio_id.is_none() {
             return Ok(None);
         }
         if let Some(frame) = GlueFrame::find(source.data) {

@@ -8,7 +8,7 @@ use crate::checks::{Checks, unexpected_field};
 use crate::columns::{ColumnSet, Source};
 use crate::table::TopicTable;
 use crate::{ColumnType, Result, Value, json, number, registry_outage};
-use logbus_records::{Encoding, Mask, Part, SchemaInfo};
+use logbus_records::{Decoder, Encoding, Mask, Part, SchemaInfo};
 use logbus_schema::{Fallback, SchemaType};
 use logbus_wire::batch::{Headers, Record};
 
@@ -27,6 +27,8 @@ pub struct Contents<'a> {
     /// The position of each wanted field in the value. It is valid if `is_split` is set.
     fields: Vec<Range<usize>>,
     known_schemas: Vec<SchemaInfo>,
+    /// For keys and values, whether plain text can skip the decoder.
+    decodes_only_frames: [bool; 2],
     is_split: bool,
     is_counted: bool,
 }
@@ -77,6 +79,8 @@ impl<'a> Contents<'a> {
             key: Decoded::default(),
             value: Decoded::default(),
             known_schemas: Vec::new(),
+            decodes_only_frames: [Part::Key, Part::Value]
+                .map(|part| table.execution.engine.decoder.decodes_only_frames(&table.snapshot.topic, part)),
             is_split: false,
             is_counted: false,
         }
@@ -193,6 +197,10 @@ impl<'a> Contents<'a> {
         let (decoded, data) =
             if part == Part::Key { (&mut self.key, record.key) } else { (&mut self.value, record.value) };
         let (None, Some(data)) = (decoded.state, data) else { return Ok(()) };
+        if self.decodes_only_frames[part as usize] && !Decoder::may_be_framed(data, &record.headers) {
+            decoded.state = Some(State::Unchanged);
+            return Ok(());
+        }
         let (decoder, topic) = (&self.table.execution.engine.decoder, &self.table.snapshot.topic);
         for attempt in 0.. {
             let content = decoder.decode(topic, part, data, record.headers, &mut decoded.buffer);

@@ -156,7 +156,7 @@ impl Site {
         std::fs::create_dir(&log).unwrap();
         copy_files(snapshot.path(), &log);
         self.broker.restart();
-        assert!(wait_until(|| self.run(&format!("offsets {topic}"), "").code == 0));
+        assert!(wait_until(|| self.run(&format!("offsets get {topic}"), "").code == 0));
     }
 }
 

@@ -113,7 +113,7 @@ impl Model {
                 self.logs.push(Vec::new());
                 self.deleted.push(0);
                 self.excused.push(usize::MAX);
-                self.source.done(&format!("topics alter t --partitions {} --yes", self.logs.len()));
+                self.source.done(&format!("topics alter t --partitions {}", self.logs.len()));
                 self.faults.push("but its backup has");
             }
             8 => {
