@@ -92,8 +92,9 @@ fn frame<'a>(record: &Record<'a>, part: Part) -> Option<(&'a [u8], Frame<'a>, bo
 
 /// Returns whether a record probably has a schema ID.
 pub(crate) fn looks_framed(record: &Record<'_>) -> bool {
-    let is_likely = |(data, _, is_in_header): (&[u8], _, bool)| is_in_header || data.len() != size_of::<i64>();
-    frame(record, Part::Value).is_some_and(is_likely)
+    // Read as a frame, a long that holds a time has a large ID.
+    let is_long = |data: &[u8], id| data.len() == size_of::<i64>() && matches!(id, SchemaId::Id(1_000..));
+    frame(record, Part::Value).is_some_and(|(data, frame, is_in_header)| is_in_header || !is_long(data, frame.id))
 }
 
 /// Returns a record without the parts that a rewrite may change.

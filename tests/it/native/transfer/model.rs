@@ -122,6 +122,8 @@ impl Model {
                 self.faults.push("the cluster deleted");
             }
             9 => {
+                // A log has no files before its first record.
+                self.produce(0, Codec::None, 0);
                 let (snapshot, length) = (self.source.snapshot("t"), self.logs[0].len());
                 self.produce(0, Codec::Lz4, 9);
                 if self.below(2) == 0 {
@@ -146,6 +148,7 @@ impl Model {
                 self.excused.fill(usize::MAX);
             }
             11 => {
+                self.produce(0, Codec::None, 0);
                 self.check();
                 let snapshot = self.destination.snapshot("t");
                 self.produce(0, Codec::Gzip, 9);

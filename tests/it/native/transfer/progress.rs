@@ -1,6 +1,9 @@
 //! Saved progress counts only for the topics and logs that it was made with.
 
+use logbus::model::TimestampMs;
+
 use super::{sites, values};
+use crate::support::test_client::batch_of;
 
 const COPY: &str = "copy t t @TO --create-topics --translate-offsets";
 
@@ -54,7 +57,7 @@ fn a_refused_record_is_followed_by_nothing() {
     [&source, &destination].iter().for_each(|site| drop(site.done("topics create t")));
     let records = ["a".to_owned(), "x".repeat(2_000_000), "b".to_owned()];
     for record in &records {
-        source.client().produce_all("t", 0, super::Codec::None, [record.clone().into_bytes()]);
+        assert_eq!(source.client().produce("t", 0, batch_of(record.as_bytes(), TimestampMs::now())).error_code, 0);
     }
     for _ in 0..3 {
         source.expect(1, "copy t t @TO --state s", "max.message.bytes");
