@@ -4,6 +4,7 @@ mod bar;
 mod common;
 mod key;
 mod metrics;
+mod mirror_maker;
 mod redrive;
 mod report;
 mod standby;
@@ -75,6 +76,8 @@ pub struct CopyArgs {
     no_groups: bool,
     #[command(flatten)]
     common: Common,
+    #[command(flatten)]
+    mirror_maker: mirror_maker::MirrorMakerArgs,
 }
 
 fn parse_interval(text: &str) -> Result<Duration, String> {
@@ -86,6 +89,9 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
 impl CopyArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
+        if let Some(selection) = self.mirror_maker.mirror_maker {
+            return mirror_maker::run(&self, selection);
+        }
         let (mut plan, output) = (self.plan()?, &self.common.output);
         if self.verify {
             let Job { source, destination, .. } = &plan.template;

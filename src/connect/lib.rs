@@ -21,5 +21,5 @@ pub use connector::{Connector, State, Task};
 pub use error::{ConnectError, Result};
 pub use offsets::{Offsets, PartitionOffset};
 pub use plugins::{InvalidKey, Plugin, PluginKey};
-pub use secrets::{MASK, mask_inline};
+pub use secrets::{MASK, mask_config, mask_inline};
 pub use workers::{URL_CONFIG, is_credential};

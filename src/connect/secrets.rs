@@ -128,6 +128,11 @@ pub fn mask_inline(text: &str) -> String {
     replace(text, inline_secrets(text))
 }
 
+/// Masks a config without the help of a worker, so only by the names of its keys and the form of its values.
+pub fn mask_config(config: &Config) -> Config {
+    Secrets::default().mask_config(config)
+}
+
 /// The secrets of one connector.
 #[derive(Default)]
 pub struct Secrets {

@@ -2,8 +2,10 @@
 //!
 //! A [`Plan`] has a preflight, after which it runs `once` or as a `standby`. `verify` compares the result with the
 //! source. `origins` keeps copies from forming a loop, and `lock` keeps two of them from sharing their state.
+//! `mirror_maker` translates a plan into connectors for Kafka Connect.
 
 mod lock;
+mod mirror_maker;
 mod once;
 mod origins;
 mod plan;
@@ -11,6 +13,7 @@ mod standby;
 mod verify;
 
 pub use lock::StateLock;
+pub use mirror_maker::{ConnectorConfig, Connectors, Endpoint, MirrorMaker};
 pub use once::{Finished, copy_once};
 pub use plan::{Plan, Preflight};
 pub use standby::{GroupCounts, Health, Notice, Status, TopicStatus, follow};

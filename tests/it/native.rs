@@ -23,6 +23,7 @@ mod left_out;
 mod manifest;
 mod memory;
 mod metrics;
+mod mirror_maker;
 mod output_formats;
 mod profiles;
 mod rebalance;

@@ -249,6 +249,36 @@ impl Common {
         Ok((job, options))
     }
 
+    /// Returns the options that MirrorMaker 2 has no equivalent of, each with whether it was given.
+    pub(super) fn local_options(&self) -> [(&'static str, bool); 15] {
+        [
+            ("--partitions", !self.partitions.is_empty()),
+            ("--key", self.key.is_some()),
+            ("--key-regex", self.key_regex.is_some()),
+            ("--header", !self.headers.is_empty()),
+            ("--since", self.since.is_some()),
+            ("--before", self.before.is_some()),
+            ("--limit", self.limit.is_some()),
+            ("--rate", self.rate.is_some()),
+            ("--byte-rate", self.byte_rate.is_some()),
+            ("--state", self.state.is_some()),
+            ("--group", self.group.is_some()),
+            ("--schema-registry", self.schema_registry.is_some() && !self.no_schemas),
+            ("--to-schema-registry", self.to_schema_registry.is_some()),
+            ("--rewrite-schema-ids", self.rewrite_schema_ids),
+            ("--dry-run", self.dry_run),
+        ]
+    }
+
+    /// Returns the properties with which the source and the destination are reached, the latter with `--compression`.
+    pub(super) fn client_properties(&self) -> Result<[Properties; 2], CliError> {
+        let (config, source) = self.connect.settings()?;
+        let is_named = self.to_profile.is_some() || self.to_command_config.is_some();
+        let mut destination = if is_named { self.destination(&config, &source)?.1 } else { source.clone() };
+        self.compression.iter().for_each(|codec| destination.set("compression.type", codec));
+        Ok([source, destination])
+    }
+
     /// Keeps other processes from using `--state`.
     pub(super) fn lock(&self, is_directory: bool) -> Result<Option<StateLock>, CliError> {
         let path = self.state.as_ref().filter(|_| !self.dry_run);

@@ -1,0 +1,244 @@
+//! `logbus copy --mirror-maker`: prints or submits the connectors that run the copy on Kafka Connect.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::json;
+
+use super::CopyArgs;
+use crate::actions::Actions;
+use crate::connect::block_on;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use crate::table::Table;
+use crate::{note, progress};
+use logbus_client::{Cluster, Guard, Properties};
+use logbus_connect::{CLASS_KEY, Config, ConnectClient, ConnectError, Definition, MASK, NAME_KEY, URL_CONFIG, Update};
+use logbus_mirror::{ConnectorConfig, Connectors, Endpoint, MirrorMaker, Plan};
+
+const HEADING: &str = "MirrorMaker 2";
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
+const SCHEMAS_HINT: &str =
+    "move the schemas with `logbus schemas export` and `logbus schemas import`, and add --no-schemas";
+
+#[derive(Debug, clap::Args)]
+pub(super) struct MirrorMakerArgs {
+    /// Copy nothing, but print the MirrorMaker 2 connectors for this copy, or only one of them
+    #[arg(long, value_name = "CONNECTOR", value_enum, num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "all", help_heading = HEADING)]
+    pub(super) mirror_maker: Option<Selection>,
+    /// Create or update the connectors on Kafka Connect instead of printing them
+    #[arg(long, requires = "mirror_maker", help_heading = HEADING)]
+    execute: bool,
+    /// URLs of Kafka Connect workers, separated by commas [env: LOGBUS_CONNECT_URL] [default: from the profiles]
+    #[arg(long, value_name = "URL,…", requires = "mirror_maker", help_heading = HEADING)]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    connect_url: Option<String>,
+    /// Maximum number of Connect tasks that copy records
+    #[arg(long, value_name = "N", default_value = "4", requires = "mirror_maker", help_heading = HEADING)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    tasks: u32,
+}
+
+/// The connectors to print or submit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Selection {
+    All,
+    Source,
+    Checkpoint,
+}
+
+/// A connector in the form that Connect's API and `logbus connect create` accept.
+#[derive(Serialize)]
+struct Connector {
+    name: String,
+    config: Config,
+}
+
+impl Connector {
+    fn new(config: ConnectorConfig) -> Connector {
+        let name = config[NAME_KEY].clone();
+        Connector { name, config: config.into_iter().map(|(key, value)| (key, Some(value))).collect() }
+    }
+
+    fn masked(&self) -> Connector {
+        let mut config = logbus_connect::mask_config(&self.config);
+        // Any option of a login module may be a secret, so they are shown only if they come with a placeholder.
+        for (_, value) in config.iter_mut().filter(|(key, _)| key.ends_with(".sasl.jaas.config")) {
+            if value.as_ref().is_some_and(|jaas| jaas.contains('=') && !jaas.contains("${")) {
+                *value = Some(MASK.to_owned());
+            }
+        }
+        Connector { name: self.name.clone(), config }
+    }
+}
+
+pub(super) fn run(args: &CopyArgs, selection: Selection) -> Result<Exit, CliError> {
+    refuse_unsupported(args, selection)?;
+    let plan = args.plan()?;
+    if plan.options.schemas.is_some() {
+        let error = CliError::usage("MirrorMaker 2 does not copy schemas between the registries of the two clusters");
+        return Err(error.with_hint(SCHEMAS_HINT));
+    }
+    let [source, destination] = args.common.client_properties()?;
+    let client = args.mirror_maker.execute.then(|| connect_client(args, &plan, &destination)).transpose()?;
+    let [source_id, destination_id] = block_on(plan.cluster_ids())??;
+    let mirror = MirrorMaker {
+        from: plan.from.clone(),
+        to: plan.to.clone(),
+        source: endpoint(source_id, &plan.template.source, &source)?,
+        destination: endpoint(destination_id, &plan.template.destination, &destination)?,
+        syncs_configs: plan.create_topics,
+        groups: plan.groups.clone(),
+        interval: args.sync_interval.unwrap_or(DEFAULT_INTERVAL),
+        tasks: args.mirror_maker.tasks,
+    };
+    let Connectors { source, checkpoint } = mirror.connectors()?;
+    note::warn(&block_on(mirror.check(&plan))??);
+    let selected = [
+        Some(source).filter(|_| selection != Selection::Checkpoint),
+        checkpoint.filter(|_| selection != Selection::Source),
+    ];
+    let connectors: Vec<Connector> = selected.into_iter().flatten().map(Connector::new).collect();
+    let Some(client) = client else { return print(&connectors, &args.common.output) };
+    let unused = plan.groups.is_none().then(|| mirror.connector_name("checkpoint"));
+    block_on(submit(&client, &connectors, unused, &args.common.output))?
+}
+
+fn refuse_unsupported(args: &CopyArgs, selection: Selection) -> Result<(), CliError> {
+    let own = [
+        ("--by-key", args.by_key),
+        ("--metrics-listener", args.metrics_listener.is_some()),
+        ("--accept-gaps", args.accept_gaps),
+        ("--verify", args.verify),
+    ];
+    let options = args.common.local_options().into_iter().chain(own);
+    let given: Vec<&str> = options.filter_map(|(name, is_given)| is_given.then_some(name)).collect();
+    let (message, hint) = if !given.is_empty() {
+        let hint = match given[..] {
+            _ if given.iter().any(|name| name.contains("schema")) => SCHEMAS_HINT,
+            ["--state" | "--group"] => "remove it: Connect stores the progress, and starts at the earliest offsets",
+            ["--dry-run"] => "remove it: without --execute, the connectors are only printed",
+            _ => "remove --mirror-maker to copy with logbus",
+        };
+        (format!("MirrorMaker 2 has no equivalent of {}", given.join(", ")), hint)
+    } else if !args.follow {
+        ("MirrorMaker 2 does not stop at the end of a topic".to_owned(), "add --follow")
+    } else if selection == Selection::Checkpoint && args.translate_offsets.is_none() {
+        ("this copy has no checkpoint connector".to_owned(), "add --translate-offsets")
+    } else {
+        return Ok(());
+    };
+    Err(CliError::usage(message).with_hint(hint))
+}
+
+fn endpoint(id: Option<String>, cluster: &Cluster, properties: &Properties) -> Result<Endpoint, CliError> {
+    let bootstrap = cluster.config().bootstrap.clone();
+    // The text has the placeholders, not the secrets that they resolve to.
+    let properties = Properties::parse(properties.to_text().as_bytes())?;
+    Ok(Endpoint { id: id.unwrap_or_else(|| bootstrap.join(",")), bootstrap, properties })
+}
+
+/// Returns a client for the workers of the destination, or else for those of the source. Fails if the destination's
+/// profile forbids what the connectors would do.
+fn connect_client(args: &CopyArgs, plan: &Plan, destination: &Properties) -> Result<ConnectClient, CliError> {
+    let guard = &plan.template.destination.config().guard;
+    guard.check_change("running MirrorMaker 2")?;
+    let protects = *guard != Guard::default() && destination.get(Guard::PROTECT).is_some_and(|globs| !globs.is_empty());
+    if protects && (plan.create_topics || plan.groups.is_some()) {
+        let message =
+            "the destination's profile protects names, and MirrorMaker 2 could change their configs or offsets";
+        return Err(CliError::failed(message).with_hint("remove --execute to print and review the connectors"));
+    }
+    let url = args.mirror_maker.connect_url.as_deref();
+    let client = match destination.get(URL_CONFIG) {
+        Some(_) => ConnectClient::from_properties(url, destination)?,
+        None => args.common.connect.connect_client(url)?,
+    };
+    let client = client.ok_or_else(|| {
+        CliError::usage("no Kafka Connect URL is configured").with_hint(
+            "pass --connect-url http://HOST:8083, set LOGBUS_CONNECT_URL, or set logbus.connect.url in a profile",
+        )
+    })?;
+    Ok(client.with_timeout(args.common.connect.timeout()))
+}
+
+fn has_secrets(connectors: &[Connector]) -> bool {
+    connectors.iter().any(|connector| connector.masked().config != connector.config)
+}
+
+fn print(connectors: &[Connector], output: &Output) -> Result<Exit, CliError> {
+    if has_secrets(connectors) {
+        note!("warning: secrets are printed as {MASK}; replace them, use config providers, or add --execute");
+    }
+    let masked: Vec<Connector> = connectors.iter().map(Connector::masked).collect();
+    let names = || masked.iter().map(|connector| connector.name.clone()).collect();
+    let page = |_| masked.iter().map(|connector| format!("{:#}\n", json!(connector))).collect();
+    let table = |_, _| {
+        let mut table = Table::new(&["CONNECTOR", "CLASS"]);
+        for Connector { name, config } in &masked {
+            table.row([name.clone(), config[CLASS_KEY].clone().unwrap_or_default()]);
+        }
+        table
+    };
+    output.show_pages("mirror-maker-connectors", &masked, names, page, table)?;
+    Ok(Exit::Done)
+}
+
+/// Validates a connector, and returns the update if it exists.
+async fn validate(client: &ConnectClient, Connector { name, config }: &Connector) -> Result<Option<Update>, CliError> {
+    match client.plan_update(name, |current| current.clone_from(config)).await {
+        Err(ConnectError::UnknownConnector(_)) => {
+            let keys = client.validate(config).await?;
+            if keys.is_empty() {
+                Ok(None)
+            } else {
+                Err(ConnectError::InvalidConfig { name: name.clone(), keys }.into())
+            }
+        }
+        update => Ok(Some(update?)),
+    }
+}
+
+/// Validates all connectors, then creates or updates them. `unused` is a connector that an earlier run may have left.
+async fn submit(
+    client: &ConnectClient,
+    connectors: &[Connector],
+    unused: Option<String>,
+    output: &Output,
+) -> Result<Exit, CliError> {
+    let mut actions = Actions::new(output, "submit", "connector", false)?;
+    let mut updates = Vec::new();
+    for connector in connectors {
+        updates.push(progress::with_spinner("waiting for Kafka Connect", validate(client, connector)).await?);
+    }
+    if has_secrets(connectors) {
+        note!("warning: Connect stores the secrets, and its API returns them; config providers avoid that");
+    }
+    let mut has_started = false;
+    for (Connector { name, config }, update) in connectors.iter().zip(updates) {
+        let result = match update {
+            None => {
+                let definition = Definition { config: config.clone(), initial_state: None };
+                client.create(&definition).await.map(|()| format!("created connector {name}"))
+            }
+            Some(update) if update.changes.is_empty() => Ok(format!("connector {name} already has this config")),
+            Some(update) => {
+                let keys: Vec<&str> = update.changes.iter().map(|change| change.key.as_str()).collect();
+                client.update(&update).await.map(|()| format!("changed connector {name}: {}", keys.join(", ")))
+            }
+        };
+        match result {
+            Ok(message) => actions.succeeded(name, &message)?,
+            Err(error) if has_started => actions.failed(name, &error.into()),
+            Err(error) => return Err(error.into()),
+        }
+        has_started = true;
+    }
+    if let Some(name) = unused
+        && client.connector(&name).await.is_ok()
+    {
+        note!("warning: connector {name} still translates offsets; `logbus connect delete {name}` removes it");
+    }
+    actions.finish("")
+}
