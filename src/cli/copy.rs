@@ -112,7 +112,7 @@ impl CopyArgs {
             let preflight = plan.preflight().await?;
             note::warn(&preflight.warnings);
             let finished = if self.follow {
-                standby::run(&plan, &preflight, self.sync_interval, listener).await
+                standby::run(&plan, &preflight, self.sync_interval(), listener).await
             } else {
                 let bar = Bar::new();
                 let finished =
@@ -125,10 +125,16 @@ impl CopyArgs {
         report::finish(output, &plan, &preflight, finished)
     }
 
+    fn sync_interval(&self) -> Duration {
+        self.sync_interval.unwrap_or(Duration::from_secs(10))
+    }
+
     fn plan(&self) -> Result<Plan, CliError> {
         let (route, resume) = (Route::Topic(self.to.clone()), self.common.resume().unwrap_or(Resume::No));
         let (job, mut options) = self.common.job(self.from.clone(), route, resume, self.verify)?;
         options.accepts_gaps = self.accept_gaps;
+        // A group loses the progress unnoticed, for example if the source topic is recreated.
+        options.expects_empty_destination = self.translate_offsets.is_some() && matches!(job.resume, Resume::Group(_));
         let template = Job {
             partitioning: if self.by_key { Partitioning::ByKey } else { Partitioning::Keep },
             until: if self.follow { Until::Never } else { Until::End },

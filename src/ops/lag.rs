@@ -230,7 +230,7 @@ async fn measure(
     let mut failures = Vec::new();
     let described = match only {
         None => {
-            let (listed, silent) = groups::list(cluster, &[], &[]).await?;
+            let (listed, silent) = groups::list_consuming(cluster).await?;
             failures.extend(silent.into_iter().map(|(id, why)| {
                 let subject = format!("groups of broker {id}");
                 (subject.clone(), why.about(subject))

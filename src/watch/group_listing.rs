@@ -24,7 +24,7 @@ impl GroupListing {
         if let Some((_, known)) = self.0.lock().as_ref().filter(|(at, _)| at.elapsed() < FILTERED_INTERVAL) {
             return Ok((known.clone(), Vec::new()));
         }
-        let (listed, failed) = groups::list(cluster, &[], &[]).await?;
+        let (listed, failed) = groups::list_consuming(cluster).await?;
         let logs_denials = !cluster.supports(Capability::GroupTypes).await? && !cluster.visibility().await?.cluster;
         *self.0.lock() = (logs_denials && failed.is_empty()).then(|| (Instant::now(), listed.clone()));
         Ok((listed, failed))

@@ -123,7 +123,7 @@ impl DeleteTopics {
     /// Returns the groups that have committed offsets for the topics.
     async fn readers(&self, cluster: &Cluster) -> Result<Vec<String>> {
         let mut readers = Vec::new();
-        let (all, mut failed) = groups::list(cluster, &[], &[]).await?;
+        let (all, mut failed) = groups::list_consuming(cluster).await?;
         failed.pop().map_or(Ok(()), |(_, refusal)| Err(refusal.about("cannot list the groups")))?;
         for listed in all {
             let offsets = groups::saved::save(cluster, &listed.group, None).await?.offsets;

@@ -1,7 +1,5 @@
 //! `logbus copy --mirror-maker`: prints or submits the connectors that run the copy on Kafka Connect.
 
-use std::time::Duration;
-
 use serde::Serialize;
 use serde_json::json;
 
@@ -17,7 +15,6 @@ use logbus_connect::{CLASS_KEY, Config, ConnectClient, ConnectError, Definition,
 use logbus_mirror::{ConnectorConfig, Connectors, Endpoint, MirrorMaker, Plan};
 
 const HEADING: &str = "MirrorMaker 2";
-const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
 const SCHEMAS_HINT: &str =
     "move the schemas with `logbus schemas export` and `logbus schemas import`, and add --no-schemas";
 
@@ -90,7 +87,7 @@ pub(super) fn run(args: &CopyArgs, selection: Selection) -> Result<Exit, CliErro
         destination: endpoint(destination_id, &plan.template.destination, &destination)?,
         syncs_configs: plan.create_topics,
         groups: plan.groups.clone(),
-        interval: args.sync_interval.unwrap_or(DEFAULT_INTERVAL),
+        interval: args.sync_interval(),
         tasks: args.mirror_maker.tasks,
     };
     let Connectors { source, checkpoint } = mirror.connectors()?;

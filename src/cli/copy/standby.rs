@@ -14,7 +14,6 @@ use logbus_cli_common::terminal::line_for_err;
 use logbus_mirror::{Finished, Notice, Plan, Preflight, Status, follow};
 use logbus_model::{TimestampMs, format};
 
-const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
 const TICK: Duration = Duration::from_millis(250);
 /// Time after the start at which the first summary is printed.
 const FIRST_SUMMARY: Duration = Duration::from_secs(1);
@@ -24,11 +23,11 @@ const QUIET_INTERVAL: Duration = Duration::from_secs(600);
 pub(super) async fn run(
     plan: &Plan,
     preflight: &Preflight,
-    interval: Option<Duration>,
+    interval: Duration,
     listener: Option<TcpListener>,
 ) -> Finished {
     report::changes(preflight, plan.template.dry_run).for_each(|line| note!("{line}"));
-    let (status, interval) = (Arc::new(Mutex::new(Status::default())), interval.unwrap_or(DEFAULT_INTERVAL));
+    let status = Arc::new(Mutex::new(Status::default()));
     if let Some(listener) = listener {
         metrics::serve(listener, Arc::clone(&status));
     }
@@ -79,6 +78,6 @@ async fn narrate(status: &Mutex<Status>, interval: Duration) -> Infallible {
             continue;
         }
         last_quiet = is_quiet.then_some((state, now));
-        note!("{}{}", if outage_start.is_some() { "waiting: " } else { "" }, status.summary(TimestampMs::now().0));
+        note!("{}", status.summary(TimestampMs::now().0));
     }
 }

@@ -103,8 +103,12 @@ impl Status {
             (None, None) => "lag unknown".to_owned(),
         };
         let copied: u64 = self.topics.values().map(|topic| topic.counts.copied).sum();
-        let mut line =
-            format!("{}, {} copied, {behind}", plural(self.live_topics().count(), "topic"), format::grouped(copied));
+        let mut line = match self.outage() {
+            Some(_) => format!("waiting: {behind}"),
+            None => {
+                format!("{}, {} copied, {behind}", plural(self.live_topics().count(), "topic"), format::grouped(copied))
+            }
+        };
         let failed = self.live_topics().filter(|(_, topic)| matches!(topic.health, Health::Failed(_))).count();
         if failed > 0 {
             line.push_str(&format!("; {} failed", plural(failed, "topic")));

@@ -76,6 +76,8 @@ pub struct Options {
     pub keeps_codec: bool,
     /// Whether to continue, and report it, if either side has lost records.
     pub accepts_gaps: bool,
+    /// Whether records that the destination has before a first run count as a gap, and not just for a warning.
+    pub expects_empty_destination: bool,
     /// The registries between which the schemas travel.
     pub schemas: Option<Arc<SchemaTransfer>>,
     /// Whether to warn about records that have schema IDs.
@@ -92,6 +94,7 @@ impl Default for Options {
             since: None,
             keeps_codec: true,
             accepts_gaps: false,
+            expects_empty_destination: false,
             schemas: None,
             warns_about_schemas: false,
             checkpoint_interval: Duration::from_secs(1),

@@ -41,6 +41,18 @@ pub async fn list(
     Ok((groups, failed_brokers))
 }
 
+/// Like [`list`] without filters, for verdicts about lag. It leaves out the group that holds a standby's notes, which
+/// consumes nothing.
+///
+/// # Errors
+/// See [`list`].
+#[doc(hidden)]
+pub async fn list_consuming(cluster: &Cluster) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
+    let (mut groups, failed_brokers) = list(cluster, &[], &[]).await?;
+    groups.retain(|listed| listed.group != super::translated::STANDBY_GROUP);
+    Ok((groups, failed_brokers))
+}
+
 /// Like [`list`], but ordered by broker and then in response order, as Kafka's tools print them.
 ///
 /// # Errors

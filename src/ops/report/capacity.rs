@@ -268,7 +268,7 @@ fn disk_space(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) 
 
 /// Counts the groups that consume each topic. Adds a message to `omitted` for each failure.
 async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Result<BTreeMap<String, usize>> {
-    let (listed, failed) = groups::list(cluster, &[], &[]).await?;
+    let (listed, failed) = groups::list_consuming(cluster).await?;
     omitted.extend(failed.iter().map(|(id, why)| format!("groups of broker {id}: {}", why.text())));
     let mut readers: BTreeMap<String, usize> = BTreeMap::new();
     for group in listed.iter().filter(|group| !matches!(group.state.as_str(), "Empty" | "Dead")) {

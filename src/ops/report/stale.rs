@@ -215,7 +215,7 @@ async fn recheck_topics(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()>
 
 /// Returns the groups that could be described, and the errors for the others.
 async fn describe_readers(cluster: &Cluster) -> Result<(Vec<Reader>, Vec<(String, OpsError)>)> {
-    let (listed, silent) = groups::list(cluster, &[], &[]).await?;
+    let (listed, silent) = groups::list_consuming(cluster).await?;
     let mut failures: Vec<(String, OpsError)> = Vec::new();
     for (id, why) in silent {
         let subject = format!("groups of broker {id}");

@@ -5,6 +5,7 @@ mod preflight;
 mod progress;
 mod schemas;
 mod standby;
+mod stored;
 mod verify;
 
 use std::path::{Path, PathBuf};
@@ -40,8 +41,11 @@ struct Site {
 
 /// Starts a source and a destination, each with these further configs.
 fn sites(overrides: [&[&str]; 2]) -> (Site, Site) {
-    let [source, destination] = overrides.map(|more| Broker::with(&[&BROKER_CONFIG, more].concat()));
-    let directory = Arc::new(tempfile::tempdir().unwrap());
+    sites_of(overrides.map(|more| Broker::with(&[&BROKER_CONFIG, more].concat())), tempfile::tempdir().unwrap())
+}
+
+fn sites_of([source, destination]: [Broker; 2], directory: TempDir) -> (Site, Site) {
+    let directory = Arc::new(directory);
     let [from, to] = [&source, &destination].map(|broker| (broker.bootstrap(), broker.admin()));
     (
         Site { broker: source, directory: directory.clone(), other: to },

@@ -10,7 +10,7 @@ use crate::bounded::{Extents, Leaders};
 use crate::copy::progress::{CompletedOffsets, OffsetTracker};
 use crate::copy::state::{self, Checkpoint, Since};
 use crate::copy::tail::Tail;
-use crate::copy::{Partitioning, Route};
+use crate::copy::{Partitioning, Resume, Route};
 use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
 use crate::{OpsError, fetch};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, StartAt, Topic, Topics};
@@ -36,7 +36,9 @@ impl Copier {
         let extents = self.extents(&self.chosen(&topic), transaction_wait).await?;
         // Without a store, only this process knows the progress.
         let in_memory = (!self.state.done.is_empty()).then(|| self.state.clone());
-        let saved = match state::load(&job.resume, &job.source, &job.from).await?.or(in_memory) {
+        let loaded = state::load(&job.resume, &job.source, &job.from).await?.or(in_memory);
+        let is_first_run = loaded.is_none();
+        let saved = match loaded {
             Some(saved) => self.applicable(saved, &source, destination.as_ref()).await?,
             None => None,
         };
@@ -51,7 +53,28 @@ impl Copier {
         self.keep_start_time(&mut state);
         self.start_from(state, &extents).await?;
         self.is_resumed.get_or_insert(is_resumed);
+        if is_first_run {
+            self.note_earlier_records();
+        }
         Ok(extents)
+    }
+
+    /// Reports a destination that already has records. The progress of an earlier run may have been lost: a group's
+    /// offsets expire, and are deleted with their topic.
+    fn note_earlier_records(&mut self) {
+        let has_records = self.written.values().any(|end| end.offset > 0);
+        let Some(topic) = self.mirror_topic().filter(|_| has_records && !matches!(self.job.resume, Resume::No)) else {
+            return;
+        };
+        let fact = format!(
+            "{topic} has been written to, but there is no saved progress, so all of {} is added",
+            self.job.from
+        );
+        if self.options.expects_empty_destination {
+            self.remarks.gaps.push(fact)
+        } else {
+            self.remarks.warnings.push(fact)
+        }
     }
 
     /// Limits the copy to these offsets for good, so that recovery after a kill checks no later record.

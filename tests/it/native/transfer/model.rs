@@ -6,6 +6,7 @@ use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
 use super::{Codec, Site, Transaction, sites};
+use crate::support::harness::wait_for_output;
 
 const MAX_PARTITIONS: usize = 3;
 const SMALL_LIMIT: &str = "max.message.bytes=20000";
@@ -96,7 +97,7 @@ impl Model {
                         self.story
                     );
                     // This run may have reported a gap, which the next one does not repeat.
-                    if ran.err.contains("the cluster deleted") || ran.err.contains("an election removed") {
+                    if ["the cluster deleted", "differs from its source"].iter().any(|gap| ran.err.contains(gap)) {
                         self.start_over();
                     }
                 }
@@ -141,7 +142,7 @@ impl Model {
                 self.logs.iter_mut().for_each(Vec::clear);
                 self.deleted.fill(0);
                 (0..self.below(3)).for_each(|_| self.produce_any());
-                self.faults.push("deleted and recreated");
+                self.faults.extend(["deleted and recreated", "no saved progress"]);
             }
             10 if self.destination.run("topics delete t --yes", "").code == 0 => {
                 self.destination.client().create("t", self.logs.len() as i32, &[]);
@@ -173,7 +174,10 @@ impl Model {
         let mut running = self.site(&lines[0]).spawn(&format!("{}{rate}", lines[0]));
         std::thread::sleep(Duration::from_millis(20 + self.below(200) as u64));
         let _ = running.child.kill();
-        if running.child.wait().unwrap().code() == Some(4) {
+        running.child.wait().unwrap();
+        // A gap that does not stop the run is reported only once.
+        let err = wait_for_output(&running.err);
+        if ["the cluster deleted", "differs from its source", "no saved progress"].iter().any(|gap| err.contains(gap)) {
             self.start_over();
         }
     }
