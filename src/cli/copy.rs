@@ -31,9 +31,10 @@ Examples:
   logbus copy orders orders --to-bootstrap-server other:9092 --state orders.copy --rate 10000
   logbus copy orders suspicious --key-regex '^customer-(7|9)' --since -1h --by-key
   logbus copy orders mirror --follow --group mirror-orders
-  logbus copy '*' '*' --to-profile new --state progress --create-topics --translate-offsets
-  logbus copy '*' '*' --to-profile new --verify
-  logbus copy '*' '*' --to-profile dr --state progress --create-topics --translate-offsets --follow
+  logbus copy 'orders*' 'dr.orders*' --to-profile backup --state dr --create-topics --translate-offsets
+  logbus copy 'orders*' 'dr.orders*' --to-profile backup --verify
+  logbus copy '*' 'standby.*' --to-profile backup --state standby --create-topics --translate-offsets --follow
+  logbus copy '*' '*' --to-profile backup --translate-offsets --follow --mirror-maker
 
 With --state or --group, run the same command again to resume an interrupted copy. Records that were sent
 after the last checkpoint are detected at the end of the destination topic and are not sent twice.

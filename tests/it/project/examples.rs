@@ -40,6 +40,7 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus cluster kill 2", Handling::Cleanup("logbus cluster start 2")),
     ("logbus cluster start", Handling::Skip("this test starts a cluster itself")),
     ("logbus cluster stop 3", Handling::Cleanup("logbus cluster start")),
+    ("logbus copy '*' 'standby.*'", Handling::LongRunning),
     ("logbus copy orders mirror --follow", Handling::LongRunning),
     // The node in the config file is not running.
     ("logbus doctor --node", Handling::ExitCodes(&[3])),
