@@ -113,7 +113,7 @@ pub async fn follow(
 ) -> Finished {
     // Each checkpoint of each topic syncs a file.
     plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;
-    plan.options.patience = Some(PATIENCE);
+    (plan.options.patience, plan.options.on_warning) = (Some(PATIENCE), None);
     let (topics, tasks, refusal, stopping) = Default::default();
     let standby = Rc::new(Standby {
         plan,

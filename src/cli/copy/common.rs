@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use super::key;
 use crate::connect::{Connect, block_on};
-use crate::display;
 use crate::error::CliError;
 use crate::output::Output;
+use crate::{display, note};
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Guard, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap,
 };
@@ -177,6 +177,7 @@ impl Common {
     /// Returns the options that `copy` and `redrive` share. With `is_read_only`, no schema is imported.
     fn options(&self, job: &Job, destination: &Properties, is_read_only: bool) -> Result<Options, CliError> {
         let mut options = Options::default();
+        options.on_warning = Some(|warning| note::warn(&[warning.to_owned()]));
         options.since = self.since.as_ref().map(|since| since.text.clone());
         options.keeps_codec = self.compression.is_none() && destination.get("compression.type").is_none();
         let is_named = self.to_profile.is_some() || self.to_command_config.is_some();

@@ -138,7 +138,6 @@ fn translation_problems(translation: &Translation) -> Exit {
 pub(super) fn problems(job: &Job, outcomes: &[Outcome], was_to_translate: bool) -> Exit {
     let mut exit = Exit::Done;
     for outcome in outcomes {
-        note::warn(&outcome.remarks.warnings);
         note::warn(&outcome.remarks.deleted.iter().map(Omission::to_string).collect::<Vec<_>>());
     }
     if outcomes.iter().any(|outcome| outcome.report.interrupted) {

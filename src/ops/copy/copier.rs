@@ -320,10 +320,22 @@ impl Copier {
         deleted.iter().try_for_each(|omission| self.accept_gap(omission.fact()))
     }
 
+    fn warn(&mut self, warning: String) {
+        match self.options.on_warning {
+            Some(on_warning) => on_warning(&warning),
+            None => self.remarks.warnings.push(warning),
+        }
+    }
+
+    fn note_gap(&mut self, fact: String) {
+        self.options.on_warning.inspect(|on_warning| on_warning(&fact));
+        self.remarks.gaps.push(fact);
+    }
+
     /// Notes a gap if the user has accepted gaps, and fails otherwise.
     fn accept_gap(&mut self, fact: String) -> Result<()> {
         if self.options.accepts_gaps {
-            self.remarks.gaps.push(fact);
+            self.note_gap(fact);
             return Ok(());
         }
         let destination = self.mirror_topic().unwrap_or("the destination topic");
@@ -346,7 +358,7 @@ impl Copier {
         let Some(recovery) = self.recovery.take() else { return Ok(()) };
         if let (Some(topic), true, count @ 1..) = (self.mirror_topic(), recovery.had_election, recovery.tail.len()) {
             let (records, from) = (plural(format::grouped(count as u64), "record"), &self.job.from);
-            self.remarks.gaps.push(format!(
+            self.note_gap(format!(
                 "{topic} has {records} that {from} lacks: an election removed them from the source, or another producer \
                  wrote them"
             ));

@@ -82,6 +82,9 @@ pub struct Options {
     pub schemas: Option<Arc<SchemaTransfer>>,
     /// Whether to warn about records that have schema IDs.
     pub warns_about_schemas: bool,
+    /// Receives each warning and gap as it arises, which a kill or an error cannot then hide. Without it, warnings are
+    /// collected.
+    pub on_warning: Option<fn(&str)>,
     /// Time between checkpoints while there is progress.
     pub checkpoint_interval: Duration,
     /// Time without an acknowledgement before a retriable error, instead of `delivery.timeout.ms`.
@@ -97,6 +100,7 @@ impl Default for Options {
             expects_empty_destination: false,
             schemas: None,
             warns_about_schemas: false,
+            on_warning: None,
             checkpoint_interval: Duration::from_secs(1),
             patience: None,
         }

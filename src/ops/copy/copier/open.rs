@@ -70,11 +70,7 @@ impl Copier {
             "{topic} has been written to, but there is no saved progress, so all of {} is added",
             self.job.from
         );
-        if self.options.expects_empty_destination {
-            self.remarks.gaps.push(fact)
-        } else {
-            self.remarks.warnings.push(fact)
-        }
+        if self.options.expects_empty_destination { self.note_gap(fact) } else { self.warn(fact) }
     }
 
     /// Limits the copy to these offsets for good, so that recovery after a kill checks no later record.
@@ -135,7 +131,7 @@ impl Copier {
             let is_recreated = saved.destination.as_ref().is_some_and(|saved| !saved.matches(identity));
             if ends.values().all(|end| *end == 0) && (is_recreated || saved.expects_records()) {
                 let warning = format!("{} is new and empty in the destination, so its copy starts over", topic.name);
-                self.remarks.warnings.push(warning);
+                self.warn(warning);
                 return Ok(None);
             }
             if is_recreated {

@@ -75,7 +75,7 @@ impl Copier {
             return Ok(());
         }
         if batch.records(&mut Vec::new())?.flatten().any(|record| looks_framed(&record)) {
-            self.remarks.warnings.push(format!(
+            self.warn(format!(
                 "the records of {} have schema IDs, which may mean other schemas in the destination; pass \
                  --schema-registry and --to-schema-registry, or --no-schemas if both clusters use one registry",
                 self.job.from

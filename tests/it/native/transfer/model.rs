@@ -9,6 +9,8 @@ use super::{Codec, Site, Transaction, sites};
 use crate::support::harness::wait_for_output;
 
 const MAX_PARTITIONS: usize = 3;
+/// The gaps that need not stop a run, and are then reported only once.
+const PASSING_GAPS: [&str; 3] = ["the cluster deleted", "an election removed", "no saved progress"];
 const SMALL_LIMIT: &str = "max.message.bytes=20000";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -96,8 +98,7 @@ impl Model {
                         ran.err,
                         self.story
                     );
-                    // This run may have reported a gap, which the next one does not repeat.
-                    if ["the cluster deleted", "differs from its source"].iter().any(|gap| ran.err.contains(gap)) {
+                    if PASSING_GAPS.iter().any(|gap| ran.err.contains(gap)) {
                         self.start_over();
                     }
                 }
@@ -175,9 +176,8 @@ impl Model {
         std::thread::sleep(Duration::from_millis(20 + self.below(200) as u64));
         let _ = running.child.kill();
         running.child.wait().unwrap();
-        // A gap that does not stop the run is reported only once.
         let err = wait_for_output(&running.err);
-        if ["the cluster deleted", "differs from its source", "no saved progress"].iter().any(|gap| err.contains(gap)) {
+        if PASSING_GAPS.iter().any(|gap| err.contains(gap)) {
             self.start_over();
         }
     }
