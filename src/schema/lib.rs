@@ -249,10 +249,16 @@ impl Schema {
     /// Returns the type of the values, in terms that all schema languages share.
     pub fn data_type(&self, message: &[u32]) -> DataType {
         match &self.0 {
-            Parsed::Avro(schema) => schema.data_type(),
+            Parsed::Avro(schema) => schema.data_type(false),
             Parsed::Protobuf(schema) => schema.data_type(message),
             Parsed::Json(schema) => schema.data_type(),
         }
+    }
+
+    /// Like [`Schema::data_type`], with the branches of Avro's unions.
+    #[doc(hidden)]
+    pub fn data_type_with_unions(&self, message: &[u32]) -> DataType {
+        if let Parsed::Avro(schema) = &self.0 { schema.data_type(true) } else { self.data_type(message) }
     }
 
     /// Returns the aliases and defaults of the top-level fields. Only Avro has them.

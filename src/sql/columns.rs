@@ -75,6 +75,10 @@ impl ColumnType {
     }
 
     fn of(data_type: &DataType) -> ColumnType {
+        if let Some(branches) = data_type.branches() {
+            let is_integer = branches.iter().all(|branch| matches!(branch.data_type, DataType::Int | DataType::Long));
+            return if is_integer { ColumnType::Integer } else { ColumnType::Any };
+        }
         match data_type {
             DataType::Boolean => ColumnType::Boolean,
             DataType::Int | DataType::Long => ColumnType::Integer,
@@ -83,12 +87,7 @@ impl ColumnType {
             DataType::String | DataType::Bytes | DataType::Date | DataType::Time => ColumnType::Text,
             DataType::Timestamp | DataType::LocalTimestamp => ColumnType::Timestamp,
             DataType::Array(_) | DataType::Map(..) | DataType::Record(_) => ColumnType::Json,
-            DataType::Union(branches)
-                if branches.iter().all(|(_, one)| matches!(one, DataType::Int | DataType::Long)) =>
-            {
-                ColumnType::Integer
-            }
-            DataType::Union(_) | DataType::Any => ColumnType::Any,
+            DataType::Any => ColumnType::Any,
         }
     }
 }

@@ -45,7 +45,11 @@ pub enum Format {
 
 impl Format {
     fn data_type(&self) -> Option<DataType> {
-        if let Format::Schema { schema, message, .. } = self { Some(schema.data_type(message)) } else { None }
+        if let Format::Schema { schema, message, .. } = self {
+            Some(schema.data_type_with_unions(message))
+        } else {
+            None
+        }
     }
 }
 
@@ -161,9 +165,9 @@ fn declared_schema(execution: &Execution, topic: &str, part: Part) -> Result<Opt
 /// Returns the fields of all records among `types`. The first type of a name wins.
 fn merge_fields(types: impl Iterator<Item = DataType>) -> Vec<Field> {
     let mut merged: Vec<Field> = Vec::new();
-    let branches = |data_type| match data_type {
-        DataType::Union(branches) => branches.into_iter().map(|(_, branch)| branch).collect(),
-        other => vec![other],
+    let branches = |data_type: DataType| match data_type.branches() {
+        Some(branches) => branches.iter().map(|branch| branch.data_type.clone()).collect(),
+        None => vec![data_type],
     };
     for data_type in types.flat_map(branches) {
         let DataType::Record(fields) = data_type else { continue };

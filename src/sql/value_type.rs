@@ -99,6 +99,9 @@ impl ValueType {
 
     /// Widens the type to the values of a schema.
     pub fn add_declared(&mut self, data_type: &DataType) {
+        if let Some(branches) = data_type.branches() {
+            return branches.iter().for_each(|branch| self.add_declared(&branch.data_type));
+        }
         let kind = match data_type {
             DataType::Boolean => Kind::Boolean,
             DataType::Int | DataType::Long | DataType::Float | DataType::Double => Kind::Number,
@@ -116,10 +119,6 @@ impl ValueType {
                     self.members.entry(field.name.clone()).or_default().add_declared(&field.data_type);
                 }
                 Kind::Json
-            }
-            DataType::Union(branches) => {
-                branches.iter().for_each(|(_, branch)| self.add_declared(branch));
-                Kind::Null
             }
         };
         self.kind = self.kind.or(kind);

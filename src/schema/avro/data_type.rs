@@ -7,8 +7,10 @@ use super::types::{Kind, TypeId};
 use crate::data_type::{DataType, Expansion, Field};
 
 impl Schema {
-    pub fn data_type(&self) -> DataType {
-        self.convert(self.root, &mut Expansion::default())
+    pub fn data_type(&self, keeps_unions: bool) -> DataType {
+        let mut expansion = Expansion::default();
+        expansion.keeps_unions = keeps_unions;
+        self.convert(self.root, &mut expansion)
     }
 
     fn convert(&self, id: TypeId, expansion: &mut Expansion) -> DataType {
@@ -38,11 +40,15 @@ impl Schema {
                 match present.collect::<Vec<_>>()[..] {
                     [] => DataType::Any,
                     [only] => self.convert(only, expansion),
+                    _ if !expansion.keeps_unions => DataType::Any,
                     ref several => {
                         expansion.add_fields(several.len());
-                        let named =
-                            |id: &TypeId| (self.types[*id].branch_name().to_owned(), self.convert(*id, expansion));
-                        DataType::Union(several.iter().map(named).collect())
+                        let branch = |id: &TypeId| Field {
+                            name: self.types[*id].branch_name().to_owned(),
+                            data_type: self.convert(*id, expansion),
+                            is_nullable: true,
+                        };
+                        DataType::union(several.iter().map(branch).collect())
                     }
                 }
             }

@@ -225,7 +225,7 @@ impl<'a> Contents<'a> {
     fn add_schema(&mut self, part: Part, info: SchemaInfo) {
         let execution = &self.table.execution;
         if let Some((schema, message)) = execution.engine.decoder.schema(&self.table.snapshot.topic, part, &info) {
-            execution.schemas.add(&schema.data_type(&message));
+            execution.schemas.add(&schema.data_type_with_unions(&message));
         }
         self.known_schemas.truncate(MAX_KNOWN_SCHEMAS - 1);
         self.known_schemas.insert(0, info);
