@@ -36,10 +36,11 @@ Examples:
   logbus copy '*' 'standby.*' --to-profile backup --state standby --create-topics --translate-offsets --follow
   logbus copy '*' '*' --to-profile backup --translate-offsets --follow --mirror-maker
 
-With --state or --group, run the same command again to resume an interrupted copy. Records that were sent
-after the last checkpoint are detected at the end of the destination topic and are not sent twice.
+With --state or --group, the same command resumes an interrupted copy, and
+sends no record twice.
 
-With a pattern, --state names a directory, and --limit and the rates apply to each topic.")]
+With a pattern, --state names a directory, and --limit and the rates apply to
+each topic.")]
 pub struct CopyArgs {
     /// Source topic, or a pattern such as 'prod.*'
     #[arg(value_name = "FROM")]
@@ -134,8 +135,7 @@ impl CopyArgs {
         let (route, resume) = (Route::Topic(self.to.clone()), self.common.resume().unwrap_or(Resume::No));
         let (job, mut options) = self.common.job(self.from.clone(), route, resume, self.verify)?;
         options.accepts_gaps = self.accept_gaps;
-        // A group loses the progress unnoticed, for example if the source topic is recreated.
-        options.expects_empty_destination = self.translate_offsets.is_some() && matches!(job.resume, Resume::Group(_));
+        options.must_be_exact = self.translate_offsets.is_some();
         let template = Job {
             partitioning: if self.by_key { Partitioning::ByKey } else { Partitioning::Keep },
             until: if self.follow { Until::Never } else { Until::End },

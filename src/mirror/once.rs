@@ -1,11 +1,9 @@
 //! Copies topics up to their current ends, one after another. With groups, this is the last copy before a cutover.
 
-use std::collections::BTreeMap;
+mod left_behind;
+
 use std::sync::atomic::AtomicBool;
 
-use logbus_client::{At, Isolation, Topics};
-use logbus_model::{format, plural};
-use logbus_ops::bounded::{Extents, Leaders};
 use logbus_ops::copy::{self, CopyProgress, Outcome, Translation};
 use logbus_ops::transfer::TransferError;
 
@@ -58,33 +56,10 @@ pub async fn copy_once(
     let is_whole = finished.failures.is_empty() && finished.outcomes.iter().all(|outcome| outcome.held_back.is_empty());
     if let Some(groups) = plan.groups.as_ref().filter(|_| is_whole && !is_dry_run) {
         let copies: Vec<_> = finished.outcomes.iter().map(|outcome| outcome.copied.clone()).collect();
-        finished.translation = Some(copy::translate_copied(&copies, groups).await?);
-        finished.left_behind = uncopied(plan, &finished.outcomes).await?;
+        let translation = copy::translate_copied(&copies, groups).await?;
+        finished.left_behind = left_behind::find(plan, &preflight.pairs, &copies, &translation).await?;
+        finished.translation = Some(translation);
         finished.left_behind.extend_from_slice(&preflight.losses);
     }
     Ok(finished)
-}
-
-/// Looks at the source again, and describes the offsets, partitions and topics that the copy has not reached.
-async fn uncopied(plan: &Plan, outcomes: &[Outcome]) -> Result<Vec<String>> {
-    let job = &plan.template;
-    let names: Vec<String> = plan.topics().await?.into_iter().map(|(from, _)| from).collect();
-    let metadata = job.source.metadata(Topics::Named(&names)).await?;
-    let partitions = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index)));
-    let partitions: Vec<At> =
-        partitions.filter(|at| job.partitions.as_ref().is_none_or(|p| p.contains(&at.1))).collect();
-    let extents = Extents::take(Leaders::All(&job.source), &partitions, Isolation::ReadUncommitted, Default::default());
-    let extents = extents.await?.require_all()?;
-    let copied: BTreeMap<&String, _> = outcomes.iter().map(|each| (&each.report.from, &each.report.next)).collect();
-    let mut offsets: BTreeMap<&String, i64> = BTreeMap::new();
-    for ((topic, index), extent) in extents.known() {
-        let next = copied.get(topic).and_then(|next| next.get(index)).copied().unwrap_or(extent.start);
-        if extent.end != next {
-            *offsets.entry(topic).or_default() += (extent.end - next).abs();
-        }
-    }
-    let describe = |(topic, count): (&String, i64)| {
-        format!("{topic} has {} that the copy lacks", plural(format::grouped(count), "offset"))
-    };
-    Ok(offsets.into_iter().map(describe).collect())
 }

@@ -44,6 +44,8 @@ struct Topic {
     searched: BTreeMap<i32, BTreeMap<i64, i64>>,
     /// Whether one of the two topics may have changed.
     must_revalidate: bool,
+    /// For each partition behind an open transaction: its offset, and since when, until that has been reported.
+    held_since: BTreeMap<i32, (i64, Option<i64>)>,
     lag: lag::Lag,
     wake: Rc<Notify>,
 }

@@ -19,7 +19,7 @@ use logbus_ops::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use logbus_ops::copy::{self, Filter, Partitioning, TopicPair};
 use logbus_ops::groups::translated::SourceOffsets;
 use logbus_ops::transfer::preflight::{self, SourceConfigs};
-use logbus_ops::transfer::{SchemaTransfer, TransferError};
+use logbus_ops::transfer::{Fingerprint, SchemaTransfer, TransferError};
 
 /// The result of a verification.
 #[derive(Debug, Default, Serialize)]
@@ -158,7 +158,19 @@ impl Verifier<'_> {
             Side { cluster: &job.destination, filter: &everything, schemas: None, with_time, with_keys },
         ];
         let may_expire = !with_keys || preflight::has_policy(&configs, "delete");
-        let is_trimmed = |extent: Extent| (extent.start > 0 && may_expire) || job.filter.since_ms.is_some();
+        let max_older = |extent: Extent| match job.filter.since_ms {
+            Some(_) => u64::MAX,
+            None => {
+                if may_expire {
+                    extent.start.unsigned_abs()
+                } else {
+                    0
+                }
+            }
+        };
+        let has_deleted = copy.known().any(|(_, extent)| extent.start > 0);
+        let unexpired =
+            if has_deleted { pair.unexpired_offsets(job).await?.unwrap_or_default() } else { BTreeMap::new() };
         let mut counts = TopicCounts { from: pair.from.clone(), to: pair.to.clone(), ..TopicCounts::default() };
         if is_by_key {
             self.compare_unordered(&mut counts, sides, [&source, &copy]).await?;
@@ -172,12 +184,15 @@ impl Verifier<'_> {
             let extent = |extents: &Extents, at: &At, count: usize| {
                 if (index as usize) < count { extents.of(at).ok() } else { Some(empty) }
             };
-            let (Some(one), Some(other)) =
+            let (Some(mut one), Some(other)) =
                 (extent(&source, &partitions[0], pair.partitions), extent(&copy, &partitions[1], count))
             else {
                 continue;
             };
-            let compared = self.compare_partition(sides, &partitions, [one, other], is_trimmed(one)).await?;
+            if let Some(first) = unexpired.get(&index).filter(|_| other.start > 0) {
+                one.start = one.start.max(*first).min(one.end);
+            }
+            let compared = self.compare_partition(sides, &partitions, [one, other], max_older(one)).await?;
             counts.source_records += compared.records[0];
             counts.destination_records += compared.records[1];
             counts.older_records += compared.older;
@@ -193,31 +208,36 @@ impl Verifier<'_> {
         Ok(())
     }
 
+    /// Compares a partition with its copy, which may start with up to `max_older` records that the source has deleted.
     async fn compare_partition(
         &mut self,
         sides: [Side<'_>; 2],
         partitions: &[At; 2],
         extents: [Extent; 2],
-        may_have_older: bool,
+        max_older: u64,
     ) -> Result<Comparison> {
         let open =
             || [0, 1].map(|side| Entries::new(sides[side], vec![(partitions[side].clone(), extents[side].readable())]));
-        let start =
-            Comparison::new([0, 1].map(|side| {
-                Remaining::new(self.offsets[side].of(partitions[side].clone()).map(|(_, each)| each.offset))
-            }));
+        let start = Comparison::new([0, 1].map(|side| {
+            Remaining::new(self.offsets[side].of(partitions[side].clone()).map(|(_, each)| each.offset).chain([0]))
+        }));
         let mut entries = open();
-        let mut compared = match (sides[0].with_keys, may_have_older) {
-            (true, _) => by_key(&mut entries, start.clone(), may_have_older).await?,
-            (false, false) => in_order(&mut entries, start.clone(), Some(0)).await?,
-            (false, true) => in_order(&mut entries, start.clone(), None).await?,
+        let mut compared = match sides[0].with_keys {
+            true => by_key(&mut entries, start.clone(), max_older > 0).await?,
+            false => in_order(&mut entries, start.clone(), max_older, |first, entry| first != Some(entry)).await?,
         };
         let surplus = compared.records[1].saturating_sub(compared.records[0]);
-        if !sides[0].with_keys && may_have_older && compared.difference().is_some() && surplus != compared.older {
-            // The source's first record may equal an older one, or be missing. Then the ends must line up.
+        if !sides[0].with_keys && compared.difference().is_some() && surplus != compared.older && surplus <= max_older {
+            // The source's first record may be missing, or equal older ones. Then the ends must line up. With timestamps,
+            // only its direct neighbors can equal it; anything else is a duplicate.
+            let mut has_passed_first = false;
+            let is_older = |first: Option<Fingerprint>, entry| {
+                has_passed_first |= first == Some(entry);
+                !has_passed_first || first == Some(entry) || !sides[0].with_time
+            };
             entries = open();
-            let aligned = in_order(&mut entries, start, Some(surplus)).await?;
-            if aligned.difference().is_none() || compared.older == compared.records[1] {
+            let aligned = in_order(&mut entries, start, surplus, is_older).await?;
+            if aligned.difference().is_none() || !compared.has_common_start {
                 compared = aligned;
             }
         }
@@ -234,11 +254,14 @@ impl Verifier<'_> {
 
     fn compare_groups(&mut self, [from, to]: &[At; 2], name: &str, [source, copy]: &[Remaining; 2]) {
         let copied: BTreeMap<_, _> = self.offsets[1].of(to.clone()).collect();
-        for (group, committed) in self.offsets[0].of(from.clone()) {
+        for (group, offsets) in &self.offsets[0].groups {
+            // Without an offset in the source, the group may start at the first record.
+            let Some(offset) = offsets.get(from).map(|each| each.offset).or(copied.get(group).map(|_| 0)) else {
+                continue;
+            };
             self.result.groups.insert(group.clone());
             let records = |count: u64| plural(format::grouped(count), "record");
-            let difference = match (source.from(committed.offset), copied.get(group).map(|each| copy.from(each.offset)))
-            {
+            let difference = match (source.from(offset), copied.get(group).map(|each| copy.from(each.offset))) {
                 (_, None) => format!("has no offset in the copy of {name}"),
                 (here, Some(there)) if there < here => {
                     format!("would skip {} in the copy of {name}", records(here - there))
@@ -278,16 +301,18 @@ impl Verifier<'_> {
     }
 }
 
-/// Compares records in order, after `older` records of the copy. With `None`, those are the ones before its first
-/// record that equals the source's first.
+/// Compares records in order. Up to `max_older` records of the copy come first, for as long as `is_older` says so of the
+/// source's first record and each of them.
 async fn in_order(
     [source, copy]: &mut [Entries<'_>; 2],
     mut comparison: Comparison,
-    older: Option<u64>,
+    max_older: u64,
+    mut is_older: impl FnMut(Option<Fingerprint>, Fingerprint) -> bool,
 ) -> Result<Comparison> {
     let mut pair = [source.next().await?, copy.next().await?];
     while let Some(entry) = pair[1]
-        && older.map_or(pair[0].is_none_or(|first| first.content != entry.content), |older| comparison.older < older)
+        && comparison.older < max_older
+        && is_older(pair[0].map(|first| first.content), entry.content)
     {
         comparison.add_older();
         pair[1] = copy.next().await?;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::config;
 use crate::error::{RegistryError, Result};
-use crate::types::{Definition, Reference, Registered, SchemaId, Setting, Verdict};
+use crate::types::{Definition, Guid, Reference, Registered, SchemaId, Setting, Verdict};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of direct and indirect references of a schema.
@@ -189,6 +189,18 @@ impl RegistryClient {
             Some(subjects) => Ok(subjects),
             None => self.get(path).await,
         }
+    }
+
+    /// Returns the ID of a schema in the default context, or else in another one.
+    #[doc(hidden)]
+    pub async fn id_of(&self, guid: Guid) -> Result<Option<i32>> {
+        #[derive(Deserialize)]
+        struct InContext {
+            context: String,
+            id: i32,
+        }
+        let ids: Vec<InContext> = optional(self.get(format!("/schemas/guids/{guid}/ids")).await)?.unwrap_or_default();
+        Ok(ids.iter().find(|each| each.context == ".").or(ids.first()).map(|each| each.id))
     }
 
     /// Returns the version under which a subject has this schema, if it does.

@@ -1,5 +1,6 @@
 //! The options that `copy` and `redrive` share, and the job that they describe.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::{display, note};
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Guard, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap,
 };
-use logbus_java_regex::JavaRegex;
+use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_machine::profiles::Profiles;
 use logbus_mirror::StateLock;
 use logbus_model::TimestampMs;
@@ -40,8 +41,8 @@ pub(super) struct Common {
     #[arg(long, value_name = "FORMAT", requires = "key", conflicts_with = "key_regex")]
     key_format: Option<logbus_records::Format>,
     /// Only records whose key matches
-    #[arg(long, value_name = "REGEX")]
-    key_regex: Option<JavaRegex>,
+    #[arg(long, value_name = "REGEX", value_parser = parse_regex)]
+    key_regex: Option<(String, JavaRegex)>,
     /// Only records with this header, and with this value if given; may be repeated
     #[arg(long = "header", value_name = "NAME[=VALUE]")]
     headers: Vec<String>,
@@ -103,6 +104,10 @@ impl Since {
     }
 }
 
+fn parse_regex(text: &str) -> Result<(String, JavaRegex), SyntaxError> {
+    Ok((text.to_owned(), text.parse()?))
+}
+
 /// Parses a time relative to now, as milliseconds since the Unix epoch.
 pub(crate) fn parse_time(text: &str) -> Result<i64, String> {
     display::parse_time(text, TimestampMs::now().0)
@@ -126,7 +131,7 @@ impl Common {
         };
         Filter {
             key: self.key.clone(),
-            key_regex: self.key_regex.clone(),
+            key_regex: self.key_regex.as_ref().map(|(_, regex)| regex.clone()),
             headers: self.headers.iter().map(header).collect(),
             since_ms: self.since.as_ref().map(|since| since.ms),
             before_ms: self.before,
@@ -178,6 +183,8 @@ impl Common {
     fn options(&self, job: &Job, destination: &Properties, is_read_only: bool) -> Result<Options, CliError> {
         let mut options = Options::default();
         options.on_warning = Some(|warning| note::warn(&[warning.to_owned()]));
+        let (regex, headers) = (self.key_regex.as_ref().map(|(text, _)| text), BTreeSet::from_iter(&self.headers));
+        options.filter = serde_json::json!([self.key, regex, headers, self.before]).to_string();
         options.since = self.since.as_ref().map(|since| since.text.clone());
         options.keeps_codec = self.compression.is_none() && destination.get("compression.type").is_none();
         let is_named = self.to_profile.is_some() || self.to_command_config.is_some();

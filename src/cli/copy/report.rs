@@ -102,8 +102,8 @@ pub(super) fn finish(
         exit = exit.or(translation_problems(translation));
     }
     if !finished.left_behind.is_empty() {
-        let hint = "that is expected in a rehearsal; before a cutover, stop the producers, heed the warnings above, and \
-                    run the command again";
+        let hint = "stop the source's producers, and run the command again; if the destination has lost records or a \
+                    group is ahead there, delete that topic or group there first";
         CliError::failed("a cutover now would leave records behind")
             .with_details(finished.left_behind)
             .with_hint(hint)
@@ -150,7 +150,8 @@ pub(super) fn problems(job: &Job, outcomes: &[Outcome], was_to_translate: bool) 
     }
     let gaps: Vec<String> = outcomes.iter().flat_map(|outcome| outcome.remarks.gaps.clone()).collect();
     if !gaps.is_empty() {
-        let hint = "later runs continue from here; --verify compares the two";
+        let hint =
+            "later runs continue from here; --verify compares the two, and deleting the copy makes it start over";
         CliError::failed("the copy differs from its source").with_details(gaps).with_hint(hint).print();
         exit = Exit::Partly;
     }

@@ -36,7 +36,7 @@ pub(super) fn run(plan: &Plan, output: &Output) -> Result<Exit, CliError> {
     }
     CliError::failed(format!("the copy has {}", plural(result.differences.len(), "difference")))
         .with_details(listed(&result.differences))
-        .with_hint("stop the source's producers and consumers, copy again with --translate-offsets, and repeat this")
+        .with_hint("if the copy only lags, stop the source's clients and resume it; otherwise delete the topic or group in the destination, and copy it again")
         .print();
     Ok(Exit::ConditionFails)
 }
@@ -53,7 +53,7 @@ fn verdict(plan: &Plan, result: &Verification) -> String {
     }
     let groups =
         if plan.groups.is_some() { plural(result.groups.len(), "group") } else { "groups not compared".to_owned() };
-    let schemas = if plan.options.schemas.is_some() { "schemas" } else { "schemas not compared" };
+    let schemas = if plan.options.schemas.is_some() { "their schemas" } else { "schemas not compared" };
     format!("\nthe copy is equal: {}, {groups}, {schemas}\n", plural(result.topics.len(), "topic"))
 }
 

@@ -50,7 +50,9 @@ pub fn report_problems(groups: &[GroupTranslation]) -> Exit {
     }
     CliError::failed(format!("cannot set the offsets of {}", plural(skipped.len(), "group")))
         .with_details(skipped)
-        .with_hint("stop the consumers in the destination cluster, then run the same command again")
+        .with_hint(
+            "remove each cause, such as consumers in the destination or a missing ACL, then run the same command again",
+        )
         .print();
     Exit::Partly
 }

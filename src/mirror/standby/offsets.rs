@@ -33,6 +33,8 @@ type Wanted<'a> = BTreeMap<String, BTreeMap<At, (Synced, &'a str)>>;
 struct Synced {
     source: i64,
     destination: i64,
+    /// Whether it points at the same record, and not just at none after it.
+    is_exact: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -50,8 +52,8 @@ fn decide(wanted: Synced, current: Option<i64>, last: Option<Synced>) -> Decisio
         (Some(current), _) if current == wanted.destination => Decision::Keep,
         (Some(current), Some(last)) if current != last.destination => Decision::LeaveAlone,
         (Some(current), _) if current < wanted.destination => Decision::Commit,
-        // The group was reset in the source.
-        (_, Some(last)) if wanted.source < last.source => Decision::Commit,
+        // The group was reset in the source, or the destination has lost records.
+        (_, Some(last)) if wanted.source < last.source || wanted.is_exact => Decision::Commit,
         // The offset map has become less exact since.
         (_, Some(_)) => Decision::Keep,
         (_, None) => Decision::LeaveAlone,
@@ -140,7 +142,7 @@ impl Syncer<'_> {
                 let done = translation.offsets.iter().map(|each| {
                     (
                         (each.topic.clone(), each.partition),
-                        Synced { source: each.source_offset, destination: each.offset },
+                        Synced { source: each.source_offset, destination: each.offset, is_exact: false },
                     )
                 });
                 self.synced.entry(translation.group).or_default().extend(done);
@@ -215,20 +217,25 @@ impl Syncer<'_> {
                     continue;
                 };
                 let (Ok(to), true) = (copied.destination(), copied.next.contains_key(index)) else { continue };
-                let new = match copied.look_up(*index, committed.offset) {
-                    Translated::Exact(new) => Some(new),
-                    Translated::Unknown { floor, .. } => {
-                        let searched =
-                            topic.searched.get(index).and_then(|all| all.range(..=committed.offset).next_back());
-                        if searched.is_none_or(|(old, _)| *old != committed.offset) {
-                            unmapped.entry(at.clone()).or_default().insert(committed.offset);
+                let found = copied.look_up(*index, committed.offset);
+                let (is_exact, new) = (
+                    matches!(found, Translated::Exact(_)),
+                    match found {
+                        Translated::Exact(new) => Some(new),
+                        Translated::Unknown { floor, .. } => {
+                            let searched =
+                                topic.searched.get(index).and_then(|all| all.range(..=committed.offset).next_back());
+                            if searched.is_none_or(|(old, _)| *old != committed.offset) {
+                                unmapped.entry(at.clone()).or_default().insert(committed.offset);
+                            }
+                            floor.max(searched.map(|(_, new)| *new))
                         }
-                        floor.max(searched.map(|(_, new)| *new))
-                    }
-                };
+                    },
+                );
                 match new {
                     Some(destination) => {
-                        let offset = (Synced { source: committed.offset, destination }, committed.metadata.as_str());
+                        let offset =
+                            (Synced { source: committed.offset, destination, is_exact }, committed.metadata.as_str());
                         wanted.entry(group.clone()).or_default().insert((to.to_owned(), *index), offset);
                     }
                     None => drop(pending.insert(group.clone(), format!("its record in {name} has not been found yet"))),
@@ -269,7 +276,7 @@ mod tests {
 
     #[test]
     fn an_offset_follows_the_source_unless_someone_else_has_committed_it() {
-        let at = |source, destination| Synced { source, destination };
+        let at = |source, destination| Synced { source, destination, is_exact: false };
         for (wanted, current, last, expected) in [
             (at(20, 10), None, Some(at(15, 5)), Decision::Commit),
             (at(20, 10), Some(10), None, Decision::Keep),
@@ -279,6 +286,7 @@ mod tests {
             (at(20, 10), Some(7), Some(at(15, 5)), Decision::LeaveAlone),
             (at(12, 2), Some(5), Some(at(15, 5)), Decision::Commit),
             (at(15, 2), Some(5), Some(at(15, 5)), Decision::Keep),
+            (Synced { is_exact: true, ..at(15, 2) }, Some(5), Some(at(15, 5)), Decision::Commit),
         ] {
             assert_eq!(decide(wanted, current, last), expected, "{wanted:?} {current:?} {last:?}");
         }

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use super::{Standby, Topic};
+use super::{Notice, Standby, Topic};
 use logbus_client::{At, ClientError, Isolation, OffsetAt};
 use logbus_model::{TimestampMs, format};
 use logbus_ops::bounded::{Omission, Outage};
 
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after which an open transaction is named. Most end within a second.
+const HELD_WARNING_MS: i64 = 10_000;
 /// Time after which a poll without a response counts as an outage.
 pub(super) const SILENCE: Duration = Duration::from_secs(3);
 
@@ -69,6 +71,15 @@ async fn poll(standby: &Standby, partitions: &[At]) -> Result<(), ClientError> {
     for ((name, index), stable) in source.list_offsets(latest(&moved), Isolation::ReadCommitted).await? {
         standby.topic(&name, |topic| {
             let (Ok(stable), Some(end)) = (stable, topic.ends.get_mut(&index)) else { return };
+            let high_watermark = found.get(&(name.clone(), index)).and_then(|end| end.ok()).map_or(0, |end| end.offset);
+            let held = topic.held_since.entry(index).or_insert((stable.offset, Some(now)));
+            if held.0 != stable.offset || high_watermark <= stable.offset {
+                topic.held_since.remove(&index);
+            } else if held.1.take_if(|since| now - *since > HELD_WARNING_MS).is_some() {
+                let omissions =
+                    Omission::held_back([(&(name.clone(), index), stable.offset..high_watermark)].into_iter());
+                omissions.iter().for_each(|omission| standby.notify(Notice::Warning(omission.to_string())));
+            }
             if stable.offset != *end {
                 topic.must_revalidate |= stable.offset < *end;
                 *end = stable.offset;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{sleep, sleep_until, timeout};
 
-use super::polls::publish_lag;
+use super::polls::{after_silence, publish_lag};
 use super::{Health, Notice, Standby};
 use crate::Result;
 use logbus_ops::OpsError;
@@ -123,7 +123,9 @@ impl Task<'_> {
         // During an outage of the destination, nothing more is read.
         self.copier.flush().await?;
         self.copier.pause_at(Instant::now() + ROUND);
-        let flow = self.copier.copy_to(&ends, &standby.stop, |_| {}).await?;
+        let stalled = Health::Waiting("a broker or a Schema Registry is slow to respond".to_owned());
+        let on_silence = || standby.report(&self.name, |status| status.health = stalled);
+        let flow = after_silence(self.copier.copy_to(&ends, &standby.stop, |_| {}), on_silence).await?;
         self.copier.flush().await?;
         self.copier.checkpoint_if_due().await?;
         Ok(flow)

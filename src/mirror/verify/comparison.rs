@@ -33,6 +33,8 @@ pub(super) struct Comparison {
     /// The records of the copy that are older than anything the source still has.
     pub(super) older: u64,
     pub(super) remaining: [Remaining; 2],
+    /// Whether the source's first record was found.
+    pub(super) has_common_start: bool,
     /// The offsets of the first records that differ, or that one side lacks.
     first_difference: Option<[Option<i64>; 2]>,
     /// The number of keys that the copy lacks, that have another value there, and that only it has.
@@ -49,6 +51,7 @@ impl Comparison {
         if pair[0].map(|entry| entry.content) != pair[1].map(|entry| entry.content) {
             self.first_difference.get_or_insert(pair.map(|entry| entry.map(|entry| entry.offset)));
         }
+        self.has_common_start |= self.first_difference.is_none();
         for (side, entry) in pair.iter().enumerate().filter_map(|(side, entry)| Some((side, (*entry)?))) {
             self.records[side] += 1;
             self.remaining[side].add(entry.offset);
@@ -96,9 +99,9 @@ impl Comparison {
                 format!("the copy has {} too many, from its offset {offset} on", count(copy - source, "record"))
             }
             Some([Some(one), Some(other)]) => format!(
-                "offset {one} differs from offset {other} of the copy, which has {} of {}",
-                format::grouped(copy),
-                count(source, "record")
+                "offset {one} differs from offset {other} of the copy, which has {} for the source's {}",
+                count(copy, "record"),
+                format::grouped(source)
             ),
             _ if self.keys == [0; 3] => return None,
             _ => format!("the copy lacks {lacking}, has another value for {changed}, and has {extra} too many"),
@@ -130,7 +133,7 @@ mod tests {
             ("a1 b1 c1", None),
             ("a1", Some("the copy lacks 2 records, from offset 1 on")),
             ("a1 b1 c1 c1", Some("the copy has 1 record too many, from its offset 3 on")),
-            ("a1 c1 b1", Some("offset 1 differs from offset 1 of the copy, which has 3 of 3 records")),
+            ("a1 c1 b1", Some("offset 1 differs from offset 1 of the copy, which has 3 records for the source's 3")),
         ] {
             let (sides, mut comparison) = ([entries("a1 b1 c1"), entries(copy)], Comparison::default());
             (0..4).for_each(|index| comparison.add(sides.each_ref().map(|side| side.get(index).copied())));

@@ -14,7 +14,7 @@ use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::cluster::Side;
 use crate::groups::translated::{PositionKind, SourceOffsets};
 use crate::topics::{self, DescribedTopic};
-use crate::transfer::preflight::SourceConfigs;
+use crate::transfer::preflight::{self, SourceConfigs};
 use crate::transfer::{Position, describe_truncations, find_truncations};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Isolation};
@@ -171,14 +171,13 @@ fn diverged(topic: &str, message: String) -> OpsError {
 
 /// Warns if the cleaner may have removed tombstones since the last run. A restore would bring their keys back.
 fn tombstone_warning(topic: &DescribedTopic, manifest: &Manifest) -> Option<String> {
-    topic.config("cleanup.policy").filter(|policy| policy.contains("compact"))?;
-    let retention: i64 = topic.config("delete.retention.ms")?.parse().ok()?;
     let last_run = manifest.runs.iter().rfind(|run| run.finished_ms.is_some()).or(manifest.runs.first())?;
-    (TimestampMs::now().0 - last_run.started_ms > retention).then(|| {
-        format!(
-            "the last backup is older than delete.retention.ms of {}, so a restore may bring back deleted keys; a \
+    preflight::may_have_removed_tombstones(&preflight::effective(topic), TimestampMs::now().0 - last_run.started_ms)
+        .then(|| {
+            format!(
+                "the last backup is older than delete.retention.ms of {}, so a restore may bring back deleted keys; a \
              backup in a new directory avoids that",
-            topic.name
-        )
-    })
+                topic.name
+            )
+        })
 }

@@ -24,14 +24,15 @@ use super::tail::Tail;
 use super::translate::Copied;
 use crate::OpsError;
 use crate::bounded::Omission;
-use crate::fetch::{self, Chunk};
+use crate::fetch::{self, Batch, Chunk};
 use crate::transfer::{OffsetMap, Position, SourceReader, TransferError, Writer};
 use logbus_client::{At, OffsetAt};
-use logbus_model::{format, plural};
+use logbus_model::{TimestampMs, format, plural};
 
 /// Interval at which the stop flag is checked while the copy waits.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-const CHANGE_HINT: &str = "run the command again to see how to continue";
+const CHANGE_HINT: &str =
+    "with --state or --group, the same command says how to continue; otherwise delete the copy first";
 
 type Result<T, E = TransferError> = std::result::Result<T, E>;
 
@@ -110,6 +111,8 @@ pub struct Copier {
     remarks: Remarks,
     /// Whether a record has been checked for a schema ID that nothing takes along.
     has_checked_framing: bool,
+    /// Whether a hole in the offsets may be a tombstone that the cleaner removed before it was copied.
+    may_miss_tombstones: bool,
     /// Earliest time at which the rate limits allow the next record.
     due: Instant,
     pause_at: Option<Instant>,
@@ -135,6 +138,7 @@ impl Copier {
             is_resumed: None,
             remarks: Remarks::default(),
             has_checked_framing: false,
+            may_miss_tombstones: false,
             due: Instant::now(),
             pause_at: None,
             saved_at: Instant::now(),
@@ -234,7 +238,11 @@ impl Copier {
             }
             self.end_recovery().await?;
         }
-        self.read_to(ends, ends, stop, &mut on_progress).await
+        let (started, flow) = (TimestampMs::now().0, self.read_to(ends, ends, stop, &mut on_progress).await?);
+        if flow == Flow::CaughtUp {
+            (self.state.caught_up_ms, self.may_miss_tombstones) = (Some(started), false);
+        }
+        Ok(flow)
     }
 
     /// Copies up to `ends`, and reports the progress towards `goal`.
@@ -283,6 +291,14 @@ impl Copier {
         let index = chunk.at.1;
         if chunk.was_deleted {
             self.note_deleted(index, chunk.offsets.end)?;
+        }
+        let records: i64 = chunk.batches.iter().map(Batch::record_count).sum();
+        if records < chunk.offsets.end - chunk.offsets.start && std::mem::take(&mut self.may_miss_tombstones) {
+            let fact = format!(
+                "the last copy of {} is older than its delete.retention.ms, so the copy may keep deleted keys",
+                self.job.from
+            );
+            if self.options.must_be_exact { self.note_gap(fact) } else { self.warn(fact) }
         }
         for batch in &chunk.batches {
             let partition = self.partition(index);

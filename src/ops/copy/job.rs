@@ -76,8 +76,10 @@ pub struct Options {
     pub keeps_codec: bool,
     /// Whether to continue, and report it, if either side has lost records.
     pub accepts_gaps: bool,
-    /// Whether records that the destination has before a first run count as a gap, and not just for a warning.
-    pub expects_empty_destination: bool,
+    /// A description of the filter, apart from its start time. Progress that one filter made does not count for another.
+    pub filter: String,
+    /// Whether the copy is meant for a cutover or a failover, so that a doubt about it counts as a gap.
+    pub must_be_exact: bool,
     /// The registries between which the schemas travel.
     pub schemas: Option<Arc<SchemaTransfer>>,
     /// Whether to warn about records that have schema IDs.
@@ -97,7 +99,8 @@ impl Default for Options {
             since: None,
             keeps_codec: true,
             accepts_gaps: false,
-            expects_empty_destination: false,
+            filter: String::new(),
+            must_be_exact: false,
             schemas: None,
             warns_about_schemas: false,
             on_warning: None,

@@ -89,6 +89,9 @@ pub async fn run_with(
         ends.extend(stable_ends(&Extents::take(leaders, &partitions, Isolation::ReadCommitted, Duration::ZERO).await?));
     };
     copier.finish().await?;
+    if flow == Flow::CaughtUp && !job.keeps_rest {
+        copier.confirm_source().await?;
+    }
     let wants_all = is_bounded && flow != Flow::LimitReached;
     let held_back = Omission::held_back(extents.held_back().filter(|_| wants_all));
     Ok(Outcome { held_back, ..Outcome::of(&mut copier, flow, started) })

@@ -70,6 +70,10 @@ pub(super) struct Checkpoint {
     pub(super) written: BTreeMap<i32, Position>,
     /// The new offsets of each partition. A group's offset metadata has no room for them.
     pub(super) maps: BTreeMap<i32, OffsetMap>,
+    /// A checksum of the filter, if it has excluded a record.
+    pub(super) filter: Option<u32>,
+    /// The time at which the copy last reached the end, in milliseconds since the Unix epoch.
+    pub(super) caught_up_ms: Option<i64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -97,6 +101,10 @@ struct StateFile {
     written: BTreeMap<i32, Position>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     offset_maps: BTreeMap<i32, OffsetMap>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    filter: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    caught_up_ms: Option<i64>,
 }
 
 /// The metadata that a group commits with the offset of a partition.
@@ -119,6 +127,10 @@ struct OffsetMetadata {
     read: Option<Position>,
     #[serde(skip_serializing_if = "Option::is_none")]
     written: Option<Position>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    filter: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    caught_up_ms: Option<i64>,
 }
 
 impl OffsetMetadata {
@@ -174,6 +186,8 @@ impl Checkpoint {
                 destination: self.destination.clone(),
                 read: self.read.get(&partition).copied(),
                 written: self.written.get(&partition).copied(),
+                filter: self.filter,
+                caught_up_ms: self.caught_up_ms,
             };
             while let Some(next) = ends.next_if(|next| note.has_space_for(next)) {
                 note.ends.push(next);
@@ -283,6 +297,8 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
                     state.written.extend(note.written.map(|written| (partition, written)));
                     state.id = if note.id.is_empty() { state.id } else { note.id };
                     state.since = note.since.or(state.since);
+                    (state.filter, state.caught_up_ms) =
+                        (note.filter.or(state.filter), note.caught_up_ms.max(state.caught_up_ms));
                     state.destination = match (state.destination, note.destination) {
                         // Only some partitions have started over, so no topic has the records of all.
                         (Some(one), Some(other)) if one != other => {
@@ -301,6 +317,11 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
     let cannot_resume = |reason: String| OpsError::Invalid(format!("cannot resume from {}: {reason}", path.display()));
     let text = match std::fs::read_to_string(path) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(e) if e.kind() == std::io::ErrorKind::IsADirectory => {
+            return Err(cannot_resume(format!(
+                "it is a directory, as a pattern needs; this topic's file in it is {from}.json"
+            )));
+        }
         read => read.map_err(|e| cannot_resume(e.to_string()))?,
     };
     let file: StateFile =
@@ -324,6 +345,8 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         read: file.read,
         written: file.written,
         maps: file.offset_maps,
+        filter: file.filter,
+        caught_up_ms: file.caught_up_ms,
     }))
 }
 
@@ -352,6 +375,8 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 read: state.read.clone(),
                 written: state.written.clone(),
                 offset_maps: state.maps.clone(),
+                filter: state.filter,
+                caught_up_ms: state.caught_up_ms,
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
             replace_file(path, text.as_bytes(), FileClass::Durable)
@@ -399,6 +424,8 @@ mod tests {
             read: BTreeMap::from([(0, Position { offset: 9, leader_epoch: 2 })]),
             written: BTreeMap::from([(0, Position::without_epoch(9))]),
             maps: BTreeMap::from([(0, OffsetMap::resumed(0, Some(3)))]),
+            filter: Some(1),
+            caught_up_ms: Some(2),
         };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {

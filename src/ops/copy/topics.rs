@@ -8,10 +8,11 @@ use crate::topic_patterns::{Rename, TopicSelection, rename_all};
 use crate::topics::{self, DescribedTopic, NewPartitions, NewTopic, log_size};
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
 use crate::{OpsError, Result, fetch};
-use logbus_client::{At, Cluster, Metadata, OffsetAt, Peeked, Topics};
+use logbus_client::{At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
 use logbus_model::{ErrorCode, TimestampMs, plural};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
+const AFTER_MAX: &str = "message.timestamp.after.max.ms";
 const HINTS: Hints<'_> = Hints {
     replication_factor: "create it with `logbus topics create --replication-factor N`, and run the copy again",
     config: "create it with `logbus topics create` and the configs that the destination accepts, and run the copy again",
@@ -176,7 +177,13 @@ async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<St
             let hint = "use a principal that has DescribeConfigs, or create the destination topic yourself";
             return Err(OpsError::blocked(format!("cannot read the configs of topic {}", pair.from), hint));
         };
-        let (configs, unknown) = TopicPair::wanted_configs(source, &defaults);
+        let (mut configs, unknown) = TopicPair::wanted_configs(source, &defaults);
+        // Kafka 4 limits future timestamps by default. Only a topic that has such records gets an override.
+        if let Some(limit) = preflight::limit(&defaults, AFTER_MAX).filter(|limit| *limit < i64::MAX / 2)
+            && !pair.offsets_from(job, TimestampMs::now().0 + limit).await?.is_empty()
+        {
+            configs.entry(AFTER_MAX.to_owned()).or_insert_with(|| i64::MAX.to_string());
+        }
         unknown.into_iter().for_each(|name| left_out.entry(name).or_default().push(pair.from.clone()));
         pair.destination_partitions = Some(pair.partitions);
         pair.destination_configs = defaults.clone().into_iter().chain(configs.clone()).collect();
@@ -207,6 +214,32 @@ impl TopicPair {
         let needed = job.partitions.iter().flatten().max().map_or(self.partitions, |highest| *highest as usize + 1);
         job.partitioning == Partitioning::Keep
             && self.destination_partitions.is_some_and(|count| count < needed.min(self.partitions))
+    }
+
+    /// Returns the first offset at or after a time, for the source partitions that have one.
+    async fn offsets_from(&self, job: &Job, ms: i64) -> Result<BTreeMap<i32, i64>> {
+        let wanted = partitions_of(&self.from, self.partitions).map(|at| (at, OffsetAt::Time(TimestampMs(ms.max(0)))));
+        let found = job.source.list_offsets(wanted.collect::<Vec<_>>(), Isolation::ReadUncommitted).await?;
+        // The copy itself reports a partition that cannot be read, so it may count as one that has everything.
+        let offset = |(at, found): (At, std::result::Result<FoundOffset, ErrorCode>)| {
+            Some((at.1, found.map_or(0, |found| found.offset))).filter(|(_, offset)| *offset >= 0)
+        };
+        Ok(found.into_iter().filter_map(offset).collect())
+    }
+
+    /// Returns the offset of each source partition from which its records are not due for deletion, or `None` if its
+    /// retention has no time limit. Two clusters delete expired records at different times.
+    ///
+    /// # Errors
+    /// Fails if the source does not respond.
+    pub async fn unexpired_offsets(&self, job: &Job) -> Result<Option<BTreeMap<i32, i64>>> {
+        let configs = self.configs.as_ref().map(SourceConfigs::effective).unwrap_or_default();
+        let limit = preflight::limit(&configs, "retention.ms").filter(|limit| *limit < i64::MAX);
+        let Some(limit) = limit.filter(|_| preflight::has_policy(&configs, "delete")) else { return Ok(None) };
+        let found = self.offsets_from(job, TimestampMs::now().0 - limit).await?;
+        Ok(Some(
+            (0..self.partitions as i32).map(|index| (index, found.get(&index).copied().unwrap_or(i64::MAX))).collect(),
+        ))
     }
 
     /// Returns the ways in which the destination treats the records worse than the source.

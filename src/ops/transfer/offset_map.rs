@@ -77,6 +77,15 @@ impl OffsetMap {
         }
     }
 
+    /// Forgets the records from this new offset on, which the destination has lost.
+    pub fn truncate_destination(&mut self, end: i64) {
+        let first_lost = self.runs.partition_point(|run| run.destination_end() <= end);
+        self.runs.truncate(first_lost + 1);
+        if let Some(run) = self.runs.get_mut(first_lost) {
+            (run.len, run.destination) = ((end - run.destination).max(0), run.destination.min(end));
+        }
+    }
+
     /// Drops entries until at most `limit` remain. Recent ones stay, because most groups are near the end.
     pub fn thin(&mut self, limit: usize) {
         while self.runs.len() > limit.max(4) {
@@ -123,6 +132,15 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_lost_record_is_followed_by_the_next_one_that_is_copied() {
+        let mut map = OffsetMap::resumed(0, Some(0));
+        [(0, 0, 10), (20, 10, 10)].into_iter().for_each(|(old, new, len)| map.push(old, new, len));
+        map.truncate_destination(4);
+        map.push(30, 4, 5);
+        assert_eq!([3, 8, 25, 31].map(|offset| map.translate(offset)), [3, 4, 4, 5].map(Translated::Exact));
     }
 
     #[test]

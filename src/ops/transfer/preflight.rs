@@ -85,13 +85,18 @@ pub fn replaces_timestamps(configs: &Configs) -> bool {
     configs.get(TIMESTAMP_TYPE).is_some_and(|kind| kind == "LogAppendTime")
 }
 
+/// Returns whether the cleaner may have removed tombstones that were written in the last `elapsed_ms`.
+pub(crate) fn may_have_removed_tombstones(configs: &Configs, elapsed_ms: i64) -> bool {
+    has_policy(configs, "compact") && limit(configs, "delete.retention.ms").is_some_and(|kept| elapsed_ms > kept)
+}
+
 /// Returns `max.message.bytes`, or Kafka's default.
 pub(crate) fn max_message_bytes(configs: &Configs) -> i64 {
     limit(configs, MAX_MESSAGE_BYTES).unwrap_or(DEFAULT_MAX_MESSAGE_BYTES)
 }
 
 /// Returns a limit, which is the largest number if there is none.
-fn limit(configs: &Configs, name: &str) -> Option<i64> {
+pub(crate) fn limit(configs: &Configs, name: &str) -> Option<i64> {
     configs.get(name)?.parse().ok().map(|value: i64| if value < 0 { i64::MAX } else { value })
 }
 

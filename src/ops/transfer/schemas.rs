@@ -5,6 +5,7 @@
 
 mod register;
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::OpsError;
 use crate::fetch::{Batch, batch_error};
 use logbus_client::At;
 use logbus_model::plural;
-use logbus_records::framing::{Frame, header_name};
+use logbus_records::framing::{Frame, header_name, prefix};
 use logbus_records::{Ownership, Part};
 use logbus_registry::backup::{Import, export};
 use logbus_registry::{RegistryClient, SchemaId};
@@ -30,6 +31,7 @@ const MAX_LISTED: usize = 20;
 const MAX_CACHED_IDS: usize = 100_000;
 /// Size of the magic byte and the ID.
 const PREFIX_LEN: usize = 5;
+const GUID_PREFIX_LEN: usize = 17;
 const PARTS: [Part; 2] = [Part::Key, Part::Value];
 
 /// What to do if the destination's registry uses an ID or a version for another schema.
@@ -62,6 +64,8 @@ struct State {
 }
 
 struct Known {
+    /// The ID in the source, also if records have the GUID.
+    id: i32,
     /// `None` if it cannot be parsed.
     schema: Option<Arc<Schema>>,
     subjects: Vec<String>,
@@ -187,36 +191,39 @@ impl SchemaTransfer {
     /// Fails on a conflict, if a registry does, or if the batch is corrupt.
     pub async fn admit(&self, at: &At, batch: &Batch) -> Result<Option<Batch>, TransferError> {
         let invalid = |source| batch_error(at, batch.header.base_offset.0, source);
-        let (mut state, mut scratch) = (self.state.lock().await, Vec::new());
+        let (mut scratch, mut changes) = (Vec::new(), Vec::new());
+        let has_frame = |record: &Record<'_>| PARTS.iter().any(|part| frame(record, *part).is_some());
+        // A topic without schemas must not wait while another one waits for a registry.
+        let mut records = batch.records(&mut scratch).map_err(invalid)?.enumerate().peekable();
+        while records.next_if(|(_, record)| record.as_ref().is_ok_and(|record| !has_frame(record))).is_some() {}
+        if records.peek().is_none() {
+            return Ok(None);
+        }
+        let mut state = self.state.lock().await;
         let mut schemas = state.schemas.remove(&at.0).filter(|all| all.len() < MAX_CACHED_IDS).unwrap_or_default();
-        // The index of a record and of its part, whether the ID is in a header, and the new ID.
-        let mut changes = Vec::new();
-        for (index, record) in batch.records(&mut scratch).map_err(invalid)?.enumerate() {
+        for (index, record) in records {
             let record = record.map_err(invalid)?;
             for (side, part) in PARTS.into_iter().enumerate() {
                 let Some((data, frame, is_in_header)) = frame(&record, part) else { continue };
                 let known = match schemas.entry((side, frame.id)) {
-                    std::collections::hash_map::Entry::Occupied(entry) => entry.into_mut(),
-                    std::collections::hash_map::Entry::Vacant(entry) => {
-                        entry.insert(self.look_up(&at.0, part, frame.id).await?)
-                    }
+                    Entry::Occupied(entry) => entry.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(self.look_up(&at.0, part, frame.id).await?),
                 };
-                let new_id = |state: &State| match frame.id {
-                    SchemaId::Id(id) => state.new_ids.get(&id).copied().filter(|new| *new != id),
-                    SchemaId::Guid(_) => None,
+                let Some(known) = known else { continue };
+                // A GUID depends on the version numbers of the references, which a new registration may change.
+                let new_id = |state: &State, id| {
+                    state.new_ids.get(&id).copied().filter(|new| self.rewrites_ids() && SchemaId::Id(*new) != frame.id)
                 };
-                let Some(known) = known.as_mut().filter(|known| !known.is_transferred || new_id(&state).is_some())
-                else {
-                    continue;
-                };
-                if !known.is_schema_of(data, &frame, is_in_header) {
+                let has_work = !known.is_transferred || new_id(&state, known.id).is_some();
+                if !has_work || !known.is_schema_of(data, &frame, is_in_header) {
                     continue;
                 }
                 if !known.is_transferred {
-                    self.transfer_schema(&mut state, &at.0, frame.id, &known.subjects).await?;
+                    self.transfer_schema(&mut state, &at.0, known).await?;
                     known.is_transferred = true;
                 }
-                changes.extend(new_id(&state).map(|id| Change { index, part, is_in_header, id }));
+                let old_len = if matches!(frame.id, SchemaId::Guid(_)) { GUID_PREFIX_LEN } else { PREFIX_LEN };
+                changes.extend(new_id(&state, known.id).map(|id| Change { index, part, is_in_header, old_len, id }));
             }
         }
         state.schemas.insert(at.0.clone(), schemas);
@@ -226,11 +233,11 @@ impl SchemaTransfer {
     async fn look_up(&self, topic: &str, part: Part, id: SchemaId) -> Result<Option<Known>, TransferError> {
         let subject = part.subject(topic);
         let Some(definition) = self.source.by_id(id, Some(&subject)).await? else { return Ok(None) };
-        let subjects = match id {
-            SchemaId::Id(id) => self.source.subjects_of(id, &subject).await?,
-            // A registry does not list the subjects of a GUID.
-            SchemaId::Guid(_) => self.subjects_of(Some(&[topic.to_owned()])).await?,
+        let id = match id {
+            SchemaId::Id(id) => id,
+            SchemaId::Guid(guid) => self.source.id_of(guid).await?.ok_or_else(|| without_subject(topic, id))?,
         };
+        let subjects = self.source.subjects_of(id, &subject).await?;
         let schema = match self.source.parse(&definition).await {
             Err(error) if error.is_unavailable() => return Err(error.into()),
             parsed => parsed.ok().map(Arc::new),
@@ -238,35 +245,22 @@ impl SchemaTransfer {
         let is_owner =
             |schema: &Arc<Schema>| matches!(Ownership::of(Some(&subjects), schema, topic, part), Ownership::Own);
         let is_own = subjects.contains(&subject) || schema.as_ref().is_some_and(is_owner);
-        Ok(Some(Known { schema, subjects, is_own, is_transferred: false }))
+        Ok(Some(Known { id, schema, subjects, is_own, is_transferred: false }))
     }
 
-    async fn transfer_schema(
-        &self,
-        state: &mut State,
-        topic: &str,
-        id: SchemaId,
-        subjects: &[String],
-    ) -> Result<(), TransferError> {
-        let is_there = match id {
-            SchemaId::Id(id) if state.new_ids.contains_key(&id) => true,
-            SchemaId::Id(id) => {
-                self.transfer(state, subjects.to_vec(), Some(id)).await?;
-                state.new_ids.contains_key(&id)
-            }
-            SchemaId::Guid(_) => {
-                self.transfer(state, subjects.to_vec(), None).await?;
-                self.is_dry_run || self.destination.by_id(id, None).await?.is_some()
-            }
-        };
-        if is_there {
-            return Ok(());
+    async fn transfer_schema(&self, state: &mut State, topic: &str, known: &Known) -> Result<(), TransferError> {
+        if !state.new_ids.contains_key(&known.id) {
+            self.transfer(state, known.subjects.clone(), Some(known.id)).await?;
         }
-        Err(TransferError::Ops(OpsError::blocked(
-            format!("cannot find the subject of schema {id}, which records of {topic} use"),
-            "move the schemas with `logbus schemas export` and `import`, and add --no-schemas",
-        )))
+        if state.new_ids.contains_key(&known.id) { Ok(()) } else { Err(without_subject(topic, SchemaId::Id(known.id))) }
     }
+}
+
+fn without_subject(topic: &str, id: SchemaId) -> TransferError {
+    TransferError::Ops(OpsError::blocked(
+        format!("cannot find the subject of schema {id}, which records of {topic} use"),
+        "move the schemas with `logbus schemas export` and `import`, and add --no-schemas",
+    ))
 }
 
 /// A new ID for a part of the record at an index of its batch.
@@ -274,6 +268,8 @@ struct Change {
     index: usize,
     part: Part,
     is_in_header: bool,
+    /// Size of the magic byte and the old ID.
+    old_len: usize,
     id: i32,
 }
 
@@ -285,7 +281,8 @@ fn rewritten(batch: &Batch, changes: &[Change], scratch: &mut Vec<u8>) -> Result
         let record = record?;
         let (mut key, mut value) = (record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec));
         let mut headers: Vec<_> = record.headers.map(|header| (header.key, header.value.map(<[u8]>::to_vec))).collect();
-        while let Some(Change { part, is_in_header, id, .. }) = changes.next_if(|change| change.index == index) {
+        while let Some(Change { part, is_in_header, old_len, id, .. }) = changes.next_if(|change| change.index == index)
+        {
             let framed = match (is_in_header, part) {
                 (true, _) => {
                     headers.iter_mut().rfind(|(name, _)| *name == header_name(*part)).and_then(|h| h.1.as_mut())
@@ -293,8 +290,8 @@ fn rewritten(batch: &Batch, changes: &[Change], scratch: &mut Vec<u8>) -> Result
                 (false, Part::Key) => key.as_mut(),
                 (false, Part::Value) => value.as_mut(),
             };
-            if let Some(bytes) = framed.and_then(|bytes| bytes.get_mut(1..PREFIX_LEN)) {
-                bytes.copy_from_slice(&id.to_be_bytes());
+            if let Some(bytes) = framed.filter(|bytes| bytes.len() >= *old_len) {
+                bytes.splice(..*old_len, prefix(*id, None));
             }
         }
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, value.as_deref())).collect();

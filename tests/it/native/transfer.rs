@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 
 use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
 use logbus::wire::compression::Codec;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -202,6 +203,10 @@ impl Running {
     #[track_caller]
     fn exit_code(&mut self) -> i32 {
         wait_for_exit(&mut self.child).and_then(|status| status.code()).unwrap_or_else(|| panic!("{}", self.err()))
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
     #[track_caller]

@@ -105,6 +105,9 @@ impl Copier {
             }
         }
         state.in_flight_limits.extend(in_flight_limits);
+        if self.counts.filtered > 0 && !self.job.keeps_rest {
+            state.filter = Some(self.filter_checksum());
+        }
         state.read.extend(self.read_positions());
         state.written.extend(&self.written);
         for (index, partition) in &self.partitions {
@@ -130,9 +133,7 @@ impl Copier {
             return Ok(());
         }
         let cluster = &self.job.destination;
-        let lost = |fact: String| {
-            OpsError::blocked(format!("{fact} during the copy"), "run the command again to see what is missing")
-        };
+        let lost = |fact: String| OpsError::blocked(format!("{fact} during the copy"), super::CHANGE_HINT);
         let ends = fetch::found_offsets(cluster, &changed, OffsetAt::Latest).await?;
         if !TopicIdentity::look_up(cluster, &identity.topic).await?.0.matches(&identity) {
             return Err(lost(format!("the destination topic {} was deleted and recreated", identity.topic)).into());

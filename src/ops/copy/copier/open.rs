@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::destinations::{new_writer, too_few_partitions};
+use super::destinations::{new_writer, readable_configs, too_few_partitions};
 use super::{CHANGE_HINT, Copier, Partition, Recovery, Result};
-use crate::bounded::{Extents, Leaders};
+use crate::bounded::{Extent, Extents, Leaders};
 use crate::copy::progress::{CompletedOffsets, OffsetTracker};
 use crate::copy::state::{self, Checkpoint, Since};
 use crate::copy::tail::Tail;
 use crate::copy::{Partitioning, Resume, Route};
+use crate::transfer::preflight::may_have_removed_tombstones;
 use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
 use crate::{OpsError, fetch};
-use logbus_client::{At, Cluster, Isolation, OffsetAt, StartAt, Topic, Topics};
+use logbus_client::{At, Cluster, ErrorKind, Isolation, OffsetAt, StartAt, Topic, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
 impl Copier {
@@ -44,6 +45,7 @@ impl Copier {
         };
         let is_resumed = saved.is_some();
         let mut state = saved.unwrap_or_default();
+        self.check_filter(&mut state)?;
         self.check_logs(&mut state).await?;
         (state.id, state.source_cluster) = (source.id.unwrap_or_default(), source.cluster);
         state.destination = destination.map(|(identity, _)| identity).or(state.destination);
@@ -52,6 +54,7 @@ impl Copier {
         }
         self.keep_start_time(&mut state);
         self.start_from(state, &extents).await?;
+        self.check_tombstones(&extents).await?;
         self.is_resumed.get_or_insert(is_resumed);
         if is_first_run {
             self.note_earlier_records();
@@ -63,14 +66,17 @@ impl Copier {
     /// offsets expire, and are deleted with their topic.
     fn note_earlier_records(&mut self) {
         let has_records = self.written.values().any(|end| end.offset > 0);
-        let Some(topic) = self.mirror_topic().filter(|_| has_records && !matches!(self.job.resume, Resume::No)) else {
-            return;
-        };
+        let is_asked = self.options.must_be_exact || !matches!(self.job.resume, Resume::No);
+        let Some(topic) = self.mirror_topic().filter(|_| has_records && is_asked) else { return };
         let fact = format!(
             "{topic} has been written to, but there is no saved progress, so all of {} is added",
             self.job.from
         );
-        if self.options.expects_empty_destination { self.note_gap(fact) } else { self.warn(fact) }
+        if self.options.must_be_exact && matches!(self.job.resume, Resume::Group(_)) {
+            self.note_gap(fact)
+        } else {
+            self.warn(fact)
+        }
     }
 
     /// Limits the copy to these offsets for good, so that recovery after a kill checks no later record.
@@ -83,10 +89,7 @@ impl Copier {
     /// # Errors
     /// Fails if one was deleted, recreated or truncated, or if the destination lacks a partition.
     pub async fn revalidate(&mut self) -> Result<()> {
-        let job = Arc::clone(&self.job);
-        let id = Some(self.state.id.clone()).filter(|id| !id.is_empty());
-        let source = TopicIdentity { cluster: self.state.source_cluster.clone(), topic: job.from.clone(), id };
-        let topic = unchanged(&job.source, &source, "source").await?;
+        let (job, topic) = (Arc::clone(&self.job), self.confirm_source().await?);
         let mut has_grown = false;
         if let Some(destination) = self.state.destination.clone().filter(|_| !job.keeps_rest) {
             let count = unchanged(&job.destination, &destination, "destination").await?.partitions.len();
@@ -94,8 +97,6 @@ impl Copier {
             let written = self.state.written.iter().map(|(index, end)| ((destination.topic.clone(), *index), *end));
             refuse_truncations("in the destination, ", &find_truncations(&job.destination, &written.collect()).await?)?;
         }
-        let read = self.read_positions().into_iter().map(|(index, position)| (self.at(index), position));
-        refuse_truncations("", &find_truncations(&job.source, &read.collect()).await?)?;
         let added: Vec<i32> = self.chosen(&topic).into_iter().filter(|p| !self.partitions.contains_key(p)).collect();
         if (added.is_empty() && !has_grown) || self.recovery.is_some() {
             return Ok(());
@@ -150,6 +151,57 @@ impl Copier {
         Ok(None)
     }
 
+    /// Checks that earlier runs have not passed over records that this one wants.
+    fn check_filter(&mut self, state: &mut Checkpoint) -> Result<()> {
+        if self.job.keeps_rest {
+            return Ok(());
+        }
+        if state.filter.is_some_and(|saved| saved != self.filter_checksum()) {
+            self.accept_gap(format!("an earlier run skipped records of {} with another filter", self.job.from))?;
+            state.filter = None;
+        }
+        let starts_earlier = |saved: &Since| {
+            self.options.since.as_ref() != Some(&saved.text) && self.job.filter.since_ms.is_none_or(|ms| ms < saved.ms)
+        };
+        if let Some(saved) = state.since.clone().filter(starts_earlier) {
+            self.accept_gap(format!("an earlier run copied {} only with --since {}", self.job.from, saved.text))?;
+            state.since = None;
+        }
+        Ok(())
+    }
+
+    pub(super) fn filter_checksum(&self) -> u32 {
+        crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, self.options.filter.as_bytes()) as u32
+    }
+
+    /// Notes whether the source's cleaner has had the time to remove tombstones that were never copied.
+    async fn check_tombstones(&mut self, extents: &Extents) -> Result<()> {
+        let is_behind =
+            |(at, extent): (&At, Extent)| self.state.done.get(&at.1).is_some_and(|done| done.next < extent.end);
+        let time = self.state.caught_up_ms.filter(|_| self.mirror_topic().is_some() && extents.known().any(is_behind));
+        self.may_miss_tombstones = match time {
+            Some(ms) => may_have_removed_tombstones(
+                &readable_configs(&self.job.source, &self.job.from).await?,
+                TimestampMs::now().0 - ms,
+            ),
+            None => false,
+        };
+        Ok(())
+    }
+
+    /// Checks that the source still has what was read.
+    ///
+    /// # Errors
+    /// Fails if it was deleted, recreated or truncated.
+    pub async fn confirm_source(&self) -> Result<Topic> {
+        let id = Some(self.state.id.clone()).filter(|id| !id.is_empty());
+        let source = TopicIdentity { cluster: self.state.source_cluster.clone(), topic: self.job.from.clone(), id };
+        let topic = unchanged(&self.job.source, &source, "source").await?;
+        let read = self.read_positions().into_iter().map(|(index, position)| (self.at(index), position));
+        refuse_truncations("", &find_truncations(&self.job.source, &read.collect()).await?)?;
+        Ok(topic)
+    }
+
     /// Checks that neither log was truncated below the checkpoint, and moves the checkpoint back if that is accepted.
     async fn check_logs(&mut self, state: &mut Checkpoint) -> Result<()> {
         let position = |(index, done): (&i32, &CompletedOffsets)| {
@@ -171,8 +223,8 @@ impl Copier {
             self.accept_gap(format!("in the destination, {}", describe_truncations(&truncations)))?;
         }
         for (at, end) in truncations {
-            state.written.remove(&at.1);
-            state.maps.remove(&at.1);
+            state.written.insert(at.1, Position::without_epoch(end));
+            state.maps.entry(at.1).and_modify(|map| map.truncate_destination(end));
             state.ends.entry(at).and_modify(|saved| *saved = end.min(*saved));
         }
         Ok(())
@@ -261,7 +313,14 @@ impl Copier {
         }
         starts.retain(|(topic, index), _| self.queue(topic, *index).is_some());
         let keeps_timestamps = |topic: &str| self.destinations.get(topic).is_none_or(|found| found.keeps_timestamps);
-        let tail = Tail::read(&self.job.destination, &starts, keeps_timestamps).await?;
+        let tail =
+            Tail::read(&self.job.destination, &starts, keeps_timestamps).await.map_err(|error| match error.kind() {
+                ErrorKind::Denied => OpsError::blocked(
+                    error.to_string(),
+                    "resuming after a kill needs Read on the destination, to find what was sent",
+                ),
+                _ => error,
+            })?;
         let topic = self.job.source.topic(&self.job.from, false).await?;
         let had_election = topic.partitions.iter().any(|now| {
             self.state.read.get(&now.index).map_or(now.leader_epoch > 0, |read| read.leader_epoch != now.leader_epoch)

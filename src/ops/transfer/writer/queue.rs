@@ -172,7 +172,7 @@ impl Queue {
         let (topic, partition) = &self.at;
         OpsError::blocked(
             format!("{topic}-{partition} has lost records that it acknowledged: it was truncated or recreated"),
-            "run the command again to see what is missing",
+            "for an exact copy, delete the topic in the destination, and run the command again",
         )
     }
 

@@ -64,3 +64,12 @@ fn batches_keep_their_codec_and_fit_the_destination() {
         assert!(destination.values(topic, 0) == values(0..20_000), "{topic}");
     }
 }
+
+#[test]
+fn a_new_topic_accepts_the_future_timestamps_of_its_source() {
+    let (source, destination) = sites([&["log.message.timestamp.after.max.ms=9223372036854775807"], &[]]);
+    source.done("topics create t");
+    source.client().produce("t", 0, batch_of(b"tomorrow", TimestampMs(TimestampMs::now().0 + 86_400_000)));
+    source.done("copy t t @TO --create-topics");
+    assert_eq!(destination.values("t", 0), ["tomorrow"]);
+}

@@ -1,8 +1,10 @@
 //! Saved progress counts only for the topics and logs that it was made with.
 
 use logbus::model::TimestampMs;
+use rustix::process::Signal;
 
 use super::{sites, values};
+use crate::support::harness::wait_until;
 use crate::support::test_client::batch_of;
 
 const COPY: &str = "copy t t @TO --create-topics --translate-offsets";
@@ -144,4 +146,75 @@ fn share_groups_keep_their_place_in_a_copy_and_a_restore() {
         described.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).find(|row| row.get(1) == Some(&topic))
     };
     assert_eq!(["t", "restored"].map(|topic| start(topic).map(|row| row[3])), [Some("20"); 2], "{described}");
+}
+
+#[test]
+fn progress_that_skipped_records_does_not_count_for_a_wider_filter() {
+    let (source, _destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.produce("t -k :", "a:1\nb:2\n");
+    for (to, filter, fault) in
+        [("u", "--key-regex a", "with another filter"), ("v", "--since 2100-01-01T00:00:00Z", "only with --since")]
+    {
+        let copy = format!("copy t {to} @TO --create-topics --group {to}");
+        (0..2).for_each(|_| drop(source.done(&format!("{copy} {filter}"))));
+        source.expect(1, &copy, fault);
+        source.expect(4, &format!("{copy} --accept-gaps"), fault);
+        source.done(&copy);
+    }
+}
+
+#[test]
+fn a_last_copy_fails_if_a_group_would_skip_records_or_the_destination_has_deleted_some() {
+    let (source, destination) = sites([&[], &[]]);
+    let (copy, verify) = (format!("{COPY} --state s"), "copy t t @TO --verify");
+    source.done("topics create t -p 2");
+    source.fill("t", 0..10);
+    source.produce("t -p 1", "unread\n");
+    source.commit("app", "t", 3);
+    source.done(&copy);
+    for (partition, skipped) in [(0, "7 records in the copy of t-0"), (1, "1 record in the copy of t-1")] {
+        destination.done(&format!("groups reset-offsets app --topic t:{partition} --to-latest --execute"));
+        source.expect(
+            4,
+            &copy,
+            &format!("group app is ahead in the destination, and would skip records of t-{partition}"),
+        );
+        source.expect(5, verify, &format!("group app would skip {skipped}"));
+        destination.done("groups delete app --yes");
+        source.done(&copy);
+    }
+    destination.done("topics trim t -p 0 --offset 2 --yes");
+    source.expect(4, &copy, "t-0 has deleted the copied records before offset 2");
+}
+
+#[test]
+fn a_copy_warns_if_the_cleaner_may_have_removed_tombstones_that_it_has_not_seen() {
+    let (source, _destination) = sites([&[], &[]]);
+    source.done("topics create t -c cleanup.policy=compact -c segment.ms=50 -c min.cleanable.dirty.ratio=0 -c delete.retention.ms=1");
+    source.produce("t -k :", "a:1\n");
+    source.done(&format!("{COPY} --state s"));
+    let mut written = 1;
+    assert!(wait_until(|| {
+        source.produce("t -k :", "b:1\n");
+        written += 1;
+        source.values("t", 0).len() < written
+    }));
+    source.expect(4, &format!("{COPY} --state s"), "may keep deleted keys");
+}
+
+#[test]
+fn a_copy_notices_a_truncation_of_records_that_it_has_already_fetched() {
+    let (mut source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..1);
+    let snapshot = source.snapshot("t");
+    source.fill("t", 1..20);
+    let mut copy = source.spawn("copy t t @TO --create-topics --rate 10");
+    copy.wait(|| destination.values("t", 0).len() > 1);
+    copy.signal(Signal::STOP);
+    source.lose_later_records("t", &snapshot);
+    copy.signal(Signal::CONT);
+    assert_eq!(copy.exit_code(), 1, "{}", copy.err());
+    copy.wait_for("t-0 was truncated to offset 1");
 }

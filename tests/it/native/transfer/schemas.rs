@@ -1,6 +1,7 @@
 //! Records mean the same in the destination.
 
 use super::{Site, sites};
+use crate::support::http::get;
 
 fn register(site: &Site, subject: &str, fields: &[&str]) {
     let fields: Vec<String> =
@@ -68,4 +69,19 @@ fn a_backup_keeps_the_schemas_of_the_records_that_it_keeps() {
     destination.done("backup restore b --execute --schema-registry @R");
     assert_eq!(decoded(&destination, "t"), ENTRY);
     source.expect(0, "backup verify b", "");
+}
+
+#[test]
+fn a_schema_of_another_subject_is_found_by_the_guid_in_a_header() {
+    for options in ["", " --rewrite-schema-ids"] {
+        let (source, destination) = sites([&[], &[]]);
+        register(&source, "other-value", &["debit", "credit"]);
+        let guid =
+            get(&source.broker, "/subjects/other-value/versions/1").json()["guid"].as_str().unwrap().replace('-', "");
+        source.done("topics create t");
+        let header = format!(r#"{{"name":"__value_schema_id","value_hex":"01{guid}"}}"#);
+        source.produce("t --input-format json", &format!(r#"{{"value_hex":"c80102","headers":[{header}]}}"#));
+        source.done(&format!("copy t t @TO --create-topics @SCHEMAS{options}"));
+        assert_eq!(decoded(&destination, "t"), ENTRY);
+    }
 }

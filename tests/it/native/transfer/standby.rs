@@ -1,5 +1,7 @@
 //! `copy --follow`.
 
+use rustix::process::Signal;
+
 use super::{Running, Transaction, sites, values};
 use crate::support::http::send_to;
 
@@ -106,14 +108,12 @@ fn a_topic_that_changes_under_a_standby_stops_alone_and_fails_the_run() {
     let mut standby = source.spawn(&format!("{STANDBY} --state s"));
     standby.wait_for("25 copied, caught up");
 
-    let signal =
-        |name: &str| std::process::Command::new("kill").args([name, &standby.child.id().to_string()]).status().unwrap();
-    signal("-STOP");
+    standby.signal(Signal::STOP);
     source.recreate("recreated", 1);
     destination.done("topics delete wiped --yes");
     source.lose_later_records("truncated", &snapshot);
     topics.iter().for_each(|topic| source.fill(topic, 100..120));
-    signal("-CONT");
+    standby.signal(Signal::CONT);
     standby.wait_for("recreated is not being copied");
     standby.wait_for("truncated-0 was truncated to offset 5");
     let whole = [values(0..5), values(100..120)].concat();

@@ -1,6 +1,9 @@
 //! `copy --verify`.
 
+use logbus::model::TimestampMs;
+
 use super::{Transaction, sites, values};
+use crate::support::test_client::batch_of;
 
 #[test]
 fn verification_names_each_kind_of_difference() {
@@ -47,4 +50,28 @@ fn compacted_topics_and_copies_by_key_are_compared_by_what_they_hold() {
     source.done("copy t wide @TO --by-key --verify");
     destination.produce("wide", "extra\n");
     source.expect(5, "copy t wide @TO --by-key --verify", "the 4 records of the copy are not the 3 of the source");
+}
+
+#[test]
+fn duplicates_are_not_taken_for_records_that_the_source_has_deleted() {
+    let (source, _destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..30);
+    source.done("topics trim t --offset 20 --yes");
+    source.done("copy t t @TO --create-topics --limit 3");
+    source.expect(0, "copy t t @TO --translate-offsets", "there is no saved progress");
+    source.expect(5, "copy t t @TO --verify", "offset 23 differs from offset 3 of the copy");
+}
+
+#[test]
+fn records_that_are_due_for_deletion_may_be_missing() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.client().produce("t", 0, batch_of(b"expired", TimestampMs(1)));
+    source.client().produce("t", 0, batch_of(b"current", TimestampMs::now()));
+    let copy = "copy t t @TO --create-topics --state s --translate-offsets";
+    source.done(copy);
+    destination.done("topics trim t --offset 1 --yes");
+    source.done(copy);
+    source.done("copy t t @TO --verify");
 }

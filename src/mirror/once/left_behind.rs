@@ -1,0 +1,113 @@
+//! Finds the reasons why consumers would miss records if they moved to the destination after a finished copy.
+
+use std::collections::BTreeMap;
+
+use logbus_client::{At, Isolation, Topics};
+use logbus_model::{format, plural};
+use logbus_ops::bounded::{Extents, Leaders};
+use logbus_ops::copy::{Copied, TopicPair, Translation};
+use logbus_ops::groups::translated::SourceOffsets;
+use logbus_ops::transfer::Translated;
+
+use crate::{Plan, Result};
+
+pub(super) async fn find(
+    plan: &Plan,
+    pairs: &[TopicPair],
+    copies: &[Copied],
+    translation: &Translation,
+) -> Result<Vec<String>> {
+    let mut partitions = Vec::new();
+    for copied in copies {
+        let to = copied.destination()?;
+        partitions.extend(copied.next.keys().map(|index| (to.to_owned(), *index)));
+    }
+    let leaders = Leaders::All(&plan.template.destination);
+    let destination =
+        Extents::take(leaders, &partitions, Isolation::ReadUncommitted, Default::default()).await?.require_all()?;
+    let mut reasons = uncopied(plan, copies).await?;
+    for copied in copies {
+        if let Some(pair) = pairs.iter().find(|pair| pair.from == copied.job.from) {
+            reasons.extend(deleted(pair, copied, &destination).await?);
+        }
+    }
+    reasons.extend(groups_ahead(plan, translation, &destination).await?);
+    Ok(reasons)
+}
+
+/// Looks at the source again, and describes the offsets, partitions and topics that the copy has not reached.
+async fn uncopied(plan: &Plan, copies: &[Copied]) -> Result<Vec<String>> {
+    let job = &plan.template;
+    let names: Vec<String> = plan.topics().await?.into_iter().map(|(from, _)| from).collect();
+    let metadata = job.source.metadata(Topics::Named(&names)).await?;
+    let partitions = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index)));
+    let partitions: Vec<At> =
+        partitions.filter(|at| job.partitions.as_ref().is_none_or(|p| p.contains(&at.1))).collect();
+    let extents = Extents::take(Leaders::All(&job.source), &partitions, Isolation::ReadUncommitted, Default::default());
+    let extents = extents.await?.require_all()?;
+    let copied: BTreeMap<&String, _> = copies.iter().map(|each| (&each.job.from, &each.next)).collect();
+    let mut offsets: BTreeMap<&String, i64> = BTreeMap::new();
+    for ((topic, index), extent) in extents.known() {
+        let next = copied.get(topic).and_then(|next| next.get(index)).copied().unwrap_or(extent.start);
+        if extent.end > next {
+            *offsets.entry(topic).or_default() += extent.end - next;
+        }
+    }
+    let describe = |(topic, count): (&String, i64)| {
+        format!("{topic} has {} that the copy lacks", plural(format::grouped(count), "offset"))
+    };
+    Ok(offsets.into_iter().map(describe).collect())
+}
+
+/// Describes the partitions of a copy that have deleted records which the source still keeps.
+async fn deleted(pair: &TopicPair, copied: &Copied, destination: &Extents) -> Result<Vec<String>> {
+    let start = |index: &i32| Some((*index, destination.of(&(pair.to.clone(), *index)).ok()?.start));
+    let trimmed: Vec<(i32, i64)> = copied.next.keys().filter_map(start).filter(|(_, start)| *start > 0).collect();
+    if trimmed.is_empty() {
+        return Ok(Vec::new());
+    }
+    let partitions: Vec<At> = trimmed.iter().map(|(index, _)| (pair.from.clone(), *index)).collect();
+    let source =
+        Extents::take(Leaders::All(&copied.job.source), &partitions, Isolation::ReadUncommitted, Default::default());
+    let (source, unexpired) =
+        (source.await?.require_all()?, pair.unexpired_offsets(&copied.job).await?.unwrap_or_default());
+    let mut reasons = Vec::new();
+    for ((_, extent), (index, start)) in source.known().zip(trimmed) {
+        let first = extent.start.max(unexpired.get(&index).copied().unwrap_or(0));
+        let is_deleted = match copied.look_up(index, first) {
+            Translated::Exact(new) => new < start,
+            Translated::Unknown { next: Some((_, new)), .. } if new < start => true,
+            Translated::Unknown { floor: Some(floor), .. } if floor >= start => false,
+            Translated::Unknown { .. } => first < extent.end && copied.search(index, &[first].into()).await?.is_empty(),
+        };
+        if is_deleted {
+            reasons.push(format!(
+                "in the destination, {}-{index} has deleted the copied records before offset {start}",
+                pair.to
+            ));
+        }
+    }
+    Ok(reasons)
+}
+
+/// Describes the groups that have consumed more in the destination than in the source.
+async fn groups_ahead(plan: &Plan, translation: &Translation, destination: &Extents) -> Result<Vec<String>> {
+    let is_translated = |name: &str| translation.groups.iter().any(|group| group.group == name);
+    let current = SourceOffsets::read(&plan.template.destination, &is_translated).await?;
+    let mut reasons = Vec::new();
+    for group in &translation.groups {
+        let wanted: BTreeMap<At, i64> =
+            group.offsets.iter().map(|each| ((each.topic.clone(), each.partition), each.offset)).collect();
+        // Without an offset in the source, the group may start at the first record.
+        let is_ahead =
+            |at: &At, offset: i64| destination.of(at).is_ok_and(|log| offset > *wanted.get(at).unwrap_or(&log.start));
+        let mut offsets = current.groups.get(&group.group).into_iter().flatten();
+        if let Some(((topic, index), _)) = offsets.find(|(at, committed)| is_ahead(at, committed.offset)) {
+            reasons.push(format!(
+                "group {} is ahead in the destination, and would skip records of {topic}-{index}",
+                group.group
+            ));
+        }
+    }
+    Ok(reasons)
+}
