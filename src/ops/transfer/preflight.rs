@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     const DEFAULTS: &str = "cleanup.policy=delete retention.ms=100 retention.bytes=-1 max.message.bytes=50 \
-                            message.timestamp.type=CreateTime delete.retention.ms=10 segment.ms=1";
+                            message.timestamp.type=CreateTime delete.retention.ms=10";
 
     fn configs(text: &str) -> Configs {
         let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
@@ -282,7 +282,7 @@ mod tests {
             let source =
                 SourceConfigs { overrides: configs("segment.ms=5 removed=1"), inherited: with_defaults(inherited) };
             let expected = (configs(&format!("{expected} segment.ms=5")), vec!["removed".to_owned()]);
-            assert_eq!(source.for_destination(&configs(DEFAULTS)), expected, "{inherited}");
+            assert_eq!(source.for_destination(&with_defaults("segment.ms=1")), expected, "{inherited}");
             assert_eq!(source.for_destination(&Configs::new()), (source.overrides.clone(), Vec::new()));
         }
     }
