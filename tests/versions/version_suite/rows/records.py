@@ -21,7 +21,9 @@ def produce(c: Check) -> None:
 def consume(c: Check) -> None:
     found = c.run("consume app-flights --from-beginning --until end -f '{partition} {key} {value}'").out.splitlines()
     c.equal(sorted(found), sorted(f"{flight.partition} {flight.key} {flight.value}" for flight in c.world.flights))
-    c.equal(c.run("consume app-payments --from-beginning --until end --read-committed").out, "paid\npaid\n")
+    committed = c.run("consume app-payments --from-beginning --until end --read-committed", warns=True)
+    c.equal(committed.out, "paid\npaid\n")
+    c.matches(committed.text, "an open transaction holds back 3 offsets")
 
 
 @row("consume", access=Access.WRITE)
