@@ -223,8 +223,12 @@ impl Decoder {
     /// Returns whether a topic's keys or values stay as they are, unless [`Decoder::may_be_framed`].
     #[doc(hidden)]
     pub fn decodes_only_frames(&self, topic: &str, part: Part) -> bool {
-        let has_format =
-            self.chosen[part as usize].is_some() || self.topic(topic).formats[part as usize] != Format::default();
+        self.is_unconfigured(part, self.topic(topic).formats[part as usize])
+    }
+
+    #[inline]
+    fn is_unconfigured(&self, part: Part, configured: Format) -> bool {
+        let has_format = self.chosen[part as usize].is_some() || configured != Format::default();
         !has_format && self.mask.is_empty() && self.files[part as usize].is_none()
     }
 
@@ -306,6 +310,10 @@ impl Decoder {
         tags.reset(is_masked);
         let topic = self.topic(source.topic);
         let configured = topic.formats[part as usize];
+        let has_id = guess::starts_like_frame(data) || source.confluent_id.is_some() || source.apicurio_id.is_some();
+        if !has_id && self.is_unconfigured(part, configured) {
+            return (Content { bytes: data, encoding: Encoding::Plain }, Fidelity::Complete);
+        }
         let mut reader = Reader { decoder: self, topic: &topic, json: buffer, tags };
         let outcome = match self.chosen[part as usize] {
             Some(chosen) if is_masked && chosen != configured => reader.read_chosen(chosen, configured, source),
