@@ -218,7 +218,7 @@ def cut_over(mirror: Mirror, applications: Applications) -> None:
     mirror.stop_standby(standby)
     started = time.monotonic()
     mirror.run(mirror.copy)
-    verdict = f"the copy is equal: {len(TOPICS)} topics, {len(applications.groups)} groups, schemas\n"
+    verdict = f"the copy is equal: {len(TOPICS)} topics, {len(applications.groups)} groups, their schemas\n"
     expect_in("verification", mirror.run([*mirror.common, "--verify"]), verdict)
     log(f"the last copy and --verify passed in {time.monotonic() - started:.1f} s")
 
