@@ -14,7 +14,7 @@ fn a_session_starts_with_a_password_and_ends_at_sign_out() {
     let setup = Setup::start(&broker.bootstrap(), ROLES);
     let console = setup.client(CONSOLE);
     let mut expected = json!({"is_signed_in": false, "user": null, "role": null, "can_read_records": false,
-        "can_sign_out": false, "methods": ["password"], "version": env!("CARGO_PKG_VERSION")});
+        "has_queries": true, "can_sign_out": false, "methods": ["password"], "version": env!("CARGO_PKG_VERSION")});
     assert_eq!(console.get("/api/session").json(), expected);
     assert!(setup.client("").get("/metrics").header("www-authenticate").starts_with("Basic"));
 

@@ -116,7 +116,7 @@ fn loopback_needs_no_setup_and_an_anonymous_role_limits_it() {
     let client = |daemon: &AdminDaemon| Client { authority: daemon.authority().to_owned(), headers: String::new() };
     let open = AdminDaemon::start(&["-b", &broker.bootstrap(), "--name", "prod"]);
     let expected = json!({"is_signed_in": true, "user": null, "role": "admin", "can_read_records": true,
-        "can_sign_out": false, "methods": [], "version": env!("CARGO_PKG_VERSION")});
+        "has_queries": true, "can_sign_out": false, "methods": [], "version": env!("CARGO_PKG_VERSION")});
     assert_eq!(open.get("/api/session").json(), expected);
     client(&open).wait_for_cluster();
     assert_eq!(client(&open).post("/v3/clusters/prod/topics", &json!({"topic_name": "a"})).status, 201);
