@@ -33,7 +33,7 @@ const MAX_ROUNDS: usize = 6;
 const PATIENCE: Duration = Duration::from_secs(3);
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What the loops and the task of a topic tell each other.
+/// The state that the loops share with the task of a topic.
 #[derive(Default)]
 struct Topic {
     /// The last stable offsets of the source.

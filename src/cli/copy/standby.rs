@@ -1,4 +1,4 @@
-//! Runs `logbus copy --follow`, and tells the operator how it is doing.
+//! Runs `logbus copy --follow`, and prints its progress.
 
 use std::convert::Infallible;
 use std::sync::Arc;

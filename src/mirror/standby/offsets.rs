@@ -104,7 +104,7 @@ impl Syncer<'_> {
         let (standby, job, now) = (self.standby, &self.standby.plan.template, TimestampMs::now().0);
         let source = SourceOffsets::read(&job.source, &|group| job.selects_group(self.patterns, group)).await?;
         let destination = SourceOffsets::read(&job.destination, &|group| source.groups.contains_key(group)).await?;
-        // Without a group's current offsets, it cannot be told whether someone else commits them.
+        // Without a group's current offsets, it is unknown whether someone else commits them.
         if let Some(failure) = destination.failures.first() {
             self.skip("", format!("cannot sync group offsets: in the destination, {failure}"));
             return Ok(());

@@ -59,13 +59,13 @@ pub(super) async fn run(standby: &Standby, job: Job) -> Result<Outcome> {
                 Some(if task.is_deleted() { standby.interval } else { RETRY_INTERVAL })
             }
             Err(error) => {
-                // Opening it again may mend the copy, and otherwise says best what is wrong.
-                let may_mend = task.close().await && failure.is_none();
-                if !may_mend {
+                // Opening it again may repair the copy, and otherwise gives the most precise error.
+                let may_recover = task.close().await && failure.is_none();
+                if !may_recover {
                     task.fail(&error);
                 }
                 failure = Some(error);
-                Some(if may_mend { Duration::ZERO } else { standby.interval })
+                Some(if may_recover { Duration::ZERO } else { standby.interval })
             }
         };
         if task.copier.is_flushed() || !task.is_open {
@@ -84,7 +84,7 @@ pub(super) async fn run(standby: &Standby, job: Job) -> Result<Outcome> {
         match timeout(GRACE, task.copier.finish()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) if !error.is_retriable() || flow != Flow::Stopped => failure = Some(error),
-            // The last checkpoint stands, and the next run finds the records behind it.
+            // The last checkpoint remains valid, and the next run finds the records behind it.
             _ => {}
         }
     }
@@ -150,7 +150,7 @@ impl Task<'_> {
     /// Gives up the copier's state, and returns whether it was open.
     async fn close(&mut self) -> bool {
         if self.is_open {
-            // If this fails too, the last checkpoint stands.
+            // If this fails too, the last checkpoint remains valid.
             let _ = timeout(GRACE, self.copier.finish()).await;
         }
         self.standby.topic(&self.name, |topic| {

@@ -30,7 +30,7 @@ pub struct TopicStatus {
     pub is_deleted: bool,
     /// The counts since the start.
     pub counts: Counts,
-    /// The offsets that the copy lacks, if the source has just told.
+    /// The offsets that the copy lacks, unless the last poll has failed.
     pub lag_records: Option<u64>,
     /// The time before which all records of the source have arrived, in milliseconds since the Unix epoch.
     pub complete_until_ms: Option<i64>,
@@ -45,7 +45,7 @@ pub struct GroupCounts {
     pub skipped: usize,
 }
 
-/// An event to tell the operator once.
+/// An event that is printed once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// A change that the standby has made.
