@@ -287,10 +287,10 @@ impl PollStatus {
     }
 
     /// Returns since when the whole cluster has been unreachable: the broker poll fails, and neither partitions nor
-    /// groups have been fetched since. Other parts do not count, because they succeed if they have no broker to query.
+    /// groups are still being fetched. Other parts do not count, because they succeed if they have no broker to query.
     pub fn unreachable_since(&self) -> Option<&Since> {
         let since = self.failing(Part::Brokers)?;
-        let has_succeeded = |part| self.last(part).is_some_and(|last| last >= since.at);
+        let has_succeeded = |part| self.failing(part).is_none() && self.last(part).is_some_and(|last| last >= since.at);
         (!has_succeeded(Part::Partitions) && !has_succeeded(Part::Groups)).then_some(since)
     }
 
@@ -345,5 +345,7 @@ mod tests {
         assert!(seen.unreachable_since().is_some());
         seen.note(&partitions(3_010));
         assert_eq!(seen.unreachable_since(), None, "one poll timed out, but others succeed");
+        seen.note(&PollResult { part: Part::Partitions, ..polled(4_010, Err("refused".into())) });
+        assert!(seen.unreachable_since().is_some(), "now they fail too");
     }
 }
