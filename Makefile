@@ -9,7 +9,7 @@ NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout
 export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-restart test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-alerts test-restart test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -39,7 +39,7 @@ lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory test-api lint
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-restart test-versions test-sql test-ktls parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
+test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-alerts test-restart test-versions test-sql test-ktls parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
 	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories
@@ -65,6 +65,7 @@ test-build:
 
 test-console: ## Drive every view and action of the web console in Chromium, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/console.test.js
+	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/alerts.test.js
 
 test-schemas: setup release ## Test the Schema Registry with real clients, under failover, and against Apache Avro
 	tests/schemas/setup
@@ -90,6 +91,9 @@ test-migration: setup release ## Migrate clusters from Apache Kafka and back, un
 test-mirror: setup release ## Cut over and fail over from Kafka 3.6 with logbus copy, and run its MirrorMaker 2 connectors
 	.cache/venv/bin/python tests/mirror/cutover.py --logbus $(RELEASE)
 	.cache/venv/bin/python tests/mirror/mirror_maker.py --logbus $(RELEASE)
+
+test-alerts: setup release ## Send the alerts of Apache Kafka and Connect to Alertmanager and a webhook
+	.cache/venv/bin/python tests/alerts/incidents.py --logbus $(RELEASE)
 
 test-restart: setup release ## Roll logbus, Kafka 3.6 and Kafka 4.4 under load (RESTART="--cluster logbus" for less)
 	.cache/venv/bin/python tests/restart/rolling_restart.py --logbus $(RELEASE) $(RESTART)

@@ -62,6 +62,6 @@ spec:
           emptyDir: {}
         - name: users
           secret: {secretName: logbus-admin-users}
-        # Use a PersistentVolumeClaim to keep the console's history when the pod is replaced.
+        # Use a PersistentVolumeClaim to keep the console's history and the state of alerts when the pod is replaced.
         - name: history
           emptyDir: {}

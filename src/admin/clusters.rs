@@ -1,5 +1,6 @@
 //! The clusters that the daemon manages, and the selection of one for a request.
 
+mod alerts;
 mod caller;
 mod connectors;
 mod evidence;
@@ -25,6 +26,7 @@ use crate::metrics::group_lag::LagCache;
 use crate::metrics::probe::Probe;
 use crate::{ApiResult, Daemon, Problem};
 use logbus_actions::partitions::ThrottleWatcher;
+use logbus_alerts::Alerter;
 use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClient, ConnectError};
 use logbus_http_client::parse_url;
@@ -53,6 +55,8 @@ pub struct ClusterConfig {
     pub polling: Polling,
     /// The file that keeps the history across restarts.
     pub history_file: Option<PathBuf>,
+    /// The alerts to send. They need [`Polling::Continuous`].
+    pub alerts: Option<logbus_alerts::Config>,
     /// The end-to-end latency probe, which writes to the cluster and is therefore optional.
     pub probe: Option<ProbeConfig>,
     /// Whether the daemon serves a Schema Registry that is stored in this cluster. Only one cluster can have it.
@@ -70,6 +74,7 @@ impl ClusterConfig {
             registry_options: String::new(),
             polling: Polling::OnDemand,
             history_file: None,
+            alerts: None,
             probe: None,
             serves_registry: false,
         }
@@ -119,6 +124,7 @@ pub(crate) struct ManagedCluster {
     pub(crate) own: Arc<CachedData>,
     callers: Callers,
     pub(crate) recorder: Arc<Recorder>,
+    pub(crate) alerter: Option<Arc<Alerter>>,
     /// The lag of the groups that the local broker coordinates.
     pub(crate) node_lag: LagCache,
     pub(crate) probe: Probe,
@@ -140,6 +146,7 @@ impl ManagedCluster {
             external_registry: RegistryClient::from_properties(None, &config.properties)
                 .map(|client| client.map(|client| client.with_timeout(REGISTRY_TIMEOUT)))
                 .map_err(Problem::from),
+            alerter: config.alerts.clone().map(Alerter::new),
             config,
             own,
             recorder,
@@ -156,17 +163,24 @@ impl ManagedCluster {
         self.own.monitor.start(self.config.polling);
         self.recorder.start();
         self.probe.start(&self.config);
+        if let Some(alerter) = &self.alerter {
+            alerter.start();
+            tokio::spawn(alerts::feed(Arc::clone(&self.own.monitor), Arc::clone(alerter)));
+        }
         if self.config.polling == Polling::Continuous {
             self.recorder.note("the admin daemon started".to_owned());
         }
     }
 
-    /// Stops the background work, ends all event streams and saves the history.
+    /// Stops the background work, ends all event streams and saves the history and the alerts.
     pub(crate) async fn stop(&self) {
         self.own.monitor.stop();
         self.callers.stop();
         self.probe.stop();
         self.recorder.finish().await;
+        if let Some(alerter) = &self.alerter {
+            alerter.stop().await;
+        }
     }
 
     /// Returns the cluster ID, once the cluster has reported it to any caller.

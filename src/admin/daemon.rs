@@ -48,10 +48,11 @@ pub struct DaemonConfig {
 }
 
 impl DaemonConfig {
-    /// Names the built-in registry in suggested commands, once the listener's URL is known.
-    pub fn suggest_own_registry(&mut self, listener_url: &str) {
+    /// Links alerts to the console and names the built-in registry in suggested commands, once the listener's URL is known.
+    pub fn set_listener_url(&mut self, listener_url: &str) {
         let url = format!("{}{}", self.public_url.origin().unwrap_or(listener_url), self.public_url.prefix());
         for cluster in &mut self.clusters {
+            cluster.alerts.iter_mut().for_each(|alerts| alerts.console_url.clone_from(&url));
             if cluster.serves_registry && cluster.registry_options.is_empty() {
                 cluster.suggest_registry(&url);
             }

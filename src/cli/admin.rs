@@ -1,6 +1,7 @@
 //! `logbus admin`: runs the admin daemon for any number of clusters in the foreground.
 
 mod access;
+mod alerts;
 mod clusters;
 mod config;
 mod queries;
@@ -16,6 +17,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::access::{AccessArgs, Exposure};
+use self::alerts::AlertArgs;
 use self::clusters::ClusterArgs;
 use self::config::{Config, TlsSection};
 use self::queries::QueryArgs;
@@ -39,7 +41,7 @@ pub struct Args {
     /// YAML file with clusters, authentication and roles; options override it
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Directory that keeps the history across restarts [default: ~/.local/state/logbus/admin]
+    /// Directory that keeps the history and the alerts across restarts [default: ~/.local/state/logbus/admin]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Exporters whose metric names /metrics also serves, or none [default: kafka_exporter,kminion]
@@ -76,6 +78,8 @@ pub struct Args {
     /// Append a JSON line for every change, denial and sign-in to this file [default: the log]
     #[arg(long, value_name = "FILE", help_heading = "Access")]
     audit_file: Option<PathBuf>,
+    #[command(flatten)]
+    alerts: AlertArgs,
     #[command(flatten)]
     queries: QueryArgs,
 }
@@ -122,6 +126,7 @@ impl Args {
         let authenticator = access::authenticator(access, &clusters, &exposure)?;
         let audit = self.audit_file.or(file.audit_file).map(audit_file).transpose()?;
         clusters::keep_history(&mut clusters, self.data_dir.or(file.data_dir))?;
+        self.alerts.apply(file.alerts, &mut clusters)?;
         let mut allowed_hosts = self.allowed_hosts.unwrap_or(file.allowed_hosts);
         allowed_hosts.extend(registry.as_ref().map(|listen| listen.host.clone()));
         let config = DaemonConfig {
@@ -206,7 +211,7 @@ async fn serve(listen: &Listen, registry: Option<Listen>, mut config: DaemonConf
         None => None,
     };
     let url = admin_url(listener.local_addr().map_err(bind_error)?, config.tls.is_some());
-    config.suggest_own_registry(&url);
+    config.set_listener_url(&url);
     let ready = format!("logbus admin ready: {url}{}", config.public_url.prefix());
     // Ignore write errors: the daemon must keep running even if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{ready}");

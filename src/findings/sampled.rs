@@ -8,7 +8,7 @@ use logbus_model::{SortRows as _, SuggestedCommand, format};
 use logbus_ops::health::{self, Check, CheckId, Facts, Limits, Unit};
 
 /// The checks that are a finding as a whole.
-pub(crate) const KINDS: [(CheckId, Kind); 9] = [
+pub const KINDS: [(CheckId, Kind); 9] = [
     (CheckId::Quorum, Kind::QuorumDegraded),
     (CheckId::Coordinators, Kind::CoordinatorUnavailable),
     (CheckId::Reassignments, Kind::Reassigning),

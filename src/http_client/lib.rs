@@ -2,6 +2,7 @@
 //! timeouts and a response size limit.
 
 mod server;
+mod webhook;
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 pub use reqwest::header::HeaderValue;
 pub use reqwest::{Method, StatusCode, Url};
 pub use server::{Server, authorization, basic_authorization, parse_url};
+pub use webhook::{Reply, Webhook};
 
 /// Maximum size of a response body.
 pub const MAX_RESPONSE_BYTES: usize = 32 << 20;

@@ -6,7 +6,7 @@ use logbus_client::security::Tls;
 use logbus_client::{ClientError, Properties};
 use logbus_model::base64_encode;
 use reqwest::header::HeaderValue;
-use reqwest::{Client, Url, redirect};
+use reqwest::{Client, ClientBuilder, Url, redirect};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -24,26 +24,31 @@ pub struct Server {
 impl Server {
     /// Creates a server without credentials. `tls` has Kafka's `ssl.*` configs.
     pub fn new(url: &Url, tls: &Properties) -> Result<Server, ClientError> {
-        let tls = if url.scheme() == "https" {
-            Tls::from_properties(tls)?.rustls_config()
-        } else {
-            trust_nothing().map_err(|error| ClientError::Security(format!("cannot set up TLS: {error}")))?
-        };
-        let http = Client::builder()
-            .tls_backend_preconfigured(tls)
-            .user_agent(concat!("logbus/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(CONNECT_TIMEOUT)
-            // Servers forward requests to their leader themselves. A redirect could carry secrets elsewhere.
-            .redirect(redirect::Policy::none())
-            // Servers are reached directly, as brokers are.
-            .no_proxy()
-            // The client may outlive the runtime that opened a connection, and a change must not fail on a stale one.
-            .pool_max_idle_per_host(0)
-            .build()
-            .map_err(|error| ClientError::Config(format!("cannot create an HTTP client: {error}")))?;
+        // Servers are reached directly, as brokers are.
+        let http = build(client_builder(url, tls)?.no_proxy())?;
         let url = url.as_str().trim_end_matches('/').to_owned();
         Ok(Server { url, http, authorization: None, credentials_withheld: false })
     }
+}
+
+pub(crate) fn client_builder(url: &Url, tls: &Properties) -> Result<ClientBuilder, ClientError> {
+    let tls = if url.scheme() == "https" {
+        Tls::from_properties(tls)?.rustls_config()
+    } else {
+        trust_nothing().map_err(|error| ClientError::Security(format!("cannot set up TLS: {error}")))?
+    };
+    Ok(Client::builder()
+        .tls_backend_preconfigured(tls)
+        .user_agent(concat!("logbus/", env!("CARGO_PKG_VERSION")))
+        .connect_timeout(CONNECT_TIMEOUT)
+        // Servers forward requests to their leader themselves. A redirect could carry secrets elsewhere.
+        .redirect(redirect::Policy::none())
+        // The client may outlive the runtime that opened a connection, and a change must not fail on a stale one.
+        .pool_max_idle_per_host(0))
+}
+
+pub(crate) fn build(builder: ClientBuilder) -> Result<Client, ClientError> {
+    builder.build().map_err(|error| ClientError::Config(format!("cannot create an HTTP client: {error}")))
 }
 
 /// Parses a base URL. The error does not quote it.

@@ -2,6 +2,7 @@
 
 mod access;
 mod actions;
+mod alerts;
 mod clusters;
 mod connect;
 mod console;

@@ -4,6 +4,7 @@
 //! in milliseconds since the epoch.
 
 mod actions;
+mod alerts;
 mod brokers;
 mod connectors;
 mod groups;
@@ -55,6 +56,7 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{name}/history", get(history::get_history))
         .route("/clusters/{name}/events", get(history::list_events))
         .merge(actions::router())
+        .merge(alerts::router())
         .merge(records::router())
 }
 

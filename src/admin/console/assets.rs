@@ -29,6 +29,7 @@ const FILES: &[(&str, &str)] = files!(
     "lib/query.js" "lib/sql.js"
     "ui/chart.js" "ui/dialog.js" "ui/forms.js" "ui/icons.js" "ui/json.js" "ui/parts.js" "ui/polled.js" "ui/search.js"
     "ui/shell.js" "ui/table.js" "ui/verdict.js"
+    "views/alerts.js"
     "views/brokers.js" "views/clusters.js" "views/configs.js" "views/connectors.js" "views/events.js" "views/groups.js"
     "views/overview.js" "views/partitions.js" "views/reassignments.js" "views/records.js" "views/schemas.js" "views/security.js"
     "views/sign-in.js" "views/topics.js" "views/transactions.js"

@@ -94,7 +94,7 @@ impl AdminState {
     #[doc(hidden)]
     #[must_use]
     pub fn with_url(mut self, url: &str) -> AdminState {
-        self.0.suggest_own_registry(url);
+        self.0.set_listener_url(url);
         self
     }
 

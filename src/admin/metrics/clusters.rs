@@ -4,6 +4,7 @@
 //! It copies nothing, and locks a snapshot only while it renders one chunk. A poll may therefore land between two
 //! chunks, and the scrape resumes by name, so that no series appears twice.
 
+mod alerts;
 mod checks;
 mod connect;
 mod groups;
@@ -93,6 +94,7 @@ pub(super) fn families(exporters: &[String], with_partitions: bool) -> Vec<&'sta
         (topics::FAMILIES, true),
         (groups::FAMILIES, true),
         (connect::FAMILIES, true),
+        (alerts::FAMILIES, true),
         (probe::FAMILIES, true),
         (topics::PARTITION_FAMILIES, with_partitions),
         (kafka_exporter::FAMILIES, is_enabled(exporters, KAFKA_EXPORTER)),

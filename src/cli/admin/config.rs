@@ -10,6 +10,7 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
+use super::alerts::AlertSection;
 use super::secret::Secret;
 use crate::error::CliError;
 use logbus_client::text_file::decoded;
@@ -34,6 +35,7 @@ pub(super) struct Config {
     pub(super) exporters: Option<Vec<String>>,
     pub(super) clusters: Vec<ClusterSection>,
     pub(super) access: AccessSection,
+    pub(super) alerts: AlertSection,
     pub(super) queries: QuerySection,
 }
 
@@ -160,6 +162,7 @@ impl Config {
     }
 
     fn resolve_paths(&mut self, directory: &Path) {
+        self.alerts.resolve_paths(directory);
         let mut paths = vec![&mut self.data_dir, &mut self.audit_file, &mut self.access.password_file];
         let mut secrets: Vec<&mut Secret> = Vec::new();
         if let Some(tls) = &mut self.tls {
@@ -194,8 +197,13 @@ impl Config {
 fn describe(text: &str, error: &serde_saphyr::Error) -> String {
     match error.without_snippet() {
         serde_saphyr::Error::NullIntoString { location } => format!("line {}: the value is missing", location.line()),
-        _ => describe_yaml_error(text, error),
+        _ => without_urls(&describe_yaml_error(text, error)),
     }
+}
+
+/// Hides the URLs in a message. The parser quotes a misplaced key or value, and a webhook's URL is a secret.
+fn without_urls(message: &str) -> String {
+    message.split(' ').map(|word| if word.contains("://") { "(a URL)" } else { word }).collect::<Vec<_>>().join(" ")
 }
 
 /// Deserializes a key that must not be ignored if its value is empty, because it turns on TLS or authentication.

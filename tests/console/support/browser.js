@@ -37,6 +37,7 @@ export const VIEWS = {
       acls: "/security/acls",
       users: "/security/users",
       quotas: "/security/quotas",
+      alerts: "/alerts",
       events: "/events",
     }).map(([name, path]) => [name, `#/c/production${path}`]),
   ),

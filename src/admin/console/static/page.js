@@ -7,6 +7,7 @@ import { empty, failure, skeleton } from "./ui/parts.js";
 import { openSearch } from "./ui/search.js";
 import { closeMenus, setTheme, shell } from "./ui/shell.js";
 import { fullVerdict, shortVerdict } from "./ui/verdict.js";
+import { alertsView } from "./views/alerts.js";
 import { brokersView, brokerView } from "./views/brokers.js";
 import { clustersView } from "./views/clusters.js";
 import { connectorsView, connectorView } from "./views/connectors.js";
@@ -40,6 +41,7 @@ const VIEWS = new Map([
   ["schemas", [schemasView, subjectView]],
   ["connectors", [connectorsView, connectorView]],
   ["security", [securityView, securityView]],
+  ["alerts", [alertsView]],
   ["events", [eventsView]],
 ]);
 

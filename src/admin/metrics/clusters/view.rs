@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::clusters::ManagedCluster;
 use crate::clusters::health::HealthReport;
 use crate::metrics::probe::Probe;
+use logbus_alerts::Alerter;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::partition::Trust;
 use logbus_watch::parts::Part;
@@ -28,19 +29,29 @@ pub(super) struct View<'a> {
     /// The latest health checks. There are none while the cluster is down, because they would predate the outage.
     pub(super) health: Option<Arc<HealthReport>>,
     pub(super) probe: &'a Probe,
+    pub(super) alerter: Option<&'a Alerter>,
     current: Vec<Part>,
 }
 
 impl<'a> View<'a> {
     pub(super) fn read<T>(managed: &ManagedCluster, read: impl FnOnce(&View<'_>) -> T) -> T {
         let health = managed.own.monitor.health.latest();
-        managed.own.monitor.read(|cluster| read(&View::new(cluster, health, &managed.probe)))
+        let alerter = managed.alerter.as_deref();
+        managed.own.monitor.read(|cluster| read(&View { alerter, ..View::new(cluster, health, &managed.probe) }))
     }
 
     pub(super) fn new(cluster: &'a ClusterSnapshot, health: Option<Arc<HealthReport>>, probe: &'a Probe) -> View<'a> {
         let is_up = is_up(cluster);
         let current = Part::ALL.into_iter().filter(|part| is_up && has_recent_response(cluster, *part)).collect();
-        View { cluster, trust: Trust::of(cluster), is_up, health: health.filter(|_| is_up), probe, current }
+        View {
+            cluster,
+            trust: Trust::of(cluster),
+            is_up,
+            health: health.filter(|_| is_up),
+            probe,
+            alerter: None,
+            current,
+        }
     }
 
     pub(super) fn is_current(&self, part: Part) -> bool {

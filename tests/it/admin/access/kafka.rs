@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::{CONSOLE, Client, HungBroker, Reply, Setup, basic, basic_with};
+use crate::admin::alerts::hook::Hook;
 use crate::security::secured_node::{ADMIN, ALICE, SecuredNode};
 use crate::support::harness::wait_until;
 use crate::support::mock_connect::MockConnect;
@@ -91,6 +92,29 @@ fn a_failed_connector_is_in_the_verdict_of_users_who_may_see_connectors() {
         let hidden = alice.get(path);
         assert!(hidden.status == 200 && !hidden.body.contains("payroll"), "{path}: {}", hidden.body);
     }
+}
+
+#[test]
+fn acls_decide_who_sees_and_mutes_alerts() {
+    let (node, connect, hook) = (SecuredNode::start(&[], &[]), MockConnect::start(), Hook::start());
+    connect.add_sink("payroll", &[]);
+    connect.fail_task("payroll");
+    let setup = Setup::with(&format!(
+        "clusters:\n{}      logbus.connect.url: {}\naccess: {{kafka: {{}}, default: {{role: admin}}}}\n\
+         alerts: {{delay: 0s, receivers: [{{name: hook, url: '{}'}}]}}",
+        cluster("prod", &format!("127.0.0.1:{}", node.sasl)),
+        connect.url(),
+        hook.url("/"),
+    ));
+    let [admin, alice] = [ADMIN, ALICE].map(|(name, password)| setup.client(CONSOLE).sign_in(name, password));
+    let path = "/api/clusters/prod/alerts";
+    assert!(wait_until(|| admin.get(path).body.contains("connector-failed:payroll")), "{}", admin.get(path).body);
+    assert_eq!(alice.get(path).status, 403);
+    assert_eq!(node.run_as(ADMIN, "acls add --allow User:alice --operation describe --cluster", "").code, 0);
+    assert!(wait_until(|| alice.get(path).status == 200));
+    assert!(!alice.get(path).body.contains("payroll"));
+    let mute = |client: &Client| client.post(&format!("{path}/mutes"), &json!({"duration": "1h"})).status;
+    assert_eq!([mute(&alice), mute(&admin)], [403, 201]);
 }
 
 #[test]

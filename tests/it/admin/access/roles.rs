@@ -33,6 +33,8 @@ fn operations(client: &Client) -> Vec<(String, String)> {
         }
     }
     all.extend(["preview", "run"].map(|step| ("POST".to_owned(), format!("/api/clusters/prod/actions/{step}"))));
+    let alerts = [("POST", "test"), ("POST", "mutes"), ("DELETE", "mutes/1")];
+    all.extend(alerts.map(|(method, path)| (method.to_owned(), format!("/api/clusters/prod/alerts/{path}"))));
     all
 }
 

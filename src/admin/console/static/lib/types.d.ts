@@ -200,6 +200,59 @@ export interface Members {
   }[];
 }
 
+export interface Alert {
+  id: string;
+  state: "pending" | "firing" | "unknown" | "resolving";
+  level: "fail" | "warn";
+  cause: string;
+  effects: string[];
+  next: string;
+  started_at: number;
+  is_muted: boolean;
+  receivers: string[];
+}
+
+export interface AlertDelivery {
+  receiver: string;
+  event: "firing" | "resolved" | "test";
+  cause: string | null;
+  state: "queued" | "delivered" | "failed";
+  created_at: number;
+  attempts: number;
+  error: string | null;
+}
+
+export interface AlertMute {
+  id: number;
+  findings: string | null;
+  starts_at: number;
+  ends_at: number;
+  reason: string;
+  user: string | null;
+}
+
+export interface AlertReceiver {
+  name: string;
+  type: "webhook" | "slack" | "teams" | "alertmanager";
+  severity: "fail" | "warn";
+  names: string[];
+  ignore: string[];
+  queued: number;
+  requested_at: number | null;
+  error: string | null;
+}
+
+export interface AlertReport {
+  now: number;
+  delay_ms: number;
+  alerts: Alert[];
+  left_out: number;
+  deliveries: AlertDelivery[];
+  mutes: AlertMute[];
+  receivers: AlertReceiver[];
+  state_error: string | null;
+}
+
 export interface ClusterEvent {
   at: number;
   text: string;

@@ -29,6 +29,7 @@ const SECTIONS = [
   ["schemas"],
   ["connectors", (status) => status.connectors_failed],
   ["security"],
+  ["alerts"],
   ["events"],
 ];
 

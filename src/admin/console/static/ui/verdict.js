@@ -17,7 +17,7 @@ const MAX_PROBLEMS = 4;
  */
 const count = ({ problems, missing }) => problems.length + (missing.length > 0 ? 1 : 0);
 
-/** @param {Problem} problem */
+/** @param {Pick<Problem, "cause" | "effects">} problem */
 export const sentence = ({ cause, effects }) => capitalized(cause) + (effects.length ? `: ${effects.join(", ")}` : "");
 
 /**

@@ -1,0 +1,280 @@
+//! Runs one cluster's state machine: loads and saves its file, and sends its messages with one task per receiver.
+//!
+//! A message is saved before it is sent, and the result afterwards. Only a kill between the two can repeat it.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, timeout};
+
+use crate::evidence::Evidence;
+use crate::format::{self, Origin};
+use crate::outbox::{Failure, Message};
+use crate::state::{Policy, State};
+use crate::tracker::Observation;
+use crate::{Format, Mute, Phase, Receiver, ReceiverRow, Report, report};
+use logbus_findings::Finding;
+use logbus_log::files::{FileClass, replace_file};
+use logbus_model::visible_line;
+use logbus_ops::health::Check;
+use logbus_watch::ClusterSnapshot;
+use logbus_watch::poller::now_ms;
+
+/// The pause of a sender that has nothing to send.
+const IDLE_PAUSE: Duration = Duration::from_millis(500);
+/// The interval at which open alerts are repeated to Alertmanager.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The alert configuration of one cluster.
+#[derive(Clone)]
+pub struct Config {
+    /// The cluster's name.
+    pub cluster: String,
+    /// The options that select the cluster in a command, such as ` -C prod`.
+    pub command_options: String,
+    /// The console's URL, without a final slash.
+    pub console_url: String,
+    /// How long a finding must last before it is sent.
+    pub delay: Duration,
+    /// The receivers whose routes cover the cluster.
+    pub receivers: Vec<Arc<Receiver>>,
+    /// The file that keeps the state across restarts.
+    pub state_file: Option<PathBuf>,
+}
+
+/// The alerts of one cluster.
+pub struct Alerter {
+    config: Config,
+    policy: Policy,
+    state: Mutex<State>,
+    /// The revision in the file. The lock keeps an older state from overwriting a newer one.
+    saved: tokio::sync::Mutex<u64>,
+    save_error: Mutex<Option<String>>,
+    stopped: watch::Sender<bool>,
+    senders: Mutex<JoinSet<()>>,
+}
+
+impl Alerter {
+    /// Creates the alerter with the saved state. It sends nothing before [`Alerter::start`].
+    pub fn new(config: Config) -> Arc<Alerter> {
+        let routes = config.receivers.iter().map(|receiver| (receiver.name.clone(), receiver.route.clone())).collect();
+        let policy = Policy { delay_ms: i64::try_from(config.delay.as_millis()).unwrap_or(i64::MAX), routes };
+        let mut state = config.state_file.as_deref().map(|path| load(path, &policy)).unwrap_or_default();
+        // The first save shows whether the file can be written, long before an alert depends on it.
+        state.revision += 1;
+        let (saved, save_error, stopped, senders) = Default::default();
+        Arc::new(Alerter { config, policy, state: Mutex::new(state), saved, save_error, stopped, senders })
+    }
+
+    /// Starts sending.
+    pub fn start(self: &Arc<Self>) {
+        let mut senders = self.senders.lock();
+        for receiver in &self.config.receivers {
+            senders.spawn(Arc::clone(self).send_until_stopped(Arc::clone(receiver)));
+        }
+    }
+
+    /// Waits for the requests in flight, so that their results are saved.
+    pub async fn stop(&self) {
+        self.stopped.send_replace(true);
+        let mut senders = std::mem::take(&mut *self.senders.lock());
+        while senders.join_next().await.is_some() {}
+        // The texts of open alerts change without a new revision.
+        self.state.lock().revision += 1;
+        self.save().await;
+    }
+
+    /// Applies the daemon's findings. `checks` is empty if the health checks have no recent result.
+    pub fn observe(&self, cluster: &ClusterSnapshot, findings: Vec<Finding>, checks: &[Check]) {
+        let evidence = Evidence::new(cluster, findings, checks);
+        let seen = Observation {
+            findings: &evidence.current,
+            proves_absent: &|id, severity| evidence.proves_absent(id, severity),
+            is_reachable: evidence.is_reachable(),
+        };
+        let forgotten = self.state.lock().observe(&seen, &self.policy, now_ms());
+        for id in forgotten {
+            let (id, cluster) = (id.to_string(), &self.config.cluster);
+            tracing::warn!("dropped the alert {} of {cluster}: its status was unknown for 7 days", visible_line(&id));
+        }
+    }
+
+    /// Returns the alerts, deliveries, mutes and receivers.
+    pub fn report(&self) -> Report {
+        let (receivers, state_error, now) = (self.receivers(), self.state_error(), now_ms());
+        let state = self.state.lock();
+        Report {
+            now,
+            delay_ms: self.policy.delay_ms,
+            alerts: report::alerts(&state, now),
+            left_out: state.tracker.left_out,
+            deliveries: report::deliveries(&state),
+            mutes: state.mutes.iter().filter(|mute| now < mute.ends_at).cloned().collect(),
+            receivers,
+            state_error,
+        }
+    }
+
+    /// Returns the receivers with their totals.
+    pub fn receivers(&self) -> Vec<ReceiverRow> {
+        let state = self.state.lock();
+        self.config.receivers.iter().map(|receiver| report::receiver(&state, receiver)).collect()
+    }
+
+    /// Counts the alerts in a phase.
+    pub fn count(&self, phase: Phase) -> usize {
+        report::phases(&self.state.lock()).filter(|(_, each)| *each == phase).count()
+    }
+
+    /// Returns the reason why a restart would lose the state, if there is one.
+    pub fn state_error(&self) -> Option<String> {
+        match self.config.state_file {
+            Some(_) => {
+                self.save_error.lock().as_ref().map(|error| format!("the state file cannot be written: {error}"))
+            }
+            None => Some("the daemon has no data directory; set --data-dir".to_owned()),
+        }
+    }
+
+    /// Adds a mute, and returns it with its ID.
+    ///
+    /// # Errors
+    /// Returns a message if the cluster has too many.
+    pub async fn mute(&self, mute: Mute) -> Result<Mute, String> {
+        let added = self.state.lock().add_mute(mute)?;
+        self.save().await;
+        Ok(added)
+    }
+
+    /// Ends a mute, and returns it if it existed.
+    pub async fn unmute(&self, id: u64) -> Option<Mute> {
+        let removed = self.state.lock().remove_mute(id);
+        self.save().await;
+        removed
+    }
+
+    /// Sends a test message once. Returns `None` if the cluster has no such receiver.
+    pub async fn test(&self, name: &str) -> Option<Result<(), String>> {
+        let receiver = self.config.receivers.iter().find(|receiver| receiver.name == name)?;
+        let result = self.send(receiver, &Message::Test).await;
+        self.state.lock().outbox.record_test(name, &result, now_ms());
+        Some(result.map_err(|failure| failure.text))
+    }
+
+    fn origin(&self) -> Origin<'_> {
+        let Config { cluster, console_url, command_options, .. } = &self.config;
+        Origin { cluster, console_url, command_options }
+    }
+
+    async fn send(&self, receiver: &Arc<Receiver>, message: &Message) -> Result<(), Failure> {
+        receiver.send(|format| format.body(message, &self.origin(), now_ms())).await
+    }
+
+    async fn send_until_stopped(self: Arc<Self>, receiver: Arc<Receiver>) {
+        let (mut stopped, mut repeat_at, mut last_error) = (self.stopped.subscribe(), Instant::now(), None);
+        while !*stopped.borrow() {
+            let due = self.state.lock().outbox.due(&receiver.name, now_ms()).cloned();
+            // This follows the lookup, so that it covers the message.
+            self.save().await;
+            let result = if let Some(message) = due {
+                Some(self.deliver(&receiver, &message).await)
+            } else if receiver.format == Format::Alertmanager && Instant::now() >= repeat_at {
+                repeat_at = Instant::now() + REPEAT_INTERVAL;
+                self.repeat(&receiver).await
+            } else {
+                None
+            };
+            let Some(result) = result else {
+                let _ = timeout(IDLE_PAUSE, stopped.changed()).await;
+                continue;
+            };
+            let (error, cluster, name) =
+                (result.err().map(|failure| failure.text), &self.config.cluster, &receiver.name);
+            match &error {
+                _ if error == last_error => {}
+                Some(error) => tracing::warn!("cannot send alerts of {cluster} to receiver {name}: {error}"),
+                None => tracing::info!("receiver {name} accepts alerts of {cluster} again"),
+            }
+            last_error = error;
+        }
+    }
+
+    async fn deliver(&self, receiver: &Arc<Receiver>, message: &Message) -> Result<(), Failure> {
+        let result = self.send(receiver, message).await;
+        let is_given_up = self.state.lock().complete(&receiver.name, &result, now_ms());
+        let id = message.notice().map(|notice| notice.problem.id.to_string()).unwrap_or_default();
+        let what = format!("{} {} of {}", message.status(), visible_line(&id), self.config.cluster);
+        match &result {
+            Ok(()) => tracing::info!("sent the alert {what} to receiver {}", receiver.name),
+            Err(failure) if is_given_up => {
+                tracing::error!("gave up sending the alert {what} to receiver {}: {}", receiver.name, failure.text);
+            }
+            Err(_) => {}
+        }
+        result
+    }
+
+    async fn repeat(&self, receiver: &Arc<Receiver>) -> Option<Result<(), Failure>> {
+        let now = now_ms();
+        let notices = self.state.lock().repetitions(&receiver.name, now);
+        if notices.is_empty() {
+            return None;
+        }
+        let alert = |notice| format::alertmanager(&Message::Alert(notice), &self.origin(), now);
+        let body: Value = notices.into_iter().map(alert).collect();
+        let result = receiver.send(|_| body).await;
+        self.state.lock().outbox.record_request(&receiver.name, &result, now_ms());
+        Some(result)
+    }
+
+    /// Writes the state if it has changed. After a failure, alerts are still sent, and the next call tries again.
+    async fn save(&self) {
+        let Some(path) = &self.config.state_file else { return };
+        let mut saved = self.saved.lock().await;
+        let (revision, content) = {
+            let state = self.state.lock();
+            if state.revision == *saved {
+                return;
+            }
+            (state.revision, state.encode())
+        };
+        let target = path.clone();
+        // Only the owner may read it, because it names groups and connectors.
+        let written = spawn_blocking(move || replace_file(&target, &content?, FileClass::Private)).await;
+        let error = written.unwrap_or_else(|error| Err(io::Error::other(error))).err().map(|error| error.to_string());
+        let before = std::mem::replace(&mut *self.save_error.lock(), error.clone());
+        match (before, error) {
+            (_, None) => *saved = revision,
+            (None, Some(error)) => {
+                tracing::warn!("cannot save the alerts to {}: {error}; a restart would repeat them", path.display());
+            }
+            (Some(_), Some(_)) => {}
+        }
+    }
+}
+
+fn load(path: &Path, policy: &Policy) -> State {
+    let decoded = match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return State::default(),
+        content => content.map_err(|error| error.to_string()).and_then(|content| State::decode(&content, policy)),
+    };
+    decoded.unwrap_or_else(|error| {
+        // Keep the file: a later version may have written it.
+        let kept = path.with_added_extension("unreadable");
+        let outcome = match fs::rename(path, &kept) {
+            Ok(()) => format!("it was renamed to {}", kept.display()),
+            Err(error) => format!("it cannot be renamed either: {error}"),
+        };
+        tracing::warn!(
+            "cannot read the alerts in {}: {error}; {outcome}; open alerts are sent again, and mutes are lost",
+            path.display()
+        );
+        State::default()
+    })
+}

@@ -1,0 +1,355 @@
+//! Decides what a snapshot proves. A finding may be the last known state, and a missing one may only be unknown.
+
+use std::collections::BTreeSet;
+
+use crate::cause::family;
+use logbus_connect::State as ConnectorState;
+use logbus_findings::{CheckId, Evidence as Measured, Finding, FindingId, Impact, Kind, Severity, Subject, sampled};
+use logbus_model::{OFFSETS_TOPIC, partition_for_coordinator};
+use logbus_ops::health::{Check, Level};
+use logbus_watch::ClusterSnapshot;
+use logbus_watch::findings::unavailable_offsets_partitions;
+use logbus_watch::partition::{State, Trust};
+use logbus_watch::parts::Part;
+use logbus_watch::samples::{BrokerSample, BrokerStatus, GroupSample};
+
+/// The daemon's knowledge of a cluster at one time.
+pub(crate) struct Evidence<'a> {
+    cluster: &'a ClusterSnapshot,
+    /// The latest health checks. Empty if they have failed or are too old.
+    checks: &'a [Check],
+    trust: Trust,
+    /// The findings that current data shows, and that are not effects of an outage.
+    pub(crate) current: Vec<Finding>,
+    /// The other findings. They neither start nor end an alert.
+    withheld: BTreeSet<(Kind, Subject)>,
+    /// The effects of all findings on partitions.
+    impacts: Vec<(Subject, Impact)>,
+}
+
+impl<'a> Evidence<'a> {
+    pub(crate) fn new(cluster: &'a ClusterSnapshot, findings: Vec<Finding>, checks: &'a [Check]) -> Evidence<'a> {
+        let impacts = findings.iter().filter_map(|found| Some((found.id.subject.clone(), impact(found)?))).collect();
+        let (trust, current, withheld) = (Trust::of(cluster), Vec::new(), BTreeSet::new());
+        let mut evidence = Evidence { cluster, checks, trust, current, withheld, impacts };
+        let unavailable =
+            if evidence.has_unavailable_partitions() { evidence.unavailable() } else { Unavailable::default() };
+        for finding in findings {
+            if evidence.is_current(&finding, &unavailable) {
+                evidence.current.push(finding);
+            } else {
+                evidence.withheld.insert((family(finding.id.kind), finding.id.subject));
+            }
+        }
+        evidence
+    }
+
+    /// Returns whether the cluster responds to polls.
+    pub(crate) fn is_reachable(&self) -> bool {
+        self.has(Part::Brokers)
+    }
+
+    fn has(&self, part: Part) -> bool {
+        self.cluster.is_fresh(part) && self.cluster.seen.failing(part).is_none()
+    }
+
+    fn is_current(&self, finding: &Finding, unavailable: &Unavailable<'_>) -> bool {
+        if self.cluster.seen.unreachable_since().is_some() {
+            return finding.id.kind == Kind::ClusterUnreachable;
+        }
+        let has_controller = self.cluster.snapshot.leaderless.is_none();
+        match (finding.id.kind, &finding.id.subject) {
+            // A broker seems to have no replicas until the partitions are known.
+            (Kind::BrokerDown, _) if finding.severity == Severity::Warn => self.trust.is_vouched,
+            (Kind::BrokerDown | Kind::NoController, _) => self.has(Part::Brokers),
+            (Kind::LogDirOffline | Kind::DiskFull | Kind::DiskFilling, _) => self.has(Part::Sizes),
+            (Kind::ReplicasLagging | Kind::PartitionsOffline | Kind::UnderMinIsr, _) => self.trust.is_vouched,
+            (Kind::CoordinatorUnavailable | Kind::QuorumDegraded, _) if !has_controller => false,
+            (_, Subject::Group(id)) => {
+                let is_blocked = self.group(id).is_some_and(|group| unavailable.blocks(group));
+                self.has(Part::Groups) && has_controller && !is_blocked
+            }
+            (_, Subject::Connector(_)) => self.cluster.connectors_missing().is_none(),
+            _ => true,
+        }
+    }
+
+    /// Returns whether current data shows that a problem of this severity does not exist. The caller has not found it
+    /// among the current findings.
+    pub(crate) fn proves_absent(&self, id: &FindingId, severity: Severity) -> bool {
+        if !self.is_reachable() || self.withheld.contains(&(family(id.kind), id.subject.clone())) {
+            return false;
+        }
+        match (id.kind, &id.subject) {
+            (Kind::ClusterUnreachable | Kind::NoController, _) => true,
+            (kind, Subject::Broker(broker)) => self.trust.is_vouched && self.clears_broker(kind, *broker),
+            // Another finding may have taken over the partitions.
+            (Kind::PartitionsOffline, _) => self.trust.is_vouched && self.impacts.iter().all(|(_, i)| i.offline == 0),
+            (Kind::UnderMinIsr, _) => {
+                self.trust.is_vouched && self.has(Part::Settings) && !self.has_unavailable_partitions()
+            }
+            (kind, Subject::Group(group)) => self.trust.is_vouched && self.clears_group(kind, group),
+            (_, Subject::Connector(name)) => self.clears_connector(name),
+            (_, Subject::Partition(..) | Subject::Transaction(_)) => {
+                self.was_measured(CheckId::HeldBack) && self.checks_reached_every_node()
+            }
+            (kind, Subject::Cluster) => self.clears_check(kind, severity),
+        }
+    }
+
+    fn clears_broker(&self, kind: Kind, id: i32) -> bool {
+        let Some(broker) = self.cluster.snapshot.brokers.iter().find(|broker| broker.id == id) else {
+            // The broker was removed, unless ACLs hide the replicas that name it.
+            return self.sees_everything();
+        };
+        let BrokerSample { standing, log_bytes, disk_total, .. } = broker;
+        let is_up = *standing == BrokerStatus::Serves;
+        let has_sizes = is_up && self.has(Part::Sizes) && log_bytes.is_some();
+        match kind {
+            // It is running, or it is stopped and has no replicas left.
+            Kind::BrokerDown => true,
+            Kind::LogDirOffline => has_sizes,
+            // Only the checks see a single full disk among several.
+            Kind::DiskFull => has_sizes && disk_total.is_some() && self.was_measured(CheckId::Disk),
+            Kind::DiskFilling => has_sizes && disk_total.is_some(),
+            _ => self.impacts.iter().all(|(subject, impact)| *subject != Subject::Broker(id) || impact.replicas == 0),
+        }
+    }
+
+    fn clears_group(&self, kind: Kind, id: &str) -> bool {
+        if !self.has(Part::Groups) {
+            return false;
+        }
+        let Some(group) = self.group(id).filter(|group| group.untold.is_some() || !group.offsets.is_empty()) else {
+            // The group or its offsets were deleted, unless they could not be listed.
+            let is_complete = self.cluster.seen.gaps_of(Part::Groups).is_empty();
+            return is_complete && self.sees_everything() && unavailable_offsets_partitions(self.cluster) == 0;
+        };
+        let level = self.cluster.group_verdict(group).condition.level();
+        match kind {
+            Kind::HighLag => level == Level::Ok && self.was_measured(CheckId::Lag),
+            // A longer retention ends this while the group stays stalled.
+            Kind::UnreadExpiring => {
+                let has_lags = group.offsets.iter().all(|offset| offset.lag.is_some());
+                level != Level::Unknown && has_lags && self.has(Part::Waiting) && self.has(Part::Sizes)
+            }
+            _ => level == Level::Ok,
+        }
+    }
+
+    fn clears_connector(&self, name: &str) -> bool {
+        let Some(connect) = self.cluster.connectors() else { return false };
+        // A restart alone is not a recovery.
+        let is_restarting = connect.connectors.iter().filter(|connector| connector.name == name).any(|connector| {
+            connector.state == ConnectorState::Restarting
+                || connector.tasks_in(ConnectorState::Restarting).next().is_some()
+        });
+        self.cluster.connectors_missing().is_none() && !is_restarting
+    }
+
+    fn clears_check(&self, kind: Kind, severity: Severity) -> bool {
+        let Some((id, _)) = sampled::KINDS.into_iter().find(|(_, known)| *known == kind) else { return false };
+        match self.check(id) {
+            Some(check) => check.level != Level::Unknown && check.level > severity.level(),
+            // Some checks appear only while they have something to report.
+            None => self.checks_reached_every_node(),
+        }
+    }
+
+    fn check(&self, id: CheckId) -> Option<&Check> {
+        self.checks.iter().find(|check| check.id() == Some(id))
+    }
+
+    fn was_measured(&self, id: CheckId) -> bool {
+        self.check(id).is_some_and(|check| check.value.is_some())
+    }
+
+    fn checks_reached_every_node(&self) -> bool {
+        self.check(CheckId::UnreachableBrokers).is_some_and(|check| check.level == Level::Ok)
+    }
+
+    /// Returns whether ACLs are known to hide nothing. The poll of the groups finds that out.
+    fn sees_everything(&self) -> bool {
+        self.has(Part::Groups) && !self.cluster.is_partial_view()
+    }
+
+    fn group(&self, id: &str) -> Option<&'a GroupSample> {
+        let groups = &self.cluster.snapshot.groups;
+        groups.binary_search_by(|group| group.id.as_str().cmp(id)).ok().map(|at| &groups[at])
+    }
+
+    fn has_unavailable_partitions(&self) -> bool {
+        self.impacts.iter().any(|(_, impact)| impact.offline + impact.under_min_isr > 0)
+    }
+
+    fn unavailable(&self) -> Unavailable<'a> {
+        let mut unavailable = Unavailable::default();
+        for topic in &self.cluster.snapshot.topics {
+            for partition in &topic.partitions {
+                let needed = self.cluster.needed_in_sync(topic, partition);
+                if self.trust.state_needing(partition, needed) >= State::UnderMinIsr {
+                    unavailable.partitions.insert((topic.name.as_str(), partition.index));
+                }
+            }
+            if topic.name == OFFSETS_TOPIC {
+                unavailable.offsets_partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+            }
+        }
+        unavailable
+    }
+}
+
+/// The partitions that are offline or under min ISR. Each of them is already counted in a finding.
+#[derive(Default)]
+struct Unavailable<'a> {
+    partitions: BTreeSet<(&'a str, i32)>,
+    /// The partition count of the offsets topic.
+    offsets_partitions: i32,
+}
+
+impl Unavailable<'_> {
+    /// Returns whether a group consumes one of the partitions, or commits to one.
+    fn blocks(&self, group: &GroupSample) -> bool {
+        let commits = (OFFSETS_TOPIC, partition_for_coordinator(&group.id, self.offsets_partitions));
+        let consumed = group.offsets.iter().map(|offset| (offset.topic.as_str(), offset.partition));
+        consumed.chain([commits]).any(|partition| self.partitions.contains(&partition))
+    }
+}
+
+const fn impact(finding: &Finding) -> Option<Impact> {
+    match &finding.evidence {
+        Measured::Broker { impact, .. }
+        | Measured::LogDirs { impact, .. }
+        | Measured::Disk { impact, .. }
+        | Measured::Partitions { impact } => Some(*impact),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use logbus_connect::{Connector, Task};
+    use logbus_watch::parts::{Brokers, Gap, Groups, Node, PartData, PollResult};
+    use logbus_watch::samples::{GroupOffset, PartitionSample, TopicSample};
+
+    use super::*;
+
+    fn apply(cluster: &mut ClusterSnapshot, part: Part, answer: Result<PartData, String>) {
+        cluster.take(PollResult { part, begun: cluster.now + 1, at: cluster.now + 2, answer });
+    }
+
+    fn poll_brokers(cluster: &mut ClusterSnapshot, second: BrokerStatus) {
+        let nodes = vec![Node { id: 1, ..Node::default() }, Node { id: 2, standing: second, ..Node::default() }];
+        apply(cluster, Part::Brokers, Ok(PartData::Brokers(Brokers { nodes, ..Brokers::default() })));
+    }
+
+    /// Returns a cluster with the topics and groups `a` on broker 1 and `b` on broker 2.
+    fn healthy() -> ClusterSnapshot {
+        let mut cluster = ClusterSnapshot::default();
+        poll_brokers(&mut cluster, BrokerStatus::Serves);
+        let topic = |(name, id): (&str, i32)| {
+            let only = PartitionSample { leader: Some(id), replicas: vec![id], isr: vec![id], ..Default::default() };
+            TopicSample { name: name.into(), partitions: vec![only], ..TopicSample::default() }
+        };
+        apply(&mut cluster, Part::Partitions, Ok(PartData::Partitions([("a", 1), ("b", 2)].map(topic).into())));
+        let group = |name: &str| {
+            let (committed, start, end, lag) = (Some(9), Some(0), Some(9), Some(0));
+            let offset = GroupOffset { topic: name.into(), committed, start, end, lag, ..GroupOffset::default() };
+            GroupSample { id: name.into(), members: 1, offsets: vec![offset], ..GroupSample::default() }
+        };
+        let groups = Groups { groups: ["a", "b"].map(group).into(), ..Groups::default() };
+        apply(&mut cluster, Part::Groups, Ok(PartData::Groups(groups)));
+        cluster.take_connectors(Ok(Vec::new()), cluster.now);
+        cluster
+    }
+
+    fn stalled(group: &str) -> Finding {
+        Finding::new(Kind::GroupStalled, Subject::Group(group.into()), Severity::Fail, String::new(), "")
+    }
+
+    fn evidence(cluster: &ClusterSnapshot, more: Vec<Finding>) -> Evidence<'_> {
+        Evidence::new(cluster, [logbus_watch::findings::of_cluster(cluster), more].concat(), &[])
+    }
+
+    fn current(cluster: &ClusterSnapshot, more: Vec<Finding>) -> Vec<String> {
+        evidence(cluster, more).current.iter().map(|finding| finding.id.to_string()).collect()
+    }
+
+    fn is_absent(cluster: &ClusterSnapshot, kind: Kind, subject: Subject) -> bool {
+        evidence(cluster, Vec::new()).proves_absent(&FindingId { kind, subject }, Severity::Fail)
+    }
+
+    #[test]
+    fn nothing_is_absent_at_the_start_or_while_polls_fail_or_hang() {
+        let (mut failing, mut hung) = (healthy(), healthy());
+        apply(&mut failing, Part::Brokers, Err("refused".into()));
+        hung.now += 60_000;
+        let subjects =
+            [Subject::Cluster, Subject::Broker(2), Subject::Group("a".into()), Subject::Connector("c".into())];
+        for cluster in [ClusterSnapshot::default(), failing, hung] {
+            for (kind, subject) in Kind::ALL.iter().flat_map(|kind| subjects.iter().map(move |s| (*kind, s.clone()))) {
+                assert!(!is_absent(&cluster, kind, subject), "{kind:?}");
+            }
+        }
+        let kinds = [Kind::NoController, Kind::BrokerDown, Kind::GroupStalled, Kind::ConnectorFailed];
+        assert!(kinds.into_iter().zip(subjects).all(|(kind, subject)| is_absent(&healthy(), kind, subject)));
+    }
+
+    #[test]
+    fn what_only_the_checks_measure_is_unknown_without_them() {
+        for (_, kind) in sampled::KINDS {
+            assert!(!is_absent(&healthy(), kind, Subject::Cluster), "{kind:?}");
+        }
+        assert!(!is_absent(&healthy(), Kind::HighLag, Subject::Group("a".into())));
+        let id = FindingId { kind: Kind::QuorumDegraded, subject: Subject::Cluster };
+        let clears = |level| {
+            let checks = [Check { level, ..Check::unknown(CheckId::Quorum, "") }];
+            [Severity::Fail, Severity::Warn]
+                .map(|severity| Evidence::new(&healthy(), Vec::new(), &checks).proves_absent(&id, severity))
+        };
+        let levels = [Level::Ok, Level::Warn, Level::Fail, Level::Unknown];
+        assert_eq!(levels.map(clears), [[true, true], [true, false], [false, false], [false, false]]);
+    }
+
+    #[test]
+    fn a_dead_broker_explains_only_the_groups_that_need_its_partitions() {
+        let mut cluster = healthy();
+        poll_brokers(&mut cluster, BrokerStatus::Silent);
+        assert_eq!(current(&cluster, vec![stalled("a"), stalled("b")]), ["broker-down:2", "group-stalled:a"]);
+        assert!(!evidence(&cluster, vec![stalled("b")]).proves_absent(&stalled("b").id, Severity::Fail));
+    }
+
+    #[test]
+    fn an_unreachable_cluster_has_no_other_current_finding() {
+        let mut cluster = healthy();
+        poll_brokers(&mut cluster, BrokerStatus::Silent);
+        apply(&mut cluster, Part::Brokers, Err("refused".into()));
+        assert_eq!(current(&cluster, vec![stalled("a")]), ["cluster-unreachable"]);
+    }
+
+    #[test]
+    fn a_group_counts_as_deleted_only_if_the_listing_is_complete() {
+        let mut cluster = healthy();
+        assert!(is_absent(&cluster, Kind::GroupStalled, Subject::Group("gone".into())));
+        let gaps = vec![Gap { broker: Some(2), text: "the groups of broker 2".into() }];
+        apply(&mut cluster, Part::Groups, Ok(PartData::Groups(Groups { gaps, ..Groups::default() })));
+        assert!(!is_absent(&cluster, Kind::GroupStalled, Subject::Group("gone".into())));
+    }
+
+    #[test]
+    fn a_connector_has_not_recovered_while_it_restarts_or_connect_is_down() {
+        let after = |result: Result<ConnectorState, &str>| {
+            let mut cluster = healthy();
+            let connectors = result.map_err(str::to_owned).map(|state| {
+                let tasks = vec![Task { state, ..Task::default() }];
+                vec![Connector { name: "c".into(), state: ConnectorState::Running, tasks, ..Connector::default() }]
+            });
+            cluster.take_connectors(connectors, cluster.now);
+            is_absent(&cluster, Kind::ConnectorFailed, Subject::Connector("c".into()))
+        };
+        assert_eq!(
+            [Ok(ConnectorState::Running), Ok(ConnectorState::Restarting), Err("refused")].map(after),
+            [true, false, false]
+        );
+    }
+}

@@ -1,0 +1,239 @@
+//! The request bodies for each type of receiver.
+//!
+//! Clients choose the names of groups and transactions, so those appear only in fields that a receiver shows literally.
+
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::outbox::{Message, Notice};
+use crate::problem::one_line;
+use logbus_findings::{FindingId, Severity, Subject};
+use logbus_http_client::{Url, percent_encoded};
+use logbus_model::format;
+use logbus_ops::times::rfc3339;
+
+/// How long Alertmanager keeps an alert that is not repeated. A stopped daemon must not resolve its alerts.
+const ALERTMANAGER_LIFETIME_MS: i64 = 86_400_000;
+/// How long a test fires in Alertmanager, which must exceed its `group_wait`.
+const TEST_LIFETIME_MS: i64 = 300_000;
+/// Maximum length of the part of a link that names a resource. Slack rejects URLs above 3,000 bytes.
+const MAX_LINK_PATH: usize = 2_000;
+const LINK_TEXT: &str = "Open in the console";
+
+/// The type of a receiver.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Format {
+    /// logbus's own JSON.
+    #[default]
+    Webhook,
+    /// An incoming webhook of Slack.
+    Slack,
+    /// A workflow of Microsoft Teams.
+    Teams,
+    /// Prometheus Alertmanager's API v2.
+    Alertmanager,
+}
+
+/// The cluster that messages are about.
+pub(crate) struct Origin<'a> {
+    pub(crate) cluster: &'a str,
+    /// The console's URL, without a final slash.
+    pub(crate) console_url: &'a str,
+    /// The options that select the cluster in a command.
+    pub(crate) command_options: &'a str,
+}
+
+impl Format {
+    /// Returns the format for a URL. Slack and Teams reject logbus's own JSON, so their hosts get theirs.
+    pub(crate) fn for_url(self, url: &Url) -> Format {
+        let host = url.host_str().unwrap_or_default();
+        let is_teams =
+            [".logic.azure.com", ".powerplatform.com", ".webhook.office.com"].iter().any(|d| host.ends_with(d));
+        match self {
+            Format::Webhook if host == "hooks.slack.com" => Format::Slack,
+            Format::Webhook if is_teams => Format::Teams,
+            other => other,
+        }
+    }
+
+    pub(crate) fn body(self, message: &Message, origin: &Origin<'_>, now: i64) -> Value {
+        match self {
+            Format::Webhook => webhook(message, origin),
+            Format::Slack => slack(&Text::of(message, origin)),
+            Format::Teams => teams(&Text::of(message, origin)),
+            Format::Alertmanager => json!([alertmanager(message, origin, now)]),
+        }
+    }
+}
+
+/// A message as people read it.
+struct Text {
+    title: String,
+    /// The effects of a start, or the duration at the end.
+    detail: Option<String>,
+    command: Option<String>,
+    link: String,
+    /// An emoji, and the colour's name in an Adaptive Card.
+    style: (&'static str, &'static str),
+}
+
+impl Text {
+    fn of(message: &Message, origin: &Origin<'_>) -> Text {
+        let (cluster, link) = (origin.cluster, origin.link(message.notice().map(|notice| &notice.problem.id)));
+        let Some(Notice { problem, started_at, ended_at }) = message.notice() else {
+            let title = format!("Test for {cluster}: logbus can send alerts here");
+            return Text { title, detail: None, command: None, link, style: ("🔵", "Accent") };
+        };
+        let (word, style) = match (ended_at, problem.severity) {
+            (Some(_), _) => ("Resolved", ("🟢", "Good")),
+            (None, Severity::Fail) => ("Failure", ("🔴", "Attention")),
+            (None, Severity::Warn) => ("Warning", ("🟡", "Warning")),
+        };
+        let detail = match ended_at {
+            Some(at) => Some(format!("Resolved after {}", format::millis(at - started_at))),
+            None => (!problem.effects.is_empty()).then(|| one_line(&problem.effects.join(", "))),
+        };
+        let command = ended_at.is_none().then(|| origin.command(&problem.next));
+        Text { title: format!("{word} in {cluster}: {}", problem.cause), detail, command, link, style }
+    }
+}
+
+impl Origin<'_> {
+    /// Returns the link to the view that shows a finding, or to the alerts.
+    fn link(&self, id: Option<&FindingId>) -> String {
+        let path = id.map(|id| match &id.subject {
+            Subject::Cluster => String::new(),
+            Subject::Broker(id) => format!("/brokers/{id}"),
+            Subject::Group(name) => format!("/groups/{}", percent_encoded(name)),
+            Subject::Connector(name) => format!("/connectors/{}", percent_encoded(name)),
+            Subject::Partition(..) | Subject::Transaction(_) => "/transactions".to_owned(),
+        });
+        let path = path.filter(|path| path.len() <= MAX_LINK_PATH);
+        format!("{}/#/c/{}{}", self.console_url, self.cluster, path.as_deref().unwrap_or("/alerts"))
+    }
+
+    /// Adds the cluster's options to a command. They go before a `--`, unless that is part of a quoted name.
+    fn command(&self, command: &str) -> String {
+        let (mut is_quoted, mut is_escaped) = (false, false);
+        let separator = command.char_indices().find(|&(at, c)| {
+            is_quoted ^= c == '\'' && !is_escaped;
+            is_escaped = c == '\\' && !is_quoted && !is_escaped;
+            !is_quoted && command[at..].starts_with(" -- ")
+        });
+        let (before, after) = command.split_at(separator.map_or(command.len(), |(at, _)| at));
+        format!("{before}{}{after}", self.command_options)
+    }
+}
+
+fn webhook(message: &Message, origin: &Origin<'_>) -> Value {
+    let (text, notice) = (Text::of(message, origin), message.notice());
+    let problem = notice.map(|notice| &notice.problem);
+    json!({
+        "version": 1,
+        "status": message.status(),
+        "cluster": origin.cluster,
+        "id": problem.map(|problem| &problem.id),
+        "kind": problem.map(|problem| problem.id.kind.name()),
+        "subject": problem.map(|problem| problem.id.subject.to_string()).filter(|subject| !subject.is_empty()),
+        "level": problem.map(|problem| problem.severity),
+        "summary": text.title,
+        "cause": problem.map(|problem| &problem.cause),
+        "effects": problem.map_or(&[][..], |problem| problem.effects.as_slice()),
+        "next": text.command,
+        "url": text.link,
+        "started_at": notice.map(|notice| rfc3339(notice.started_at)),
+        "ended_at": notice.and_then(|notice| notice.ended_at).map(rfc3339),
+    })
+}
+
+/// Uses rich text, whose `text` elements Slack does not parse.
+fn slack(text: &Text) -> Value {
+    let plain = |text: &str| json!({"type": "text", "text": text});
+    let mut lines = vec![
+        plain(&format!("{} ", text.style.0)),
+        json!({"type": "text", "text": text.title, "style": {"bold": true}}),
+    ];
+    lines.extend(text.detail.iter().map(|detail| plain(&format!("\n{detail}"))));
+    lines.extend([plain("\n"), json!({"type": "link", "url": text.link, "text": LINK_TEXT})]);
+    let mut parts = vec![json!({"type": "rich_text_section", "elements": lines})];
+    parts.extend(text.command.iter().map(|code| json!({"type": "rich_text_preformatted", "elements": [plain(code)]})));
+    json!({
+        "text": slack_escaped(&text.title),
+        "mrkdwn": false,
+        "unfurl_links": false,
+        "unfurl_media": false,
+        "blocks": [{"type": "rich_text", "elements": parts}],
+    })
+}
+
+/// Escapes the text of Slack's notifications. A zero-width space keeps mentions and addresses from being recognized.
+fn slack_escaped(text: &str) -> String {
+    let mut escaped = String::new();
+    for c in text.chars() {
+        match c {
+            '&' => escaped.push_str("&amp;"),
+            '<' => escaped.push_str("&lt;"),
+            '>' => escaped.push_str("&gt;"),
+            '@' | '#' | '.' | '/' | ']' => escaped.extend([c, '\u{200b}']),
+            c => escaped.push(c),
+        }
+    }
+    escaped
+}
+
+/// Uses text runs. Unlike a text block, a run is not parsed as Markdown, and a card without entities has no mentions.
+fn teams(text: &Text) -> Value {
+    let block = |run: Value| json!({"type": "RichTextBlock", "inlines": [run]});
+    // Even a run expands `{{DATE(…)}}` and `{{TIME(…)}}`.
+    let literal = |text: &str| text.replace("{{DATE", "{\u{200b}{DATE").replace("{{TIME", "{\u{200b}{TIME");
+    let title = json!({"type": "TextRun", "text": literal(&text.title), "weight": "Bolder", "color": text.style.1});
+    let detail = text.detail.iter().map(|detail| json!({"type": "TextRun", "text": literal(detail)}));
+    let command =
+        text.command.iter().map(|code| json!({"type": "TextRun", "text": literal(code), "fontType": "Monospace"}));
+    let body: Vec<Value> = [title].into_iter().chain(detail).chain(command).map(block).collect();
+    let card = json!({
+        "type": "AdaptiveCard",
+        "version": "1.4",
+        "body": body,
+        "actions": [{"type": "Action.OpenUrl", "title": LINK_TEXT, "url": text.link}],
+    });
+    json!({"type": "message", "attachments": [{"contentType": "application/vnd.microsoft.card.adaptive", "content": card}]})
+}
+
+/// Returns one alert. Its labels are its identity, so everything that can change is an annotation.
+pub(crate) fn alertmanager(message: &Message, origin: &Origin<'_>, now: i64) -> Value {
+    let text = Text::of(message, origin);
+    let Some(Notice { problem, started_at, ended_at }) = message.notice() else {
+        return json!({
+            "labels": {"alertname": "logbus-test", "cluster": origin.cluster, "severity": "info"},
+            "annotations": {"summary": text.title},
+            "startsAt": rfc3339(now),
+            "endsAt": rfc3339(now + TEST_LIFETIME_MS),
+            "generatorURL": text.link,
+        });
+    };
+    let severity = match problem.severity {
+        Severity::Fail => "critical",
+        Severity::Warn => "warning",
+    };
+    let mut labels = json!({"alertname": problem.id.kind.name(), "cluster": origin.cluster, "severity": severity});
+    if problem.id.subject != Subject::Cluster {
+        labels["subject"] = problem.id.subject.to_string().into();
+    }
+    json!({
+        "labels": labels,
+        "annotations": {
+            "summary": problem.cause,
+            "description": problem.effects.join(", "),
+            "next": origin.command(&problem.next),
+        },
+        "startsAt": rfc3339(*started_at),
+        // Alertmanager rejects an end before the start, which a clock change could cause.
+        "endsAt": rfc3339(ended_at.unwrap_or(now + ALERTMANAGER_LIFETIME_MS).max(*started_at)),
+        "generatorURL": text.link,
+    })
+}

@@ -1,0 +1,66 @@
+//! Requests to a URL that is itself a secret, such as a chat service's webhook.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use logbus_client::{ClientError, Properties};
+use logbus_model::format;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use reqwest::{Client, StatusCode, Url};
+
+use crate::server::{build, client_builder};
+use crate::{ServerError, classify};
+
+/// A URL that accepts JSON. Its errors quote neither the URL nor a header.
+pub struct Webhook {
+    url: Url,
+    headers: HeaderMap,
+    http: Client,
+}
+
+/// A webhook's response. Its body is not read, because servers echo the request's path in their error pages.
+pub struct Reply {
+    /// The HTTP status.
+    pub status: StatusCode,
+    /// The pause that the server requests before a retry.
+    pub retry_after: Option<Duration>,
+}
+
+impl Webhook {
+    /// Creates a client that follows no redirects. `tls` has Kafka's `ssl.*` configs.
+    pub fn new(url: Url, tls: &Properties) -> Result<Webhook, ClientError> {
+        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+        let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        // A service outside the company's network may need the proxy in `HTTPS_PROXY`.
+        let builder = client_builder(&url, tls)?;
+        let http = build(if is_loopback { builder.no_proxy() } else { builder })?;
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        Ok(Webhook { url, headers, http })
+    }
+
+    /// Adds a header to every request.
+    pub fn add_header(&mut self, name: &str, value: &str) -> Result<(), String> {
+        let name = HeaderName::try_from(name).map_err(|_| "a header's name has an invalid character")?;
+        let invalid = |_| format!("the value of the header {name} has an invalid character");
+        let mut value = HeaderValue::from_str(value).map_err(invalid)?;
+        value.set_sensitive(true);
+        self.headers.insert(name, value);
+        Ok(())
+    }
+
+    /// Sends one request, and returns the response or the reason why there is none.
+    pub async fn post(&self, body: &serde_json::Value, timeout: Duration) -> Result<Reply, String> {
+        let request = self.http.post(self.url.clone()).headers(self.headers.clone()).body(body.to_string());
+        let sent = tokio::time::timeout(timeout, request.send()).await;
+        let sent = sent.map_err(|_| format!("no response within {}", format::duration(timeout)))?;
+        let response = sent.map_err(|error| match classify(&error.without_url()) {
+            // A TLS error can name the host, and some services put the token there.
+            ServerError::NotSent(why) | ServerError::Handshake(why) | ServerError::NoResponse(why) => {
+                self.url.host_str().map_or(why.clone(), |host| why.replace(host, "HOST"))
+            }
+            ServerError::TooLarge => "the response is too large".to_owned(),
+        })?;
+        let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+        Ok(Reply { status: response.status(), retry_after: seconds.map(Duration::from_secs) })
+    }
+}
