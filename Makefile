@@ -64,6 +64,7 @@ test-build:
 	cargo test --profile quick --no-run
 
 test-console: ## Drive every view and action of the web console in Chromium, after `make setup test-build`
+	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/clients.test.js
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/console.test.js
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/alerts.test.js
 

@@ -24,6 +24,7 @@ mod fetch_encoder;
 mod fetch_replicas;
 pub mod group_context;
 pub mod groups;
+mod load;
 pub mod log_dirs;
 pub mod metadata;
 mod metadata_log;

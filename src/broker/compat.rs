@@ -166,6 +166,15 @@ pub(crate) mod api_call {
     }
 }
 
+pub(crate) mod api_fetch {
+    use crate::api::call::{Call, Dispatched, Service};
+
+    #[deprecated(note = "use `api::pipeline::Session::dispatch`, which also counts the request for its client")]
+    pub fn serve(service: &mut Service, call: Call, input: logbus_wire::codec::Reader) -> Dispatched {
+        crate::api::fetch::serve_metered(service, call, input, &std::sync::Arc::default())
+    }
+}
+
 pub(crate) mod api_on_behalf {
     #[deprecated(note = "use `chunk_bytes`")]
     pub async fn bytes_of(chunk: crate::api::response::Chunk) -> std::io::Result<bytes::Bytes> {
@@ -184,6 +193,15 @@ pub(crate) mod api_on_behalf {
 pub(crate) mod api_pipeline {
     #[deprecated(note = "use `CompletedRequest`")]
     pub type Worked = crate::api::pipeline::CompletedRequest;
+}
+
+pub(crate) mod api_produce {
+    use crate::api::call::{Call, Dispatched, Service};
+
+    #[deprecated(note = "use `api::pipeline::Session::dispatch`, which also counts the request for its client")]
+    pub fn serve(service: &mut Service, call: Call, input: logbus_wire::codec::Reader) -> Dispatched {
+        crate::api::produce::serve_metered(service, call, input, &std::sync::Arc::default())
+    }
 }
 
 pub(crate) mod api_sasl {

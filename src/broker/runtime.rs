@@ -6,6 +6,7 @@ pub mod audit;
 pub mod authentication;
 pub mod broker;
 pub mod cleaner;
+pub(crate) mod clients;
 pub mod config_rules;
 pub(crate) mod config_warnings;
 pub mod controller;

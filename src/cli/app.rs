@@ -11,7 +11,7 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcomm
 
 use super::error::{CliError, Exit};
 use super::{
-    acls, backup, bench, broker, brokers, cluster, complete, configs, connectors, consume, copy, docs, doctor,
+    acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, docs, doctor,
     dump_log, examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata,
     metrics, migrate, offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, runbook,
     schemas, sim, sql, storage, tokens, top, topics, transactions, users, wait, watch,
@@ -104,6 +104,9 @@ enum Command {
     /// Inspect, drain, rebalance and throttle brokers
     #[command(subcommand)]
     Brokers(brokers::Verb),
+    /// Find the clients that cause the load
+    #[command(subcommand)]
+    Clients(clients::Verb),
     /// Show log directories and their replicas
     #[command(subcommand)]
     LogDirs(log_dirs::Verb),
@@ -198,6 +201,7 @@ impl Command {
             Command::Quotas(verb) => verb.run(),
             Command::Users(verb) => verb.run(),
             Command::Brokers(verb) => verb.run(),
+            Command::Clients(verb) => verb.run(),
             Command::LogDirs(verb) => verb.run(),
             Command::Metrics(verb) => verb.run(),
             Command::Acls(verb) => verb.run(),

@@ -6,6 +6,7 @@ mod describe;
 mod drain;
 mod leaders;
 mod list;
+pub(super) mod load;
 pub mod log_dirs;
 mod restart;
 pub(super) mod throttle;
@@ -22,8 +23,13 @@ pub enum Verb {
     List(list::Args),
     /// Show the API versions that brokers support
     ApiVersions(api_versions::Args),
-    /// Show a broker's address, log directories and out-of-sync replicas
+    /// Show a broker's address, load, log directories and out-of-sync replicas
     Describe(describe::Args),
+    /// Show the traffic and request latency of brokers
+    ///
+    /// logbus brokers measure both over the last 10 seconds, and LATENCY is the 99th percentile of produce requests.
+    /// For other brokers, ~ marks estimates from the growth of their logs and from one round trip.
+    Load(load::Args),
     /// Show log directories with their disk usage and state
     LogDirs(log_dirs::Args),
     /// Check whether a broker can be restarted safely (exit code 5 if not)
@@ -48,6 +54,7 @@ impl Verb {
             Verb::List(args) => args.run(),
             Verb::ApiVersions(args) => args.run(),
             Verb::Describe(args) => args.run(),
+            Verb::Load(args) => args.run(),
             Verb::LogDirs(args) => args.run(),
             Verb::CanRestart(args) => args.run(),
             Verb::Restart(args) => args.run(),

@@ -173,9 +173,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("users list", "logbus users list"),
     ("users set-scram", "printf secret | logbus users set-scram alice"),
     ("users delete-scram", "logbus users delete-scram alice"),
-    ("brokers list", "logbus brokers list\nlogbus brokers list -o wide"),
+    ("brokers list", "logbus brokers list\nlogbus brokers list -o wide                      with traffic and latency"),
     ("brokers api-versions", "logbus brokers api-versions 1"),
     ("brokers describe", "logbus brokers describe 1"),
+    ("brokers load", "logbus brokers load\nlogbus brokers load 1 -o wide"),
     ("brokers log-dirs", "logbus brokers log-dirs\nlogbus brokers log-dirs 1 -o json"),
     ("brokers can-restart", "logbus brokers can-restart 2                     exit code 5 and the reasons if unsafe"),
     (
@@ -237,6 +238,12 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "transactions abort",
         "logbus transactions abort payments-1             by transactional id; add --yes to abort it\n\
          logbus transactions abort clicks:0 --start-offset 4711",
+    ),
+    (
+        "clients list",
+        "logbus clients list\n\
+         logbus clients list --topic clicks               the busiest clients of one topic\n\
+         logbus clients list --client-id 'billing-*' -o wide",
     ),
     ("producers list", "logbus producers list clicks"),
     ("isr", "logbus isr\nlogbus isr clicks"),

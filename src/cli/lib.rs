@@ -14,6 +14,7 @@ mod backup;
 mod bench;
 mod broker;
 mod brokers;
+mod clients;
 mod cluster;
 mod compat;
 mod complete;

@@ -12,7 +12,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Consumer groups and transactions", &["groups", "lag", "transactions", "producers"]),
     (
         "Monitoring and diagnosis",
-        &["health", "top", "admin", "isr", "explain", "doctor", "runbook", "wait", "report", "metrics"],
+        &["health", "top", "admin", "clients", "isr", "explain", "doctor", "runbook", "wait", "report", "metrics"],
     ),
     ("Cluster administration", &["cluster", "brokers", "partitions", "log-dirs", "quorum", "features", "migrate"]),
     ("Configuration", &["configs", "quotas", "export", "plan", "apply"]),

@@ -23,6 +23,7 @@ use logbus_actions::{Context, with_connection_options};
 use logbus_cli_common::terminal;
 use logbus_client::{ClientError, Cluster};
 use logbus_connect::Connector;
+use logbus_load::{BrokerLoads, Clients};
 use logbus_model::SuggestedCommand;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::PartitionProgress;
@@ -34,8 +35,8 @@ use logbus_watch::{ClusterSnapshot, ClusterSource, Document};
 
 /// Show a live dashboard of the cluster
 ///
-/// The dashboard shows topics, partitions at risk, and consumer groups with their lag. Press `a` for actions on the
-/// selected row.
+/// The dashboard shows topics, partitions at risk, and consumer groups with their lag. Press `c` for the busiest
+/// clients, and `a` for actions on the selected row.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -89,6 +90,7 @@ enum Tab {
     Partitions,
     Groups,
     Brokers,
+    Clients,
     Moves,
     Quorum,
     Events,
@@ -102,7 +104,7 @@ impl From<Tab> for Screen {
             Tab::Topics => Screen::Topics,
             Tab::Partitions => Screen::Partitions,
             Tab::Groups => Screen::Groups,
-            Tab::Brokers => Screen::Brokers,
+            Tab::Brokers | Tab::Clients => Screen::Brokers,
             Tab::Moves => Screen::Moves,
             Tab::Quorum => Screen::Quorum,
             Tab::Events => Screen::Events,
@@ -119,6 +121,8 @@ struct Tabs<'a> {
     moves: Option<&'a [PartitionProgress]>,
     quorum: Option<&'a Quorum>,
     transactions: Option<&'a [Described]>,
+    broker_load: Option<&'a BrokerLoads>,
+    clients: Option<&'a Clients>,
     /// The last known connectors. Absent without Kafka Connect.
     #[serde(skip_serializing_if = "Option::is_none")]
     connectors: Option<&'a [Connector]>,
@@ -132,6 +136,8 @@ impl Tabs<'_> {
             moves: snapshot.moves.as_ref().map(|moves| moves.partitions.as_slice()),
             quorum: snapshot.quorum.as_ref(),
             transactions: snapshot.transactions.as_deref(),
+            broker_load: cluster.broker_loads().and_then(|polled| polled.as_ref().ok()),
+            clients: cluster.clients().and_then(|polled| polled.as_ref().ok()),
             connectors: cluster.connectors().map(|state| state.connectors.as_slice()),
         }
     }
@@ -161,7 +167,11 @@ impl Args {
             colour: tui::colour_from_env(),
             record: self.record,
         };
+        let opens_clients = matches!(self.screen, Tab::Clients);
         if let Some(path) = &self.replay {
+            if opens_clients {
+                return Err(CliError::usage("a recording has no clients").with_hint("choose another --screen"));
+            }
             return replay(path, self.at.as_deref(), self.output, options);
         }
         let (config, _) = self.connect.settings()?;
@@ -176,8 +186,8 @@ impl Args {
         let source = ClusterSource::new(&cluster).with_connect(self.connect_url.client(&self.connect)?);
         let source = source.with_decoder(self.decoding.decoder(&self.connect)?);
         let result = match self.output {
-            OutputFormat::Table => runtime.block_on(tui::run(source, runner, options)),
-            OutputFormat::Json => match runtime.block_on(tui::poll_once(source, options)) {
+            OutputFormat::Table => runtime.block_on(tui::run_view(source, runner, options, opens_clients)),
+            OutputFormat::Json => match runtime.block_on(tui::poll_view(source, options, opens_clients)) {
                 Ok((snapshot, missing)) => {
                     Output::json().show("top", &Tabs::new(&snapshot), Vec::new, |_, _| Table::new(&[]))?;
                     Ok(missing)

@@ -20,6 +20,7 @@ pub(super) enum Action {
     Open,
     Back,
     OpenMenu,
+    Clients,
     Records,
     FromOffset,
     Search,
@@ -61,8 +62,8 @@ pub(super) struct Binding {
 pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         mode: Mode::Always,
-        label: "1-9",
-        description: "switch to a tab",
+        label: "1-9 c",
+        description: "switch to a tab; list the clients, busiest first",
         keys: &[
             (Key::Char('1'), Action::Show(Screen::Overview)),
             (Key::Char('2'), Action::Show(Screen::Topics)),
@@ -73,6 +74,7 @@ pub(super) const BINDINGS: &[Binding] = &[
             (Key::Char('7'), Action::Show(Screen::Quorum)),
             (Key::Char('8'), Action::Show(Screen::Events)),
             (Key::Char('9'), Action::Show(Screen::Transactions)),
+            (Key::Char('c'), Action::Clients),
         ],
     },
     Binding {

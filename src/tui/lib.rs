@@ -11,6 +11,7 @@
 mod compat;
 mod dialog;
 mod keys;
+mod load;
 mod menu;
 mod model;
 mod navigation;
@@ -33,6 +34,8 @@ pub use model::{Details, Model, Notice, Open, Place, Screen, Ui};
 pub use play::replay;
 pub use replay::{Replay, moment_of};
 pub use run::{Options, TopError, colour_from_env, poll_once, run};
+#[doc(hidden)]
+pub use run::{poll_view, run_view};
 pub use update::{Effect, Event, Key, update};
 pub use view::{Theme, draw, frame_as_text};
 

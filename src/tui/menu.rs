@@ -1,5 +1,6 @@
 //! The operations available for the selected row, each with its key.
 
+use super::load::CLIENTS;
 use super::model::{Model, Open, Screen};
 use super::operations::{Operation, ResetTo};
 
@@ -8,8 +9,8 @@ pub(super) fn choices(model: &Model) -> Vec<(char, Operation)> {
     let ui = &model.ui;
     let row = ui.cursor[ui.screen.index()].key.clone();
     match &ui.open {
+        Some(CLIENTS | Open::Records(_) | Open::Record(..)) => return Vec::new(),
         Some(Open::Broker(id)) => return vec![('d', Operation::Drain(*id)), ('t', Operation::ClearThrottles)],
-        Some(Open::Records(_) | Open::Record(..)) => return Vec::new(),
         Some(Open::Group(_) | Open::Topic(_)) | None => {}
     }
     match ui.screen {

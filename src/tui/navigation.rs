@@ -1,6 +1,7 @@
 //! Navigation into and out of detail views, and the requests for their data. Pure, like everything that `update` calls.
 
 use super::dialog::Dialog;
+use super::load::CLIENTS;
 use super::model::{Cursor, Details, Model, Open, Place, Screen, Sort};
 use super::text::split_by_width;
 use super::update::{Effect, move_cursor};
@@ -39,6 +40,16 @@ pub(super) fn enter(model: &mut Model) {
             model.ui.cursor[screen.index()].key = Some(key);
             move_cursor(model, |index, _| index);
         }
+    }
+}
+
+/// Opens the list of clients.
+pub(super) fn clients(model: &mut Model) {
+    if model.replay.is_some() {
+        return replay::reject_live_action(model);
+    }
+    if model.ui.open != Some(CLIENTS) {
+        navigate(model, Screen::Brokers, CLIENTS);
     }
 }
 
@@ -105,7 +116,7 @@ fn navigate(model: &mut Model, screen: Screen, open: Open) {
     let ui = &mut model.ui;
     let at = ui.screen.index();
     // Other detail views have no rows with problems, so the filter would hide everything.
-    let keeps_faults = matches!(open, Open::Group(_) | Open::Topic(_));
+    let keeps_faults = matches!(open, CLIENTS | Open::Group(_) | Open::Topic(_));
     let faults_only = ui.faults_only;
     ui.faults_only &= keeps_faults;
     let place = Place {
@@ -141,10 +152,10 @@ pub(super) fn back(model: &mut Model) {
 /// Requests the data of the open view, unless it is already requested.
 pub(super) fn request_details(model: &mut Model) {
     let question = match &model.ui.open {
+        Some(CLIENTS | Open::Group(_)) | None => return model.details = None,
         Some(Open::Broker(id)) => DetailsRequest::Broker(*id),
         Some(Open::Topic(topic)) => DetailsRequest::Topic(topic.clone()),
         Some(Open::Records(reading) | Open::Record(reading, _)) => DetailsRequest::Records(reading.clone()),
-        Some(Open::Group(_)) | None => return model.details = None,
     };
     if model.details.as_ref().is_none_or(|details| details.question != question) {
         model.details = Some(Details { question: question.clone(), asked: model.picture.now, answer: None });

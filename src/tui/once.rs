@@ -6,12 +6,14 @@ use std::sync::Arc;
 use ratatui::crossterm::terminal;
 use tokio::time::Instant;
 
+use super::load;
 use super::model::Model;
 use super::run::{Options, TopError};
 use super::update::{Event, update};
 use super::view::frame_as_text;
 use logbus_watch::connect;
 use logbus_watch::findings::{MissingData, missing_data, part_warnings};
+use logbus_watch::load::{LoadResult, poll};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::{Source, now_ms, poll_all};
 
@@ -45,6 +47,8 @@ pub(super) async fn poll_twice(
     let connectors = source.connect_client().map(|client| tokio::spawn(async move { connect::poll(&client).await }));
     let inventory_source = Arc::clone(source);
     let inventory = tokio::spawn(async move { inventory_source.inventory().await });
+    let wanted = source.load_source().zip(load::wanted(&model));
+    let load = wanted.map(|(source, part)| tokio::spawn(async move { poll(&source, part).await }));
     for parts in [all, again] {
         let polled = poll_all(source, parts).await;
         model = polled.into_iter().fold(model, |model, polled| update(model, Event::Looked(Box::new(polled))));
@@ -66,7 +70,19 @@ pub(super) async fn poll_twice(
         // The frame keeps its time, so that a slow Connect does not make the brokers' data look stale.
         model.picture.take_connectors(result, model.picture.now);
     }
-    let missing_for_tab = needs.into_iter().flat_map(|part| part_warnings(&model.picture, part));
+    let mut missing_load = Vec::new();
+    if let Some(load) = load {
+        let result = load.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+        missing_load = match &result {
+            LoadResult::Clients(Ok(found)) => found.missing.iter().map(|part| part.message.clone()).collect(),
+            LoadResult::Brokers(Ok(found)) => found.missing.iter().map(|part| part.message.clone()).collect(),
+            LoadResult::Clients(Err(why)) => vec![why.clone()],
+            // The tab works without the load, as it does for a principal that may not describe the cluster.
+            LoadResult::Brokers(Err(_)) => Vec::new(),
+        };
+        model.picture.take_load(result, model.picture.now);
+    }
+    let missing_for_tab = needs.into_iter().flat_map(|part| part_warnings(&model.picture, part)).chain(missing_load);
     let missing_for_tab = missing_for_tab.map(|text| MissingData { text, next: "logbus doctor".to_owned() });
     let lacks = missing_data(&model.picture).into_iter().chain(missing_for_tab).collect();
     Ok((model, lacks))

@@ -71,7 +71,7 @@ pub(super) fn handle_action(model: &mut Model, action: Action) -> bool {
 
 /// Reports that an action needs a live cluster.
 pub(super) fn reject_live_action(model: &mut Model) {
-    let text = "this is a recording: actions and messages need a live cluster (`logbus top`)";
+    let text = "this is a recording: actions, messages and clients need a live cluster";
     notify(model, text.to_owned(), true);
 }
 

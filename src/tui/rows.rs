@@ -6,11 +6,12 @@ use logbus_watch::details::{DetailsResponse, ReadRecord, Setting};
 use logbus_watch::on_demand::{self, IncidentRow, MoveRow, QuorumRow, TransactionRow};
 use logbus_watch::rows::{self, BrokerRow, GroupRow, Health, OffsetRow, PartitionRow, Row, TopicRow};
 
+use super::load::{CLIENTS, ClientRow};
 use super::model::{Model, Open, Screen};
 use super::navigation;
 use super::sort_keys::{
     BROKER_SORTS, EVENT_SORTS, GROUP_SORTS, MOVE_SORTS, OFFSET_SORTS, PARTITION_SORTS, QUORUM_SORTS, RECORD_SORTS,
-    SETTING_SORTS, SortKey, TOPIC_SORTS, TRANSACTION_SORTS,
+    SETTING_SORTS, SortKey, TOPIC_SORTS, TRANSACTION_SORTS, client_sorts,
 };
 
 /// Returns the keys of the rows of the current screen, in display order.
@@ -19,6 +20,7 @@ pub(super) fn keys(model: &Model) -> Vec<String> {
         rows.iter().map(Row::key).collect()
     }
     match &model.ui.open {
+        Some(CLIENTS) => return of(clients(model)),
         Some(Open::Broker(_)) => return of(settings(model)),
         Some(Open::Records(_)) => return of(records(model)),
         Some(Open::Record(..)) => {
@@ -112,6 +114,13 @@ pub(super) fn offsets(model: &Model) -> Vec<OffsetRow> {
 /// Returns the brokers, filtered and sorted.
 pub(super) fn brokers(model: &Model) -> Vec<BrokerRow> {
     filter_and_sort(model, Screen::Brokers, rows::brokers(&model.picture), BROKER_SORTS)
+}
+
+/// Returns the clients, filtered and sorted.
+pub(super) fn clients(model: &Model) -> Vec<ClientRow<'_>> {
+    let clients = model.picture.clients().into_iter().flatten().flat_map(|found| &found.clients);
+    let rows = clients.enumerate().map(|(rank, client)| ClientRow { client, rank }).collect();
+    filter_and_sort(model, Screen::Brokers, rows, &client_sorts())
 }
 
 /// Returns the reassignments, filtered and sorted.

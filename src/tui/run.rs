@@ -12,14 +12,15 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use super::load::{self, LoadPoller};
 use super::model::{Model, Screen, Ui};
-use super::once;
 use super::operations::Operator;
 use super::record::{self, RecordingWriter};
 use super::search::Searcher;
 use super::terminal::{self, TerminalGuard, read_keys, stop_signal};
 use super::update::{Effect, Event, update};
 use super::view::{Theme, draw};
+use super::{navigation, once};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::connect::{self, ConnectorsResult};
 use logbus_watch::findings::MissingData;
@@ -100,7 +101,18 @@ pub enum TopError {
 /// # Errors
 /// See [`TopError`]. A cluster that stops responding is not an error: the screen reports it and polling continues.
 pub async fn run(source: impl Source, operator: impl Operator, options: Options) -> Result<Vec<MissingData>, TopError> {
-    let model = initial_model(&options);
+    run_view(source, operator, options, false).await
+}
+
+/// Like [`run`], and can start with the list of clients open.
+#[doc(hidden)]
+pub async fn run_view(
+    source: impl Source,
+    operator: impl Operator,
+    options: Options,
+    opens_clients: bool,
+) -> Result<Vec<MissingData>, TopError> {
+    let model = live_model(&options, opens_clients);
     let source = Arc::new(source);
     if options.once {
         return once::print(&source, model, &options).await;
@@ -124,8 +136,26 @@ pub async fn run(source: impl Source, operator: impl Operator, options: Options)
 
 /// Returns the cluster state for one frame and the data missing from it, for callers that print another format.
 pub async fn poll_once(source: impl Source, options: Options) -> Result<(ClusterSnapshot, Vec<MissingData>), TopError> {
-    let (model, lacks) = once::poll_twice(&Arc::new(source), initial_model(&options), &options).await?;
+    poll_view(source, options, false).await
+}
+
+/// Like [`poll_once`], and can include the clients.
+#[doc(hidden)]
+pub async fn poll_view(
+    source: impl Source,
+    options: Options,
+    opens_clients: bool,
+) -> Result<(ClusterSnapshot, Vec<MissingData>), TopError> {
+    let (model, lacks) = once::poll_twice(&Arc::new(source), live_model(&options, opens_clients), &options).await?;
     Ok((model.picture, lacks))
+}
+
+fn live_model(options: &Options, opens_clients: bool) -> Model {
+    let mut model = initial_model(options);
+    if opens_clients {
+        navigation::clients(&mut model);
+    }
+    model
 }
 
 pub(super) fn initial_model(options: &Options) -> Model {
@@ -216,9 +246,11 @@ async fn run_live(
     };
     model.tape = tape.map(|_| true);
     let mut searcher = Searcher::default();
+    let mut load_poller = LoadPoller::new(source.load_source());
     let mut next = Instant::now();
     let (mut is_urgent, mut is_stale) = (true, true);
     loop {
+        load_poller.sync(&model);
         if is_urgent || is_stale && Instant::now() >= next {
             let mut rows = 0;
             terminal.draw(|frame| rows = draw(&model, &theme, frame.area(), frame.buffer_mut()))?;
@@ -246,6 +278,10 @@ async fn run_live(
                     model.picture.take_inventory(inventory, at);
                     is_stale = true;
                 }
+            }
+            Some((result, at)) = load_poller.next() => {
+                load::apply(&mut model, result, at);
+                is_stale = true;
             }
             () = searcher.progressed() => is_stale = true,
             _ = clock.tick() => {

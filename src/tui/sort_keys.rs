@@ -2,7 +2,9 @@
 
 use std::cmp::Ordering;
 
+use super::load::{CLIENTS, ClientRow};
 use super::model::{Model, Open, Screen, Sort};
+use logbus_load::Traffic;
 use logbus_watch::details::{ReadRecord, Setting};
 use logbus_watch::on_demand::{IncidentRow, MoveRow, QuorumRow, TransactionRow};
 use logbus_watch::rows::{BrokerRow, GroupRow, OffsetRow, PartitionRow, Row as _, TopicRow};
@@ -74,6 +76,21 @@ pub(super) const BROKER_SORTS: &[SortKey<BrokerRow>] = &[
     SortKey { title: "size", descending: true, compare: |a, b| by(|r| r.log_bytes, a, b) },
 ];
 
+/// Returns the sort keys of the clients.
+pub(super) fn client_sorts<'a>() -> [SortKey<ClientRow<'a>>; 6] {
+    fn by_traffic(key: fn(&Traffic) -> f64, a: &ClientRow, b: &ClientRow) -> Ordering {
+        a.client.traffic.as_ref().map(key).partial_cmp(&b.client.traffic.as_ref().map(key)).unwrap_or(Ordering::Equal)
+    }
+    [
+        SortKey { title: "traffic", descending: true, compare: |a, b| b.rank.cmp(&a.rank) },
+        SortKey { title: "in", descending: true, compare: |a, b| by_traffic(|t| t.bytes_in_per_second, a, b) },
+        SortKey { title: "out", descending: true, compare: |a, b| by_traffic(|t| t.bytes_out_per_second, a, b) },
+        SortKey { title: "req/s", descending: true, compare: |a, b| by_traffic(|t| t.requests_per_second, a, b) },
+        SortKey { title: "errors", descending: true, compare: |a, b| by_traffic(|t| t.errors_per_second, a, b) },
+        SortKey { title: "client", descending: false, compare: |a, b| a.client.name().cmp(&b.client.name()) },
+    ]
+}
+
 /// Sort keys of the Moves tab.
 pub(super) const MOVE_SORTS: &[SortKey<MoveRow>] = &[
     SortKey {
@@ -130,6 +147,7 @@ pub(super) fn current_sort(model: &Model) -> (usize, &'static str, bool) {
     let ui = &model.ui;
     let sort = ui.sort[ui.screen.index()];
     match &ui.open {
+        Some(CLIENTS) => return pick(&client_sorts(), sort),
         Some(Open::Broker(_)) => return pick(SETTING_SORTS, sort),
         Some(Open::Records(_) | Open::Record(..)) => return pick(RECORD_SORTS, sort),
         Some(Open::Group(_) | Open::Topic(_)) | None => {}

@@ -153,7 +153,7 @@ fn edit_filter(model: &mut Model, key: Key) {
 /// Closes the help page on any key. Tab keys and quit keys also take effect.
 fn leave_help(model: &mut Model, key: Key) {
     model.ui.help = false;
-    if let Some(wanted @ (Action::Show(_) | Action::Quit)) = action(key, model.replay.is_some()) {
+    if let Some(wanted @ (Action::Show(_) | Action::Clients | Action::Quit)) = action(key, model.replay.is_some()) {
         handle_action(model, wanted);
     }
 }
@@ -176,6 +176,7 @@ fn handle_action(model: &mut Model, action: Action) {
         Action::Last => move_cursor(model, |_, _| usize::MAX),
         Action::Open => navigation::enter(model),
         Action::Back => navigation::back(model),
+        Action::Clients => navigation::clients(model),
         Action::Records => navigation::records(model),
         Action::FromOffset => navigation::prompt_offset(model),
         Action::Search => search::prompt(model),

@@ -2,6 +2,7 @@
 
 mod broker;
 mod brokers;
+mod clients;
 mod dialog;
 #[cfg(test)]
 mod dialog_fixtures;
@@ -18,6 +19,7 @@ mod overview;
 mod partitions;
 mod quorum;
 mod records;
+mod remarks;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -28,6 +30,7 @@ mod transactions;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
+use super::load::CLIENTS;
 use super::model::{Model, Open, Screen};
 use super::rows::FrameRows;
 use logbus_watch::rows::totals;
@@ -56,6 +59,7 @@ pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize
     }
     let body = header::draw_warnings(model, theme, body, buf);
     match &model.ui.open {
+        Some(CLIENTS) => return clients::draw(model, theme, body, buf),
         Some(Open::Broker(id)) => return broker::draw(model, *id, theme, body, buf),
         Some(Open::Records(reading)) => return records::draw(model, reading, theme, body, buf),
         Some(Open::Record(reading, key)) => return records::draw_one(model, &reading.topic, key, theme, body, buf),

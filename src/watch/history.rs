@@ -12,6 +12,7 @@ use super::connect::ConnectState;
 use super::events::EventTracker;
 use super::forecasts::{BacklogHistory, Forecasts};
 use super::inventory::Inventory;
+use super::load::LoadState;
 use super::samples::{GroupSample, PartitionSample, TopicSample};
 use logbus_model::Uuid;
 use logbus_ops::reassign::progress::Progress;
@@ -42,6 +43,7 @@ pub struct History {
     pub(super) connect: Option<ConnectState>,
     pub(super) events: EventTracker,
     pub(super) inventory: Option<Inventory>,
+    pub(super) load: LoadState,
     pub(super) backlogs: BacklogHistory,
     pub(super) forecasts: Forecasts,
 }

@@ -19,6 +19,8 @@ mod group_listing;
 pub mod history;
 #[doc(hidden)]
 pub mod inventory;
+#[doc(hidden)]
+pub mod load;
 mod merge;
 pub mod on_demand;
 mod open_transactions;

@@ -13,6 +13,7 @@ use super::inventory::Inventory;
 use super::parts::{Part, PartData, PollResult};
 use super::search::{Progress, SearchRequest};
 use logbus_connect::ConnectClient;
+use logbus_load::LoadSource;
 use logbus_model::SortRows as _;
 
 pub use crate::compat::poller::*;
@@ -49,6 +50,12 @@ pub trait Source: Send + Sync + 'static {
     #[doc(hidden)]
     fn inventory(&self) -> impl Future<Output = Option<Inventory>> + Send {
         async { None }
+    }
+
+    /// Returns the source of the clients and of the brokers' load, if there is one.
+    #[doc(hidden)]
+    fn load_source(&self) -> Option<LoadSource> {
+        None
     }
 
     /// Returns the client for the cluster's Kafka Connect workers, if it has any.

@@ -21,6 +21,7 @@ use super::search::{self, Progress, SearchRequest};
 use super::waiting::WaitingPoller;
 use logbus_client::{ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
+use logbus_load::LoadSource;
 use logbus_model::{SortRows as _, Uuid};
 use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
 use logbus_ops::cluster::{self, Side};
@@ -406,6 +407,10 @@ fn add_log_dirs(sizes: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescriptio
 }
 
 impl Source for ClusterSource {
+    fn load_source(&self) -> Option<LoadSource> {
+        Some(LoadSource::for_polling(&self.cluster))
+    }
+
     fn connect_client(&self) -> Option<ConnectClient> {
         self.connect.clone()
     }

@@ -35,6 +35,8 @@ pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_delegation_token;
 pub mod describe_groups;
+#[doc(hidden)]
+pub mod describe_load;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;

@@ -5,6 +5,7 @@ mod advice;
 mod any_cluster;
 mod backup;
 mod bench;
+mod client_load;
 mod commands;
 mod config_changes;
 mod connect;

@@ -9,6 +9,7 @@ mod brokers;
 mod connectors;
 mod groups;
 mod history;
+mod load;
 mod operations;
 mod overview;
 mod records;
@@ -40,6 +41,8 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{name}/overview", get(overview::get_overview))
         .route("/clusters/{name}/brokers", get(brokers::list_brokers))
         .route("/clusters/{name}/brokers/{id}/log-dirs", get(brokers::list_log_dirs))
+        .route("/clusters/{name}/broker-load", get(load::list_broker_loads))
+        .route("/clusters/{name}/clients", get(load::list_clients))
         .route("/clusters/{name}/quorum", get(brokers::get_quorum))
         .route("/clusters/{name}/topics", get(topics::list_topics))
         .route("/clusters/{name}/topics/{topic}", get(topics::get_topic))

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::call::{Call, Dispatched, Reply, Service, decoded};
 use super::response::Response;
 use crate::runtime::broker::Broker;
+use crate::runtime::clients::Software;
 use crate::runtime::origin::ListenerRole;
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_wire::api::ApiKey;
@@ -41,6 +42,17 @@ fn is_valid_software_id(text: &str) -> bool {
     edge(bytes.first())
         && edge(bytes.last())
         && bytes.iter().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.'))
+}
+
+/// Returns the client's software from the body of a request, if it has a valid one.
+#[cold]
+pub(super) fn software(body: &Reader, version: i16) -> Option<Software> {
+    if !ApiKey::ApiVersions.versions().contains(&version) {
+        return None;
+    }
+    let request = ApiVersionsRequest::read(&mut Reader::new(body.rest()), version).ok()?;
+    let (name, version) = (&request.client_software_name, &request.client_software_version);
+    (is_valid_software_id(name) && is_valid_software_id(version)).then(|| Software::new(name, version))
 }
 
 /// Validates the client's software name and version, and the cluster and node that it expects. A client that expects

@@ -14,6 +14,7 @@ use super::call::{Call, Dispatched, Reply, Service, decoded};
 use super::fetch_replicas::{FetchingFollower, leader_only, preferred_replica, wait_as_follower};
 use super::response::Response;
 use crate::runtime::broker::Broker;
+use crate::runtime::clients::Meter;
 use crate::runtime::partition::{FetchWait, Partition, ReadRequest, ReadResult};
 use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::WaitingFetch;
@@ -26,6 +27,8 @@ use logbus_wire::codec::Reader;
 use logbus_wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, LeaderIdAndEpoch, PartitionData,
 };
+
+pub use crate::compat::api_fetch::*;
 
 /// The first version that identifies topics by id.
 const FETCH_BY_ID: i16 = 13;
@@ -57,6 +60,7 @@ struct PartitionRead {
 struct Fetch {
     broker: Arc<Broker>,
     call: Call,
+    meter: Arc<Meter>,
     mode: FetchMode,
     targets: Vec<Target>,
     isolation: Isolation,
@@ -70,11 +74,11 @@ struct Fetch {
 
 /// Handles Fetch. Responds immediately if there is enough data, and otherwise when enough arrives or `max_wait_ms`
 /// expires.
-pub fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatched {
-    decoded::<FetchRequest>(&call, input, |request| handle(&service.broker, &call, request))
+pub(crate) fn serve_metered(service: &mut Service, call: Call, input: Reader, meter: &Arc<Meter>) -> Dispatched {
+    decoded::<FetchRequest>(&call, input, |request| handle(&service.broker, &call, meter, request))
 }
 
-fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatched {
+fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchRequest) -> Dispatched {
     let follower = FetchingFollower::from_request(call.version, &request);
     let quota_limit = if follower.is_none() { broker.quotas.fetch_at_most(&call.origin) } else { usize::MAX };
     let max_bytes =
@@ -132,6 +136,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
     let mut fetch = Fetch {
         broker: Arc::clone(broker),
         call: call.clone(),
+        meter: Arc::clone(meter),
         mode,
         targets: Vec::new(),
         isolation,

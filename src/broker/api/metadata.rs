@@ -136,11 +136,14 @@ pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched
         // Boxed, so that cache hits do not pay for the size of this future.
         let (response, stamp) = Box::pin(metadata(&broker, call, request)).await;
         let body = response.to_bytes(version);
+        let mut encoded = Response::of_body(body.clone(), key, version, correlation_id);
         // Do not cache topic errors: auto-creation can change the result without a change to the image.
         if response.topics.iter().all(|topic| topic.error_code == ErrorCode::None.code()) {
-            broker.response_cache.put(stamp, &lookup_key, body.clone());
+            broker.response_cache.put(stamp, &lookup_key, body);
+        } else {
+            encoded.mark_failed();
         }
-        Reply::Send(Response::of_body(body, key, version, correlation_id))
+        Reply::Send(encoded)
     }))
 }
 

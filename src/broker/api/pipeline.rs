@@ -1,6 +1,7 @@
 //! The request pipeline. Every request on every connection is authenticated, looked up in the API table, authorized and
 //! dispatched here.
 
+mod metering;
 mod throttling;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use self::metering::Metering;
 pub use self::throttling::CompletedRequest;
 pub(super) use self::throttling::rewrite;
 use super::call::{Call, Dispatched, Service, close, now, unsupported_version};
@@ -38,6 +40,7 @@ pub struct Session {
     sasl: Option<Box<Authenticator>>,
     /// Set if the connection may have share sessions, which end with it.
     share_connection: Option<ShareConnection>,
+    metering: Metering,
 }
 
 impl Session {
@@ -61,7 +64,9 @@ impl Session {
 
     /// Creates a session for a principal that has already authenticated with the admin daemon of this or another node.
     pub fn authenticated(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
-        Session { sasl: None, ..Session::new(broker, listener, peer, principal) }
+        let mut session = Session::new(broker, listener, peer, principal);
+        session.sasl = None;
+        session
     }
 
     fn with_origin(broker: Arc<Broker>, origin: Origin) -> Session {
@@ -74,6 +79,7 @@ impl Session {
             origin: Arc::new(origin),
             service: Service { broker, lifeline: None },
             share_connection: None,
+            metering: Metering::new(),
         }
     }
 
@@ -103,22 +109,40 @@ impl Session {
 
     /// Dispatches one request frame.
     pub fn dispatch(&mut self, frame: Bytes) -> Dispatched {
+        let frame_bytes = frame.len();
         if let Some(login) = &mut self.sasl
             && let Some(dispatched) = login.intercept(&self.service, &mut self.origin, &frame)
         {
+            // Only ApiVersions reveals the client ID this early.
+            if self.origin.client_id.is_some() {
+                self.count_request(frame_bytes);
+            } else {
+                self.count_frame(frame_bytes);
+            }
             return dispatched;
         }
         let mut input = Reader::new(frame);
         let header = match HeaderView::read(&mut input) {
             Ok(header) => header,
-            Err(e) => return close(format!("invalid request header: {e}")),
+            Err(e) => {
+                self.count_frame(frame_bytes);
+                return close(format!("invalid request header: {e}"));
+            }
         };
         if self.origin.client_id.as_deref().map(str::as_bytes) != header.client_id.as_deref() {
             let Ok(client_id) = header.client_id.as_deref().map(std::str::from_utf8).transpose() else {
+                self.count_frame(frame_bytes);
                 return close("invalid request header: the client id is not UTF-8".to_owned());
             };
             self.origin = Arc::new(Origin { client_id: client_id.map(str::to_owned), ..(*self.origin).clone() });
+            self.metering.restart();
         }
+        if header.api_key == ApiKey::ApiVersions.code()
+            && let Some(software) = api_versions::software(&input, header.api_version)
+        {
+            self.metering.set_software(software);
+        }
+        self.count_request(frame_bytes);
         let role = self.origin.face;
         if role == ListenerRole::Controller && header.api_key == PEER_API_KEY {
             let broker = &self.service.broker;
@@ -156,7 +180,7 @@ impl Session {
         if api.key == ApiKey::ShareFetch {
             self.share_connection.get_or_insert_with(|| ShareConnection::new(&self.service.broker, &self.origin));
         }
-        (api.serve)(&mut self.service, call, input)
+        (api.serve)(&mut self.service, call, input, &self.metering.meter)
     }
 
     /// Returns the function that rejects the request if the client is not authorized to use the API at all.

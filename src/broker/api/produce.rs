@@ -9,6 +9,7 @@ use super::call::{Call, Dispatched, Reply, Service, close};
 use super::produce_codec::{PartitionResult, PartitionView, ProduceView, TopicView, encode_response};
 use super::produce_transactions::{Terms, check_txn, verify_txn};
 use crate::runtime::broker::Broker;
+use crate::runtime::clients::Meter;
 use crate::runtime::partition::{Appended, Appending, Partition, Produced};
 use crate::runtime::waiters::Settled;
 use logbus_model::acl::{Operation, ResourceType};
@@ -21,6 +22,8 @@ use logbus_wire::codec::Reader;
 use logbus_wire::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
 };
+
+pub use crate::compat::api_produce::*;
 
 /// The client id that is required to write to internal topics (`Topic.isInternal`).
 const ADMIN_CLIENT_ID: &str = "__admin_client";
@@ -75,32 +78,32 @@ struct Results {
 
 /// Handles Produce. When this returns, every batch is appended or queued in order behind earlier ones. Only the
 /// response may come later.
-pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched {
+pub(crate) fn serve_metered(service: &mut Service, call: Call, mut input: Reader, meter: &Arc<Meter>) -> Dispatched {
     match ProduceView::read(&mut input, call.version) {
-        Ok(request) => handle(&service.broker, &call, request),
+        Ok(request) => handle(&service.broker, &call, meter, request),
         Err(e) => close(format!("{} version {}: {e}", call.key, call.version)),
     }
 }
 
-fn handle(broker: &Arc<Broker>, call: &Call, mut request: ProduceView) -> Dispatched {
+fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, mut request: ProduceView) -> Dispatched {
     let is_transactional = is_transactional(&request);
     if broker.access.is_on()
         && let Err(refusal) = authorize(broker, call, &mut request, is_transactional)
     {
-        return append_all(broker, call, request, Err(refusal));
+        return append_all(broker, call, meter, request, Err(refusal));
     }
     if !is_transactional {
-        return append_all(broker, call, request, Ok(Terms::new()));
+        return append_all(broker, call, meter, request, Ok(Terms::new()));
     }
     match check_txn(broker, call.version, &request) {
-        Ok((terms, None)) => append_all(broker, call, request, Ok(terms)),
-        Err(refusal) => append_all(broker, call, request, Err(refusal)),
+        Ok((terms, None)) => append_all(broker, call, meter, request, Ok(terms)),
+        Err(refusal) => append_all(broker, call, meter, request, Err(refusal)),
         // Block later requests: the producer's next batch may need no verification, and must not overtake this one.
         Ok((mut terms, Some(unverified))) => {
-            let (broker, call) = (Arc::clone(broker), call.clone());
+            let (broker, call, meter) = (Arc::clone(broker), call.clone(), Arc::clone(meter));
             Dispatched::First(Box::pin(async move {
                 verify_txn(&broker, call.version, unverified, &mut terms).await;
-                append_all(&broker, &call, request, Ok(terms))
+                append_all(&broker, &call, &meter, request, Ok(terms))
             }))
         }
     }
@@ -138,6 +141,7 @@ fn authorize(
 fn append_all(
     broker: &Arc<Broker>,
     call: &Call,
+    meter: &Meter,
     request: ProduceView,
     terms: Result<Terms, ProduceRefusal>,
 ) -> Dispatched {
@@ -156,7 +160,7 @@ fn append_all(
                 (Ok(_), Some(code)) => Err(produce_error(code)),
                 (Ok((acks, terms)), None) => {
                     let terms = terms.get(results.partitions.len()).cloned().unwrap_or_else(|| Ok(Default::default()));
-                    terms.and_then(|terms| append(broker, call, &results.topics[t], part, (*acks, terms), now))
+                    terms.and_then(|terms| append(broker, call, meter, &results.topics[t], part, (*acks, terms), now))
                 }
                 (Err(refusal), _) => Err(refusal.clone()),
             };
@@ -278,7 +282,11 @@ impl Results {
                 Some(p) => Reply::Close(format!("produce with acks=0 failed: {}", ErrorCode::from_code(p.error_code))),
             };
         }
-        Reply::Send(encode_response(call.version, call.correlation_id, topics, partitions, nodes))
+        let mut response = encode_response(call.version, call.correlation_id, topics, partitions, nodes);
+        if partitions.iter().any(|partition| partition.refused().is_some()) {
+            response.mark_failed();
+        }
+        Reply::Send(response)
     }
 
     /// Records the result of a batch that another task appended, and returns its pending stages.
@@ -353,6 +361,7 @@ impl Results {
 fn append(
     broker: &Arc<Broker>,
     call: &Call,
+    meter: &Meter,
     topic: &TopicView,
     data: PartitionView,
     (acks, terms): (Acks, TransactionTerms),
@@ -367,6 +376,7 @@ fn append(
     if partition.name().topic.is_internal() && call.origin.client_id.as_deref() != Some(ADMIN_CLIENT_ID) {
         return Err(produce_error(ErrorCode::InvalidTopicException));
     }
+    meter.count_topic(&partition.name().topic, data.records.len(), 0);
     let limit = max_record_bytes(broker, &partition, &data);
     match partition.produce_with_record_limit(data.records, terms, limit, acks, call.version, now) {
         Ok(produced) => Ok((partition, produced)),

@@ -41,7 +41,7 @@ impl Chunk {
 pub struct Response {
     /// The chunks, in order.
     pub chunks: SmallVec<[Chunk; 1]>,
-    /// The error codes in the response, if it has any that are not yet counted in the metrics.
+    /// The error codes that are still to be counted in the metrics. `None` if the response reports no error.
     pub errors: Option<Box<[ErrorCode]>>,
 }
 
@@ -80,6 +80,11 @@ impl Response {
         head[..4].copy_from_slice(&i32::try_from(len).unwrap_or(i32::MAX).to_be_bytes());
         chunks[0] = Chunk::Bytes(head.into());
         Response { chunks, errors: None }
+    }
+
+    /// Marks a response that reports an error, without adding to the error codes in the metrics.
+    pub(super) fn mark_failed(&mut self) {
+        self.errors.get_or_insert_default();
     }
 
     /// Returns the length in bytes, including the prefix.

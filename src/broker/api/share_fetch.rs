@@ -12,6 +12,7 @@ use self::respond::{PartitionResult, Results};
 use super::call::{Call, Dispatched, Reply, Service, decoded};
 use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
+use crate::runtime::clients::Meter;
 use crate::runtime::groups::MAX_STRING_BYTES;
 use crate::runtime::share_fetch::{ConnectionId, ShareFetch, ShareLeader};
 use logbus_config::EffectiveGroupConfig;
@@ -52,16 +53,21 @@ struct Member<'a> {
 }
 
 /// Handles ShareFetch.
-pub(super) fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatched {
-    let broker = Arc::clone(&service.broker);
+pub(super) fn serve(service: &mut Service, call: Call, input: Reader, meter: &Arc<Meter>) -> Dispatched {
+    let (broker, meter) = (Arc::clone(&service.broker), Arc::clone(meter));
     decoded::<ShareFetchRequest>(&call.clone(), input, |request| {
         Dispatched::Later(Box::pin(async move {
-            fetch(&broker, &call, &request).await.unwrap_or_else(|error| respond::fetch_error(&call, error))
+            fetch(&broker, &call, &meter, &request).await.unwrap_or_else(|error| respond::fetch_error(&call, error))
         }))
     })
 }
 
-async fn fetch(broker: &Arc<Broker>, call: &Call, request: &ShareFetchRequest) -> Result<Reply, ShareError> {
+async fn fetch(
+    broker: &Arc<Broker>,
+    call: &Call,
+    meter: &Meter,
+    request: &ShareFetchRequest,
+) -> Result<Reply, ShareError> {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let mut member = Member::authorize(broker, call, request.group_id.as_deref(), request.member_id.as_deref())?;
     let mode = match request.share_acquire_mode {
@@ -110,6 +116,11 @@ async fn fetch(broker: &Arc<Broker>, call: &Call, request: &ShareFetchRequest) -
             deadline,
         };
         member.fetch(fetch, &session).await;
+    }
+    for ((topic_id, _), result) in member.results.iter().filter(|(_, result)| result.delivered.bytes() > 0) {
+        if let Some(topic) = member.image.topic_by_id(*topic_id) {
+            meter.count_topic(&topic.name, 0, result.delivered.bytes());
+        }
     }
     Ok(respond::fetch(broker, call, &member.results, member.lock_duration_ms()))
 }

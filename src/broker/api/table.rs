@@ -13,8 +13,8 @@ use super::call::{Call, later};
 use super::pipeline::rewrite;
 use super::{
     acls, api_versions, brokers, changes, client_quotas, cluster, configs, consumer_groups, coordinators, elections,
-    envelopes, features, fetch, groups, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions, produce,
-    reassignments, refusals, registration, sasl, share_deliveries, share_fetch, share_groups, share_offsets,
+    envelopes, features, fetch, groups, load, log_dirs, metadata, metadata_log, offsets, on_behalf, partitions,
+    produce, reassignments, refusals, registration, sasl, share_deliveries, share_fetch, share_groups, share_offsets,
     share_state, streams_groups, tokens, topics, transactional_offsets, transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
@@ -32,11 +32,11 @@ const BOTH: &[ListenerRole] = &[ListenerRole::Broker, ListenerRole::Controller];
 pub const TABLE: &[Api] = apis! {
     produce::ProduceRequest on BROKER {
         acls: handler[Write Topic, Write TransactionalId], quota: Produced later, audit: none, route: local,
-        serve: direct produce::serve,
+        serve: metered produce::serve_metered,
     }
     fetch::FetchRequest on BROKER {
         acls: handler[Read Topic, ClusterAction Cluster], quota: Fetched first(0), audit: none, route: local,
-        serve: direct fetch::serve,
+        serve: metered fetch::serve_metered,
     }
     fetch::FetchRequest on CONTROLLER {
         acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
@@ -113,7 +113,7 @@ pub const TABLE: &[Api] = apis! {
     }
     api_versions::ApiVersionsRequest on BOTH {
         acls: open[], quota: Time later, audit: none, route: local,
-        serve: direct |service, call, input| api_versions::serve(service, call, input, served),
+        serve: metered |service, call, input, _| api_versions::serve(service, call, input, served),
     }
     create_topics::CreateTopicsRequest on BOTH {
         acls: handler[Create Cluster, Create Topic, DescribeConfigs Topic],
@@ -283,9 +283,9 @@ pub const TABLE: &[Api] = apis! {
         acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later metadata_log::fetch_snapshot,
     }
-    describe_cluster::DescribeClusterRequest on BROKER {
-        acls: handler[Describe Cluster], quota: Time first(0), audit: none, route: local,
-        serve: later cluster::describe,
+    describe_load::DescribeLoadRequest on BROKER {
+        acls: handler[Describe Cluster, Describe Topic], quota: Time first(0), audit: none, route: local,
+        serve: later load::describe,
     }
     describe_cluster::DescribeClusterRequest on CONTROLLER {
         acls: pipeline[Alter Cluster], quota: Time first(0), audit: none, route: local,
@@ -353,7 +353,7 @@ pub const TABLE: &[Api] = apis! {
     }
     share_fetch::ShareFetchRequest on BROKER {
         acls: handler[Read Group, Read Topic], quota: Fetched first(0), audit: none, route: local,
-        serve: direct share_fetch::serve,
+        serve: metered share_fetch::serve,
     }
     share_acknowledge::ShareAcknowledgeRequest on BROKER {
         acls: handler[Read Group, Read Topic], quota: Time first(0), audit: none, route: local,
@@ -427,7 +427,7 @@ pub const TABLE: &[Api] = apis! {
 static ON_BEHALF: &[Api] = apis! {
     envelope::EnvelopeRequest on BROKER {
         acls: handler[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
-        serve: direct on_behalf::serve,
+        serve: metered on_behalf::serve,
     }
 };
 

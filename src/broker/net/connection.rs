@@ -400,6 +400,7 @@ impl<T: Transport> Connection<T> {
             self.throttle_after(&mut reply, &timing);
         }
         self.stopwatch.completed(timing);
+        self.session.count_reply(&reply);
         match reply {
             Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => {
                 if let Some(errors) = &response.errors {

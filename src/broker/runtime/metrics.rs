@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
+use super::clients::Clients;
 use super::request_times::{RequestTime, RequestTimes, RequestTimesSnapshot};
 use logbus_model::{ErrorCode, TopicName};
 use logbus_wire::api::ApiKey;
@@ -61,6 +62,8 @@ pub struct Metrics {
     refused: Mutex<BTreeMap<TopicName, FailedRequests>>,
     /// Open connections by listener.
     connections: Mutex<BTreeMap<Arc<str>, u64>>,
+    /// The traffic by client.
+    pub(crate) clients: Arc<Clients>,
 }
 
 /// Number of failed partition requests of a topic.
@@ -188,6 +191,13 @@ impl Metrics {
         }
     }
 
+    /// Returns the request times of an API.
+    pub(crate) fn times(&self, key: ApiKey) -> RequestTimesSnapshot {
+        let mut sum = RequestTimesSnapshot::default();
+        self.stripes.iter().for_each(|stripe| stripe.times.read(key, &mut sum));
+        sum
+    }
+
     /// Returns a snapshot of all counters.
     pub fn snapshot(&self) -> MetricsSnapshot {
         let sum =
@@ -198,15 +208,10 @@ impl Metrics {
         };
         let requests: Vec<(ApiKey, u64)> =
             ApiKey::ALL.iter().map(|key| (*key, count(key))).filter(|(_, n)| *n > 0).collect();
-        let times = |key: ApiKey| {
-            let mut sum = RequestTimesSnapshot::default();
-            self.stripes.iter().for_each(|stripe| stripe.times.read(key, &mut sum));
-            (key, sum)
-        };
         let errors = self.errors.lock();
         let named = errors.iter().filter_map(|((api, code), n)| Some((ApiKey::from_code(*api)?, *code, *n)));
         MetricsSnapshot {
-            times: requests.iter().map(|(key, _)| times(*key)).collect(),
+            times: requests.iter().map(|(key, _)| (*key, self.times(*key))).collect(),
             errors: named.collect(),
             requests,
             network_in: sum(|s| &s.network_in),

@@ -13,6 +13,7 @@ use crate::runtime::audit::Audit;
 use crate::runtime::authentication::Authenticator;
 use crate::runtime::broker::{Broker, RACK_AWARE_SELECTOR, Settings};
 use crate::runtime::cleaner::Cleaner;
+use crate::runtime::clients;
 use crate::runtime::coordinator::PartitionLog;
 use crate::runtime::directory_reports::DirectoryReports;
 use crate::runtime::groups::{CoordinatorSettings, GroupCoordinator};
@@ -97,6 +98,7 @@ pub(super) async fn assemble(
     });
     broker.configure_directories(&broker.metadata.peek());
     ShareCoordinator::start(&broker);
+    tokio::spawn(clients::run(Arc::downgrade(&broker.metrics)));
     let weak_broker = Arc::downgrade(&broker);
     broker.transactions.engine().on_served(move |shard| drop(tokio::spawn(end_decided(weak_broker.clone(), shard))));
     Ok(broker)

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::load;
 use super::viewed::Viewed;
 use crate::connect::Connect;
 use crate::display;
@@ -10,11 +11,13 @@ use crate::output::Listing;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, ErrorKind};
+use logbus_load::BrokerLoad;
 use logbus_ops::brokers::{self, BrokerSummary};
+use logbus_ops::evidence::Evidence;
 use logbus_ops::isr::{self, OutOfSync};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
-/// Show a broker's address, log directories and out-of-sync replicas
+/// Show a broker's address, load, log directories and out-of-sync replicas
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Broker ID
@@ -32,6 +35,7 @@ struct BrokerDescription {
     broker: BrokerSummary,
     log_dirs: Vec<LogDirDescription>,
     out_of_sync_replicas: Vec<OutOfSync>,
+    load: Option<BrokerLoad>,
 }
 
 impl Args {
@@ -40,9 +44,16 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let id = self.broker;
-        let (described, visibility) = self.connect.run(|cluster| async move {
-            Ok::<_, CliError>((describe(&cluster, id).await?, cluster.visibility().await?))
+        let (id, timeout) = (self.broker, self.connect.timeout());
+        let (described, loads, visibility) = self.connect.run(|cluster| async move {
+            let mut described = describe(&cluster, id).await?;
+            let loads = if described.broker.fenced {
+                Default::default()
+            } else {
+                load::alongside(&cluster, timeout, Some(id)).await
+            };
+            described.load = loads.of(id).cloned();
+            Ok::<_, CliError>((described, loads, cluster.visibility().await?))
         })?;
         let shown = Viewed::new(&described, visibility);
         let names = || vec![id.to_string()];
@@ -54,7 +65,7 @@ impl Args {
             |_, style| log_dirs_table(&described, style),
         )?;
         shown.print_note();
-        Ok(Exit::Done)
+        Ok(load::finish(&[], &loads.missing, &Evidence::default()))
     }
 }
 
@@ -73,7 +84,7 @@ async fn describe(cluster: &Cluster, id: i32) -> Result<BrokerDescription, CliEr
     // The note about the partial view explains a denial.
     let directories = directories.filter(|found| !found.as_ref().is_err_and(|e| e.kind() == ErrorKind::Denied));
     let log_dirs = directories.transpose()?.unwrap_or_default();
-    Ok(BrokerDescription { broker, log_dirs, out_of_sync_replicas: out_of_sync })
+    Ok(BrokerDescription { broker, log_dirs, out_of_sync_replicas: out_of_sync, load: None })
 }
 
 fn log_dirs_table(described: &BrokerDescription, style: Style) -> Table {
@@ -100,6 +111,9 @@ fn text(described: &BrokerDescription) -> String {
         "broker {}{address}{rack}   {state}   leaders {}   replicas {}   {} out of sync\n",
         b.id, b.leaders, b.replicas, b.out_of_sync
     );
+    for line in described.load.iter().flat_map(BrokerLoad::summary) {
+        text.push_str(&format!("{line}\n"));
+    }
     if !described.log_dirs.is_empty() {
         text.push_str(&format!("\n{}", log_dirs_table(described, Style::Human).render()));
     }

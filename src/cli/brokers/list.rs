@@ -1,14 +1,15 @@
 //! `logbus brokers list`.
 
+use super::load;
 use super::viewed::Viewed;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::output::{Format, Listing};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Cluster;
+use logbus_load::BrokerLoads;
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
@@ -28,19 +29,23 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
+        // Only the wide table has the load, because an estimate takes a second.
+        let has_load = self.output.is_wide() || self.output.is_arranged() || self.output.format == Format::Csv;
+        let timeout = self.connect.timeout();
         let operation = |cluster: Cluster| async move {
-            Ok::<_, OpsError>((brokers::list(&cluster).await?, cluster.visibility().await?))
+            let loads = if has_load { load::alongside(&cluster, timeout, None).await } else { BrokerLoads::default() };
+            Ok::<_, OpsError>((brokers::list(&cluster).await?, loads, cluster.visibility().await?))
         };
-        let ((mut cluster, visibility), evidence) =
+        let ((mut cluster, loads, visibility), evidence) =
             self.connect.run_with_evidence("querying all brokers", operation)?;
         // In KRaft mode, Metadata names a random broker.
         cluster.controller = evidence.controller.unwrap_or(-1);
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
         let shown = Viewed::new(&cluster, visibility);
         let is_verified = evidence.has_controller() && !shown.partial_view;
-        self.output.show("brokers", &shown, names, |wide, style| table(&cluster, is_verified, wide, style))?;
+        self.output.show("brokers", &shown, names, |wide, style| table(&cluster, &loads, is_verified, wide, style))?;
         shown.print_note();
-        Ok(PartialResult::from_evidence(&evidence).finish(true))
+        Ok(load::finish(&loads.notes, &loads.missing, &evidence))
     }
 }
 
@@ -55,10 +60,11 @@ fn state(broker: &BrokerSummary, is_verified: bool) -> String {
     }
 }
 
-fn table(cluster: &ClusterSummary, is_verified: bool, wide: bool, style: Style) -> Table {
+fn table(cluster: &ClusterSummary, loads: &BrokerLoads, is_verified: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![">ID", "ADDRESS", "RACK", ">LEADERS", ">REPLICAS", ">SIZE", ">DISK FREE", "STATE"];
     if wide {
         columns.push("LOG DIRS");
+        columns.extend(load::COLUMNS);
     }
     let mut table = Table::new(&columns);
     for b in &cluster.brokers {
@@ -75,6 +81,7 @@ fn table(cluster: &ClusterSummary, is_verified: bool, wide: bool, style: Style) 
         ];
         if wide {
             row.push(b.log_dirs.iter().map(|d| d.path.as_str()).collect::<Vec<_>>().join(","));
+            row.extend(load::cells(loads.of(b.id), style));
         }
         table.row(row);
     }

@@ -11,6 +11,7 @@ use super::groups::selected;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
+use logbus_load::BrokerLoad;
 use logbus_ops::log_dirs::LogDirDescription;
 use logbus_watch::details::{DetailsResponse, Setting};
 use logbus_watch::format;
@@ -24,6 +25,8 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
     let mut body = section(&format!("Brokers › {id}: {endpoint}"), "", theme, area, buf);
     let response = model.details.as_ref().and_then(|details| details.answer.as_ref());
     let mut lines: Vec<(String, Style)> = broker.iter().map(|broker| (summary(broker), Style::new())).collect();
+    let load = model.picture.broker_loads().and_then(|loads| loads.as_ref().ok()?.of(id));
+    lines.extend(load.into_iter().flat_map(BrokerLoad::summary).map(|line| (line, Style::new())));
     match response {
         Some(Ok(DetailsResponse::Broker(Ok(dirs), _))) => lines.extend(dirs.iter().map(|dir| directory(dir, theme))),
         Some(Ok(DetailsResponse::Broker(Err(why), _)) | Err(why)) => {

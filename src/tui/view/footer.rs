@@ -3,6 +3,7 @@
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
+use super::super::load::CLIENTS;
 use super::super::model::{Model, Open, Screen};
 use super::super::search;
 use super::super::text::{shorten, width};
@@ -55,6 +56,7 @@ fn key_hints(model: &Model, max_width: u16) -> String {
 
 fn keys(model: &Model) -> &'static str {
     match &model.ui.open {
+        Some(CLIENTS) => return "Esc back  / filter  s sort  ! with errors or throttled",
         Some(Open::Broker(_)) => return "Esc back  a drain, remove throttles  / filter  s sort",
         Some(Open::Records(_)) => return "Enter details  F find  o go to offset  / filter  s sort  Esc back",
         Some(Open::Record(..)) => return "↑ ↓ scroll  Esc back",
@@ -62,14 +64,14 @@ fn keys(model: &Model) -> &'static str {
         Some(Open::Group(_)) | None => {}
     }
     match model.ui.screen {
-        Screen::Overview => "Enter partitions  a reset offsets, delete group  / filter  s sort",
+        Screen::Overview => "Enter partitions  c clients  a reset offsets, delete group  / filter  s sort",
         Screen::Groups if model.ui.group().is_some() => {
             "Esc back  m next messages  a reset offsets, delete group  / filter  s sort"
         }
         Screen::Groups => "Enter partitions  a reset offsets, delete group  / filter  s sort",
         Screen::Topics => "Enter partitions  m messages  a elect leaders, delete topic  / filter",
         Screen::Partitions => "Enter messages  a elect leader, cancel move, delete topic  / filter  s sort",
-        Screen::Brokers => "Enter details  a drain, remove throttles  / filter  s sort",
+        Screen::Brokers => "Enter details  c clients  a drain, remove throttles  / filter  s sort",
         Screen::Moves => "a cancel moves, remove throttles  / filter  s sort",
         Screen::Quorum => "s sort  / filter  ! problems only",
         Screen::Events => "↑ ↓ scroll  / filter  ! problems only",

@@ -155,7 +155,7 @@ fn at(t: i64) -> Vec<Event> {
     ]
 }
 
-fn watched() -> Model {
+pub(super) fn watched() -> Model {
     let model = (0..=LAST).flat_map(at).fold(Model::default(), update);
     let on_demand = [(LAST - 10, 20), (LAST, 30)].into_iter().flat_map(|(t, seconds)| {
         fixtures::on_demand(START + t * 1000, seconds).map(|(part, look)| polled(t, part, look))

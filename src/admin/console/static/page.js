@@ -9,6 +9,7 @@ import { closeMenus, setTheme, shell } from "./ui/shell.js";
 import { fullVerdict, shortVerdict } from "./ui/verdict.js";
 import { alertsView } from "./views/alerts.js";
 import { brokersView, brokerView } from "./views/brokers.js";
+import { clientsView } from "./views/clients.js";
 import { clustersView } from "./views/clusters.js";
 import { connectorsView, connectorView } from "./views/connectors.js";
 import { eventsView } from "./views/events.js";
@@ -35,6 +36,7 @@ const VIEWS = new Map([
   ["query", [queryView]],
   ["groups", [groupsView, groupView]],
   ["brokers", [brokersView, brokerView]],
+  ["clients", [clientsView]],
   ["partitions", [partitionsView]],
   ["reassignments", [reassignmentsView]],
   ["transactions", [transactionsView]],

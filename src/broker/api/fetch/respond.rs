@@ -65,16 +65,30 @@ impl Fetch {
             a.0.key.topic_id == b.0.key.topic_id && a.0.key.topic == b.0.key.topic
         };
         encoder.topic_count(kept.chunk_by(same).count());
+        let mut has_failed = false;
         for topic in kept.chunk_by(same) {
             let key = &topic[0].0.key;
             encoder.begin_topic(&key.topic, key.topic_id, topic.len());
-            topic.iter().for_each(|(_, read)| encoder.partition(&read.data, read.records.as_ref()));
+            let (mut bytes, mut hosted) = (0, None);
+            for (target, read) in topic {
+                encoder.partition(&read.data, read.records.as_ref());
+                bytes += read.bytes();
+                has_failed |= read.data.error_code != 0;
+                hosted = hosted.or(target.partition.as_ref().ok());
+            }
             encoder.end_topic();
+            if let Some(partition) = hosted.filter(|_| self.follower.is_none()) {
+                self.meter.count_topic(&partition.name().topic, 0, bytes);
+            }
         }
         if self.follower.is_none() {
             self.broker.metrics.fetched(encoder.record_bytes());
         }
-        encoder.finish(nodes)
+        let mut response = encoder.finish(nodes);
+        if has_failed {
+            response.mark_failed();
+        }
+        response
     }
 
     fn endpoints(&self, kept: &[(&Target, PartitionRead)]) -> Vec<NodeEndpoint> {

@@ -13,6 +13,9 @@ impl Fetch {
         if !permissions.are_bounded()
             || (self.follower.is_some() && permissions.grant_cluster(Operation::ClusterAction))
         {
+            if self.follower.is_some() {
+                self.meter.mark_replication();
+            }
             return plan.into_iter().map(|planned| self.target(planned)).collect();
         }
         if self.follower.is_some() {

@@ -41,6 +41,14 @@ impl Session {
     /// Records a request against the quotas, writes the throttle time into its response, and returns that time in
     /// milliseconds. If several quotas are exceeded, the longest throttle time applies.
     pub fn apply_quotas(&self, request: CompletedRequest, reply: &mut Reply) -> u32 {
+        let throttle_ms = self.throttle(request, reply);
+        if throttle_ms > 0 {
+            self.metering.meter.count_throttle(throttle_ms);
+        }
+        throttle_ms
+    }
+
+    fn throttle(&self, request: CompletedRequest, reply: &mut Reply) -> u32 {
         let (quotas, origin) = (&self.service.broker.quotas, &self.origin);
         let (response, bytes_ms) = match reply {
             Reply::Send(response) => (response, 0),

@@ -326,6 +326,8 @@ pub(crate) const TABLE: &[Row] = &[
     row("brokers list", "", true, &[]),
     row("brokers api-versions", "", true, &[("9", "no such broker")]),
     row("brokers describe", "1", true, &[("9", "broker 9 is not registered (registered brokers: 1")]),
+    row("brokers load", "", true, &[("9", "cannot read the load: broker 9 is fenced or not registered")]),
+    row("clients list", "", true, &[("--broker 9", "cannot read the clients: broker 9 is fenced or not registered")]),
     row("brokers log-dirs", "", true, &[("9", "broker 9 is fenced or not registered")]),
     row("brokers can-restart", "1", true, &[("9", "cannot check broker 9: broker 9 is not registered")]),
     row("brokers restart", "1 --with true --allow-downtime", true, &[("9 --with true", "broker 9 is not registered")]),

@@ -61,6 +61,18 @@ def describe_broker(c: Check) -> None:
         c.equal((broker["port"], broker["out_of_sync_replicas"]), (c.cluster.nodes[STOPPED_BROKER].port, []))
 
 
+@row("brokers load")
+def broker_load_is_estimated(c: Check) -> None:
+    found = c.json("brokers load --sample 100ms", cluster_acl=True)["brokers"]
+    c.equal(pick(found, "broker_id", "is_estimated"), [(n, True) for n in c.live_brokers])
+
+
+@row("clients list")
+def clients_are_inferred(c: Check) -> None:
+    found = c.json("clients list --topic app-payments --sample 100ms")
+    c.equal((found["is_measured"], pick(found["clients"], "kind")), (False, ["producer"]))
+
+
 @row("brokers api-versions")
 def api_versions(c: Check) -> None:
     found = {api["key"]: (api["min"], api["max"]) for api in c.json("brokers api-versions 1") if api["max"] is not None}

@@ -98,6 +98,57 @@ export interface LogDir {
   log_bytes: number;
 }
 
+/** What a result lacks, and how to read it. */
+export interface Remarks {
+  notes: string[];
+  missing: { broker_id?: number | null; message: string }[];
+}
+
+export interface BrokerLoad {
+  broker_id: number;
+  is_estimated: boolean;
+  bytes_in_per_second: number | null;
+  bytes_out_per_second: number | null;
+  replication_out_per_second: number | null;
+  requests_per_second: number | null;
+  connections: number | null;
+  fetch_p99_ms: number | null;
+  latency_ms: number | null;
+}
+
+export interface BrokerLoads extends Remarks {
+  brokers: BrokerLoad[];
+}
+
+export interface Traffic {
+  bytes_in_per_second: number;
+  bytes_out_per_second: number;
+  requests_per_second: number;
+  errors_per_second: number;
+  throttle_ms: number;
+  connections: number;
+}
+
+export interface Client {
+  client_id: string | null;
+  principal: string | null;
+  address: string | null;
+  software: string | null;
+  software_version: string | null;
+  group: string | null;
+  producer_id: number | null;
+  topics: { name: string }[];
+  has_other_topics: boolean;
+  traffic: Traffic | null;
+  estimated_records_per_second: number | null;
+  last_record_ms: number | null;
+}
+
+export interface Clients extends Remarks {
+  is_measured: boolean;
+  clients: Client[];
+}
+
 export interface Quorum {
   leader_epoch: number | null;
   replicas: {

@@ -10,6 +10,7 @@ const PATHS = {
   groups:
     "M7.5 9a2.75 2.75 0 1 0 0-5.5 2.75 2.75 0 0 0 0 5.5zM2 16.5c0-6 11-6 11 0M13 4a2.6 2.6 0 0 1 0 5m2 3.2c2 .6 3 2 3 4.3",
   brokers: "M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1",
+  clients: "M4 4.5h12v8.5H4zM2 16h16M7 10.5v-1.5M10 10.5v-3.5M13 10.5v-2.5",
   partitions: "M3 4h14v12H3zM7.7 4v12M12.3 4v12",
   reassignments: "M3 6.5h13l-3-3M17 13.5H4l3 3",
   transactions: "M6.5 3H4v14h2.5M13.5 3H16v14h-2.5M7.5 10l2 2 3-4",

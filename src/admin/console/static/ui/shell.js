@@ -23,6 +23,7 @@ const SECTIONS = [
   ["query"],
   ["groups", (status) => status.totals.groups_behind],
   ["brokers", (status) => status.brokers_down],
+  ["clients"],
   ["partitions", ({ totals }) => Math.max(totals.under_replicated_partitions, totals.offline_partitions)],
   ["reassignments"],
   ["transactions"],

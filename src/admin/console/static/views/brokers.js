@@ -5,6 +5,7 @@ import { bytes, capitalized, clock, duration, exact, NONE, percent } from "../li
 import { BYTES_CEILING, charts } from "../ui/chart.js";
 import { actionButton } from "../ui/dialog.js";
 import { drain } from "../ui/forms.js";
+import { brokerLoads, loadColumns, loadStats, remarks } from "../ui/load.js";
 import {
   card,
   empty,
@@ -90,6 +91,7 @@ function quorumTable({ replicas, missing, is_known: isKnown }) {
 export function brokersView(context) {
   /** @type {[Resource<Broker[]>, Resource<Quorum>]} */
   const [brokers, quorum] = [context.get("brokers"), context.get("quorum")];
+  const loads = brokerLoads(context);
   const link = (/** @type {Broker} */ { broker_id: id, is_controller: isController }) => [
     name(`Broker ${id}`, context.link("brokers", id)),
     isController && h("span.tag", null, "controller"),
@@ -111,6 +113,7 @@ export function brokersView(context) {
         numbers("Leaders", (broker) => broker.leaders, exact),
         numbers("Replicas", (broker) => broker.replicas, exact),
         numbers("Logs", (broker) => broker.log_bytes, bytes),
+        ...loadColumns(loads),
         {
           title: "Disk",
           cell: (broker) => diskMeter(broker.disk_used),
@@ -129,7 +132,7 @@ export function brokersView(context) {
       title: "Brokers",
       actions: actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }),
     }),
-    h("div.card", null, when(brokers, list)),
+    h("div.card", null, when(brokers, list), remarks(loads)),
     card("Metadata quorum", when(quorum, quorumTable), typeof epoch === "number" && muted(`leader epoch ${epoch}`)),
   ];
 }
@@ -171,6 +174,7 @@ function overviewTab(context, broker) {
       { label: "Logs", value: bytes(broker.log_bytes) },
       { label: "Disk usage", value: percent(broker.disk_used) },
     ]),
+    broker.state === "serves" && loadStats(context, id),
     charts(context, { broker: id }, [
       { title: "Size of the logs", lines: [["bytes", "All replicas"]], format: bytes, ceiling: BYTES_CEILING },
       { title: "Disk usage", lines: [["disk_used", "All log directories"]], format: percent, ceiling: () => 1 },

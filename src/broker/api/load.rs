@@ -1,0 +1,50 @@
+//! DescribeCluster (60), with the tagged fields through which tools read this broker's load and its client table.
+
+use std::sync::Arc;
+
+use super::call::Call;
+use super::cluster;
+use crate::runtime::broker::Broker;
+use logbus_model::ErrorCode;
+use logbus_model::acl::{Operation, ResourceType};
+use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
+use logbus_wire::messages::describe_load::{DescribeLoadRequest, DescribeLoadResponse};
+
+/// Handles DescribeCluster. The load needs Describe on the cluster, and replaces the list of brokers.
+pub(super) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeLoadRequest) -> DescribeLoadResponse {
+    if !request.include_load {
+        return describe_cluster(broker, call, &request).await;
+    }
+    let permissions = broker.permissions(&call.origin);
+    if !permissions.grant_cluster(Operation::Describe) {
+        return DescribeLoadResponse { error_code: ErrorCode::ClusterAuthorizationFailed.code(), ..Default::default() };
+    }
+    let mut load = broker.metrics.clients.describe(request.include_clients);
+    for client in &mut load.clients {
+        let count = client.topics.len();
+        client.topics.retain(|topic| permissions.allow(Operation::Describe, ResourceType::Topic, &topic.name));
+        client.has_other_topics |= client.topics.len() < count;
+    }
+    DescribeLoadResponse { cluster_id: broker.cluster_id.clone(), load: Some(load), ..Default::default() }
+}
+
+/// Handles the request as Kafka defines it.
+async fn describe_cluster(broker: Arc<Broker>, call: Call, request: &DescribeLoadRequest) -> DescribeLoadResponse {
+    let request = DescribeClusterRequest {
+        include_cluster_authorized_operations: request.include_cluster_authorized_operations,
+        endpoint_type: request.endpoint_type,
+        include_fenced_brokers: request.include_fenced_brokers,
+    };
+    let response = cluster::describe(broker, call, request).await;
+    DescribeLoadResponse {
+        throttle_time_ms: response.throttle_time_ms,
+        error_code: response.error_code,
+        error_message: response.error_message,
+        endpoint_type: response.endpoint_type,
+        cluster_id: response.cluster_id,
+        controller_id: response.controller_id,
+        brokers: response.brokers,
+        cluster_authorized_operations: response.cluster_authorized_operations,
+        load: None,
+    }
+}

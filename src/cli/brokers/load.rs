@@ -1,0 +1,144 @@
+//! `logbus brokers load`, and the load in the output of other commands.
+
+use std::time::Duration;
+
+use crate::connect::Connect;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result::PartialResult;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_client::{Cluster, ErrorKind};
+use logbus_load::{BrokerLoad, BrokerLoads, LoadSource, Missing};
+use logbus_ops::evidence::Evidence;
+
+/// Time between the two samples of an estimate, for a command without `--sample`.
+const SHORT_SAMPLE: Duration = Duration::from_secs(1);
+/// A shorter sample would mostly measure the requests themselves.
+const MIN_SAMPLE: Duration = Duration::from_millis(100);
+
+/// The columns of [`cells`].
+pub(super) const COLUMNS: [&str; 4] = [">IN", ">OUT", ">TO FOLLOWERS", ">LATENCY"];
+
+/// Show the traffic and request latency of brokers
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Broker ID [default: all brokers]
+    #[arg(value_name = "ID")]
+    broker: Option<i32>,
+    #[command(flatten)]
+    sample: Sample,
+    #[command(flatten)]
+    connect: Connect,
+    #[command(flatten)]
+    output: Listing,
+}
+
+/// The option that sets how long an estimate takes.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Sample {
+    /// Time between the two samples from which rates are estimated, on brokers that do not measure them
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_sample)]
+    sample: Duration,
+}
+
+fn parse_sample(text: &str) -> Result<Duration, String> {
+    let sample = display::parse_duration(text)?;
+    if sample < MIN_SAMPLE {
+        Err(format!("a sample must last at least {}", display::duration(MIN_SAMPLE)))
+    } else {
+        Ok(sample)
+    }
+}
+
+impl Sample {
+    pub(crate) fn source(&self, cluster: &Cluster, connect: &Connect) -> LoadSource {
+        LoadSource::new(cluster, connect.timeout(), self.sample)
+    }
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let (loads, evidence) = self.connect.run_with_evidence("querying all brokers", |cluster| {
+            let (source, only) = (self.sample.source(&cluster, &self.connect), self.broker);
+            async move { source.brokers(only).await }
+        })?;
+        let names = || loads.brokers.iter().map(|load| load.broker_id.to_string()).collect();
+        self.output.show("broker-load", &loads, names, |wide, style| table(&loads, wide, style))?;
+        Ok(finish(&loads.notes, &loads.missing, &evidence))
+    }
+}
+
+/// Prints the notes and the missing parts of a result, and returns the exit code. An unreachable broker is named once.
+pub(crate) fn finish(notes: &[String], missing: &[Missing], evidence: &Evidence) -> Exit {
+    for text in notes {
+        note!("note: {text}");
+    }
+    let mut partial = PartialResult::from_evidence(evidence);
+    for part in missing.iter().filter(|part| evidence.silent().all(|id| part.broker_id != Some(id))) {
+        partial.add_line(&part.message);
+    }
+    partial.finish(true)
+}
+
+/// Fetches the load for a command that is mainly about something else. A failure becomes a missing part. A denial
+/// leaves the load empty, because the command's note about the partial view explains it.
+pub(super) async fn alongside(cluster: &Cluster, timeout: Duration, only: Option<i32>) -> BrokerLoads {
+    match LoadSource::new(cluster, timeout, SHORT_SAMPLE).brokers(only).await {
+        Ok(loads) => loads,
+        Err(error) if error.kind() == ErrorKind::Denied => BrokerLoads::default(),
+        Err(error) => {
+            let missing = Missing { broker_id: only, message: format!("cannot read the load: {error}") };
+            BrokerLoads { missing: vec![missing], ..BrokerLoads::default() }
+        }
+    }
+}
+
+/// Returns the cells of a broker's traffic and latency.
+pub(super) fn cells(load: Option<&BrokerLoad>, style: Style) -> [String; 4] {
+    let Some(load) = load else { return Default::default() };
+    let bytes = |rate: Option<f64>| match style {
+        Style::Exact => display::or_empty(rate, |rate| format!("{rate:.0}")),
+        Style::Human => load.byte_rate(rate),
+    };
+    [
+        bytes(load.bytes_in_per_second),
+        bytes(load.bytes_out_per_second),
+        bytes(load.replication_out_per_second),
+        latency(load, load.latency_ms, style),
+    ]
+}
+
+fn latency(load: &BrokerLoad, ms: Option<f64>, style: Style) -> String {
+    match style {
+        Style::Exact => display::or_empty(ms, |ms| format!("{:.6}", ms / 1000.0)),
+        Style::Human => load.millis(ms),
+    }
+}
+
+fn table(loads: &BrokerLoads, wide: bool, style: Style) -> Table {
+    let mut columns = [&[">ID"][..], &COLUMNS, &[">REQ/S", ">ERR/S", ">CONNECTIONS"]].concat();
+    if wide {
+        columns.extend([">PRODUCE P50", ">PRODUCE P99", ">FETCH P50", ">FETCH P99", "SOURCE"]);
+    }
+    let mut table = Table::new(&columns);
+    for load in &loads.brokers {
+        let mut row = vec![load.broker_id.to_string()];
+        row.extend(cells(Some(load), style));
+        let rates = [load.requests_per_second, load.errors_per_second];
+        row.extend(rates.map(|rate| display::or_empty(rate, |rate| style.rate(rate))));
+        row.push(display::or_empty(load.connections, |count| count.to_string()));
+        if wide {
+            let times = [load.produce_p50_ms, load.produce_p99_ms, load.fetch_p50_ms, load.fetch_p99_ms];
+            row.extend(times.map(|ms| latency(load, ms, style)));
+            row.push(if load.is_estimated { "estimated" } else { "measured" }.to_owned());
+        }
+        table.row(row);
+    }
+    table
+}

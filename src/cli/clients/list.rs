@@ -1,0 +1,80 @@
+//! `logbus clients list`.
+
+use std::num::NonZeroUsize;
+
+use super::table::table;
+use crate::brokers::load::{Sample, finish};
+use crate::connect::Connect;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use logbus_load::{Client, Filter};
+use logbus_model::format::byte_rate;
+
+/// Number of rows of a table, so that the busiest client stays on the screen.
+const DEFAULT_LIMIT: usize = 20;
+
+/// List clients with their traffic, busiest first
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Only show clients of this topic, ordered by their traffic on it
+    #[arg(long, short)]
+    topic: Option<String>,
+    /// Only show client IDs that match this glob
+    #[arg(long, value_name = "GLOB")]
+    client_id: Option<String>,
+    /// Only show users that match this glob
+    #[arg(long, value_name = "GLOB")]
+    user: Option<String>,
+    /// Only show IP addresses that match this glob
+    #[arg(long, value_name = "GLOB")]
+    address: Option<String>,
+    /// Only count the traffic of this broker
+    #[arg(long, value_name = "ID")]
+    broker: Option<i32>,
+    /// Show the replication between brokers instead of clients
+    #[arg(long, conflicts_with = "topic")]
+    replication: bool,
+    /// Show only this many of the busiest clients [default: 20 in a table without --sort, otherwise all]
+    #[arg(long, value_name = "N")]
+    limit: Option<NonZeroUsize>,
+    #[command(flatten)]
+    sample: Sample,
+    #[command(flatten)]
+    connect: Connect,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let Args { topic, client_id, user, address, broker, replication, limit, sample, connect, output } = self;
+        let filter = Filter { client_id, user, address, topic, broker, replication };
+        let (mut found, evidence) = connect.run_with_evidence("querying all brokers", |cluster| {
+            let (source, filter) = (sample.source(&cluster, &connect), &filter);
+            async move {
+                // Otherwise a misspelled or hidden topic would appear to have no clients.
+                if let Some(topic) = &filter.topic {
+                    cluster.topic(topic, true).await?;
+                }
+                source.clients(filter).await
+            }
+        })?;
+        let default_limit = (output.is_table() && !output.is_arranged()).then_some(DEFAULT_LIMIT);
+        let count = found.clients.len();
+        if let Some(limit) = limit.map(NonZeroUsize::get).or(default_limit).filter(|limit| *limit < count) {
+            found.clients.truncate(limit);
+            found.notes.push(format!("showing {limit} of {count} clients; use --limit for more"));
+        }
+        let names = || found.clients.iter().map(Client::name).collect();
+        output.show("clients", &found, names, |wide, style| table(&found, wide, style))?;
+        if output.is_table() && !replication && found.replication_bytes_per_second > 0.0 {
+            let rate = byte_rate(found.replication_bytes_per_second);
+            note!("note: replication ({rate}) is listed separately, with --replication");
+        }
+        Ok(finish(&found.notes, &found.missing, &evidence))
+    }
+}
