@@ -14,6 +14,7 @@ let [daemon, page] = [];
 const go = (path) => open(page, `${daemon.url}/#/c/shop${path}`);
 const rows = () => page.locator("tbody tr");
 const row = (text) => rows().filter({ hasText: text }).first();
+const loadTable = () => page.getByRole("group", { name: "broker load" });
 
 /** Starts a producer with this client ID, which sends a record of this size ten times per second. */
 function produce(clientId, topic, bytes) {
@@ -75,7 +76,7 @@ test("clients are filtered by topic, and replication is listed separately", asyn
 
 test("the broker views show measured traffic and latency, and link to a broker's clients", async () => {
   await go("/brokers");
-  await until("the load is shown", async () => /\d kB\/s.*\d ms/s.test(await page.locator("tbody").first().innerText()));
+  await until("the load is shown", async () => /\d kB\/s.*\d ms/s.test(await loadTable().innerText()));
   assert.doesNotMatch(await page.locator("main").innerText(), /~/);
   await assertSound("brokers");
   await go("/brokers/1");
@@ -104,7 +105,8 @@ test("estimates are marked, and the list says what it lacks", async () => {
   const load = { broker_id: 1, is_estimated: true, bytes_in_per_second: 2e6, latency_ms: 1.5 };
   await withResponse("broker-load", { brokers: [load], notes: ["~ marks estimates"], missing }, async () => {
     await go("/brokers");
-    await until("estimates are shown", async () => /~2 MB\/s\s+–\s+~1.5 ms/.test(await row("Broker 1").innerText()));
-    assert.doesNotMatch(await row("Broker 2").innerText(), /B\/s/);
+    await until("estimates are shown", async () => /~2 MB\/s(\s+–){3}\s+~1.5 ms/.test(await loadTable().innerText()));
+    await page.getByText("Broker 2 did not respond").waitFor();
+    await assertSound("brokers-estimated");
   });
 });

@@ -22,10 +22,11 @@ const MEASURED: &[Column] = &[
     Column::number("IN", 0),
     Column::number("OUT", 0),
     Column::number("REQ/S", 5),
-    Column::number("CONNS", 6),
-    Column::words("SOFTWARE", 7, 12),
-    Column::words("TOPICS", 1, 10),
-    Column::words("STATE", 2, 9),
+    Column::number("THROTTLE", 6),
+    Column::number("CONNS", 7),
+    Column::words("SOFTWARE", 8, 12),
+    Column::words("TOPICS", 1, 8),
+    Column::words("STATE", 2, 10),
 ];
 
 const INFERRED: &[Column] = &[
@@ -69,6 +70,10 @@ fn measured(row: &ClientRow, theme: &Theme) -> Vec<Cell> {
         figure(|traffic| format::byte_rate(traffic.bytes_in_per_second)),
         figure(|traffic| format::byte_rate(traffic.bytes_out_per_second)),
         figure(|traffic| format::rate(traffic.requests_per_second)),
+        figure(|traffic| match traffic.throttle_ms {
+            0 => String::new(),
+            ms => format::duration_ms(ms.unsigned_abs()),
+        }),
         figure(|traffic| traffic.connections.to_string()),
         text(client.software_text()),
         text(Some(client.topics_text())),
@@ -77,12 +82,11 @@ fn measured(row: &ClientRow, theme: &Theme) -> Vec<Cell> {
 }
 
 fn state(traffic: &Traffic) -> String {
-    let throttled = format!("throttled {}", format::duration_ms(traffic.throttle_ms.unsigned_abs()));
     let errors = format!("{} err/s", format::rate(traffic.errors_per_second));
     match (traffic.errors_per_second > 0.0, traffic.throttle_ms > 0) {
-        (true, true) => format!("{errors}, {throttled}"),
+        (true, true) => format!("throttled, {errors}"),
         (true, false) => errors,
-        (false, true) => throttled,
+        (false, true) => "throttled".to_owned(),
         (false, false) if traffic.connections == 0 => "closed".to_owned(),
         (false, false) => "open".to_owned(),
     }
@@ -133,7 +137,7 @@ mod tests {
     fn c_lists_the_clients_with_what_is_missing_and_escape_returns() {
         let model = with(clients(), "4c");
         let frame = frame_as_text(&model, 80, 24);
-        for text in ["▸loader", "18.0 MB/s", "throttled 2s", "cannot read the clients of broker 3"] {
+        for text in ["▸loader", "18.0 MB/s", "throttled", "cannot read the clients of broker 3"] {
             assert!(frame.contains(text), "{text}: {frame}");
         }
         (0..30).for_each(|size| drop(frame_as_text(&model, size, size / 2)));

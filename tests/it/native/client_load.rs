@@ -97,7 +97,7 @@ fn among_50_clients_the_one_that_floods_a_topic_is_on_the_first_row() {
     let mut produce_quietly = || assert_eq!(turns.next().unwrap().produce("orders", 0, batch(1_000)).error_code, 0);
     (0..100).for_each(|_| produce_quietly());
     meanwhile(produce_quietly, || {
-        // A rate covers ten seconds, so a later first row would have to be stale.
+        // The flooder must be first as soon as a rate includes its flood.
         (0..20).for_each(|_| assert_eq!(flooder.produce("clicks", 0, batch(500_000)).error_code, 0));
         let is_counted = |found: &Value| number(&found["clients"][0]["traffic"]["bytes_in_per_second"]) > 0.0;
         let mut listed = Value::Null;

@@ -1,12 +1,13 @@
 // The traffic and latency of brokers, and the remarks that come with them and with the list of clients.
 
 import { h } from "../lib/dom.js";
-import { byteRate, capitalized, exact, NONE, rate } from "../lib/format.js";
-import { notice, stats } from "./parts.js";
+import { byteRate, capitalized, exact, NONE, plural, rate } from "../lib/format.js";
+import { card, empty, muted, name, notice, stats } from "./parts.js";
+import { numbers, table } from "./table.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Broker, BrokerLoad, BrokerLoads, Remarks } from "../lib/types" */
+/** @import { BrokerLoad, BrokerLoads, Remarks } from "../lib/types" */
 /** @import { Column } from "./table.js" */
 
 /** @param {number | null} ms */
@@ -15,6 +16,12 @@ function latency(ms) {
   if (ms < 0.05) return "<0.1 ms";
   return ms < 999.5 ? `${ms.toFixed(ms < 99.95 ? 1 : 0)} ms` : `${(ms / 1000).toFixed(1)} s`;
 }
+
+/**
+ * @param {Context} context
+ * @param {number} id
+ */
+const clientsLink = (context, id) => `${context.link("clients")}?broker=${id}`;
 
 /**
  * Formats a figure of a broker, with `~` if it is an estimate.
@@ -45,7 +52,7 @@ export function remarks(result) {
  * @param {Context} context
  * @returns {BrokerLoads | undefined}
  */
-export function brokerLoads(context) {
+function brokerLoads(context) {
   /** @type {Resource<BrokerLoads>} */
   const { data, error } = context.get("broker-load");
   if (!error) return data;
@@ -54,24 +61,44 @@ export function brokerLoads(context) {
 }
 
 /**
- * Returns the columns for the list of brokers.
- * @param {BrokerLoads | undefined} loads
- * @returns {Column<Broker>[]}
+ * Shows the load of all brokers.
+ * @param {Context} context
  */
-export function loadColumns(loads) {
-  const byId = new Map(loads?.brokers.map((load) => [load.broker_id, load]));
-  /** @type {[string, Parameters<typeof figure>[1], Parameters<typeof figure>[2]][]} */
-  const columns = [
-    ["In", "bytes_in_per_second", byteRate],
-    ["Out", "bytes_out_per_second", byteRate],
-    ["Latency", "latency_ms", latency],
-  ];
-  return columns.map(([title, field, format]) => ({
-    title,
-    kind: "number",
-    cell: (broker) => figure(byId.get(broker.broker_id), field, format),
-    sort: (broker) => byId.get(broker.broker_id)?.[field] ?? null,
-  }));
+export function loadCard(context) {
+  const loads = brokerLoads(context);
+  const rows = loads?.brokers ?? [];
+  const hasEstimates = rows.some((load) => load.is_estimated);
+  /** @type {(title: string, field: Parameters<typeof figure>[1], format: Parameters<typeof figure>[2]) => Column<BrokerLoad>} */
+  const column = (title, field, format) => ({
+    ...numbers(title, (/** @type {BrokerLoad} */ load) => load[field], format),
+    cell: (load) => figure(load, field, format),
+  });
+  const list = table(context, {
+    label: "broker load",
+    prefix: "load-",
+    rows,
+    columns: [
+      { title: "Broker", cell: (load) => name(`Broker ${load.broker_id}`), sort: (load) => load.broker_id },
+      {
+        title: "Clients",
+        cell: (load) =>
+          h(
+            "a",
+            { href: clientsLink(context, load.broker_id) },
+            load.connections ? plural(load.connections, "connection") : "Show clients",
+          ),
+        sort: (load) => load.connections,
+      },
+      column("In", "bytes_in_per_second", byteRate),
+      column("Out", "bytes_out_per_second", byteRate),
+      column("To followers", "replication_out_per_second", byteRate),
+      column("Requests/s", "requests_per_second", rate),
+      column(hasEstimates ? "Latency" : "Produce p99", "latency_ms", latency),
+    ],
+    sort: "Broker",
+    empty: empty(loads ? "Not known" : "Measuring…"),
+  });
+  return card("Load", [remarks(loads), list], rows.length > 0 && !hasEstimates && muted("last 10 seconds"));
 }
 
 /**
@@ -105,7 +132,7 @@ export function loadStats(context, id) {
         label: "Connections",
         value: exact(load?.connections),
         note: "Show clients",
-        href: `${context.link("clients")}?broker=${id}`,
+        href: clientsLink(context, id),
       },
     ]),
     remarks({ missing, notes: load?.is_estimated ? (loads?.notes ?? []) : [] }),

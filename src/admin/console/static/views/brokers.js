@@ -5,7 +5,7 @@ import { bytes, capitalized, clock, duration, exact, NONE, percent } from "../li
 import { BYTES_CEILING, charts } from "../ui/chart.js";
 import { actionButton } from "../ui/dialog.js";
 import { drain } from "../ui/forms.js";
-import { brokerLoads, loadColumns, loadStats, remarks } from "../ui/load.js";
+import { loadCard, loadStats } from "../ui/load.js";
 import {
   card,
   empty,
@@ -91,7 +91,6 @@ function quorumTable({ replicas, missing, is_known: isKnown }) {
 export function brokersView(context) {
   /** @type {[Resource<Broker[]>, Resource<Quorum>]} */
   const [brokers, quorum] = [context.get("brokers"), context.get("quorum")];
-  const loads = brokerLoads(context);
   const link = (/** @type {Broker} */ { broker_id: id, is_controller: isController }) => [
     name(`Broker ${id}`, context.link("brokers", id)),
     isController && h("span.tag", null, "controller"),
@@ -113,7 +112,6 @@ export function brokersView(context) {
         numbers("Leaders", (broker) => broker.leaders, exact),
         numbers("Replicas", (broker) => broker.replicas, exact),
         numbers("Logs", (broker) => broker.log_bytes, bytes),
-        ...loadColumns(loads),
         {
           title: "Disk",
           cell: (broker) => diskMeter(broker.disk_used),
@@ -132,7 +130,8 @@ export function brokersView(context) {
       title: "Brokers",
       actions: actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }),
     }),
-    h("div.card", null, when(brokers, list), remarks(loads)),
+    h("div.card", null, when(brokers, list)),
+    loadCard(context),
     card("Metadata quorum", when(quorum, quorumTable), typeof epoch === "number" && muted(`leader epoch ${epoch}`)),
   ];
 }

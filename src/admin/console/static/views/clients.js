@@ -1,7 +1,7 @@
 // The clients of the cluster, busiest first.
 
 import { h } from "../lib/dom.js";
-import { byteRate, duration, exact, NONE, rate, time } from "../lib/format.js";
+import { byteRate, duration, NONE, plural, rate, time } from "../lib/format.js";
 import { remarks } from "../ui/load.js";
 import { empty, muted, name, pageHeader, segments, status, when } from "../ui/parts.js";
 import { numbers, table } from "../ui/table.js";
@@ -39,7 +39,7 @@ function state({ traffic }) {
     traffic.throttle_ms > 0 && status("warn", `Throttled ${duration(traffic.throttle_ms)}`),
   ].filter(Boolean);
   if (problems.length) return h("div.two-lines", null, problems);
-  return muted(traffic.connections ? `${exact(traffic.connections)} open` : "Closed");
+  return muted(traffic.connections ? plural(traffic.connections, "connection") : "Closed");
 }
 
 /**
@@ -124,7 +124,8 @@ export function clientsView(context) {
     pageHeader({
       title: broker ? `Clients of broker ${broker}` : "Clients",
       parent: broker ? ["Clients", context.link("clients")] : undefined,
-      note: source.data?.is_measured && "Busiest first, over the last 10 seconds. In is the traffic towards the brokers.",
+      note:
+        source.data?.is_measured && "Busiest first, over the last 10 seconds. In is the traffic towards the brokers.",
     }),
     h("div.card", null, when(source, list)),
   ];
