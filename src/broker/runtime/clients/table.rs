@@ -275,12 +275,12 @@ impl ClientTable {
     /// Removes the least busy quarter of the rows. Removing many at once spreads the cost over many new clients.
     fn evict(&mut self) {
         let now = self.now;
-        let rank = |(key, row): (&Arc<ClientKey>, &Box<Row>)| {
+        let rank = |key: &Arc<ClientKey>, row: &Row| {
             let recent = row.recent.so_far(now);
             let (bytes, age) = (recent.bytes_in + recent.bytes_out, (now - row.created_at).min(WINDOW_TICKS as u64));
             (Arc::clone(key), bytes, bytes / (age + 1), row.seen_at)
         };
-        let mut ranked: Vec<_> = self.rows.iter().map(rank).collect();
+        let mut ranked: Vec<_> = self.rows.iter().map(|(key, row)| rank(key, row)).collect();
         let (.., others) =
             ranked.select_nth_unstable_by_key(KEPT_BUSIEST - 1, |(_, bytes, _, seen)| Reverse((*bytes, *seen)));
         let (.., evicted) =
