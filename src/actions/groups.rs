@@ -1,5 +1,6 @@
 //! Actions on consumer groups and their committed offsets.
 
+mod backup;
 mod changes;
 mod delete;
 mod delete_offsets;

@@ -3,6 +3,7 @@
 mod cancel;
 pub mod elect;
 mod move_dir;
+mod placement;
 pub mod reassign;
 pub mod throttle;
 mod watcher;
@@ -10,6 +11,7 @@ mod watcher;
 pub use cancel::CancelReassignments;
 pub use elect::ElectLeaders;
 pub use move_dir::MoveToLogDirs;
+pub use placement::Placement;
 pub use reassign::{Goal, Reassign, Reassignment};
 pub use throttle::ChangeThrottles;
 pub use watcher::ThrottleWatcher;

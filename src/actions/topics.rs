@@ -3,6 +3,7 @@
 mod add_partitions;
 mod create;
 mod delete;
+mod readers;
 pub mod trim;
 
 pub use add_partitions::AddPartitions;
@@ -14,12 +15,22 @@ use crate::{ActionError, Result};
 use logbus_client::{ClientError, Cluster, Metadata, Topic, Topics};
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::Refusal;
+use logbus_ops::configs::{self, Resource};
 
 const LIST_HINT: &str = "`logbus topics list` shows the existing topics";
 
 /// Returns the current metadata of a topic, and never creates it.
 pub(crate) async fn fetch(cluster: &Cluster, name: &str) -> Result<Topic> {
     find(&cluster.metadata(Topics::Named(&[name.to_owned()])).await?, name).cloned()
+}
+
+/// Returns the effective value of a topic's config.
+pub(crate) async fn config(cluster: &Cluster, topic: &str, name: &str) -> Result<String> {
+    let described = configs::describe(cluster, &[Resource::topic(topic)], false).await?.pop();
+    let entries = described.map_or(Ok(Vec::new()), |described| described.result);
+    let entries = entries.map_err(|refusal| refusal.about(format!("cannot describe the configs of topic {topic}")))?;
+    let value = entries.into_iter().find(|entry| entry.name == name).and_then(|entry| entry.value);
+    value.ok_or_else(|| ActionError::failed(format!("the cluster does not report {name} for topic {topic}")))
 }
 
 pub(crate) fn find<'a>(metadata: &'a Metadata, name: &str) -> Result<&'a Topic> {

@@ -2,8 +2,11 @@
 
 mod action;
 mod input;
+mod maintenance;
 pub(crate) mod render;
+pub(crate) mod request;
 pub(crate) mod undo_files;
+mod users;
 
 pub use action::{AclBinding, Action, ConfigResource, ConnectorOperation, Header, NewRecord, ResetTarget, Scalar};
 

@@ -223,6 +223,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "partitions reassign apply",
         "logbus partitions reassign apply plan.json --dry-run\nlogbus partitions reassign apply plan.json --throttle 20MB",
     ),
+    (
+        "partitions reassign move",
+        "logbus partitions reassign move orders:0,1 --onto 1,2,3\nlogbus partitions reassign move orders:2 --replicas 3,1,2 --execute",
+    ),
     ("partitions reassign status", "logbus partitions reassign status --sample 0s"),
     ("partitions reassign cancel", "logbus partitions reassign cancel --yes"),
     ("transactions list", "logbus transactions list\nlogbus transactions list --state Ongoing"),

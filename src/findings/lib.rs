@@ -7,12 +7,14 @@
 //! |---|---|
 //! | [`cluster`] | The controller, brokers, disks and partitions |
 //! | [`group`] | Groups, from the verdicts of `ops::lag` on their partitions |
+//! | [`explanation`] | One group in detail: its rebalances and its stuck partitions |
 //! | [`connectors`] | Kafka Connect |
 //! | [`forecasts`] | Disks that will be full, and unread records that retention will delete |
 //! | [`sampled`] | What only the health checks measure, such as latency and transactions |
 
 pub mod cluster;
 pub mod connectors;
+pub mod explanation;
 mod finding;
 pub mod forecasts;
 pub mod group;

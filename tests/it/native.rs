@@ -1,7 +1,7 @@
 //! The native commands and the admin daemon.
 
 mod admin;
-mod advice;
+pub mod advice;
 mod any_cluster;
 mod backup;
 mod bench;

@@ -1,11 +1,11 @@
 //! Deletes a group.
 
+use super::backup::{Backup, no_undo};
 use super::{hidden_offsets, members_hint};
-use crate::{Action, ActionError, Context, Failure, Report, Resources, Result, Risk, Undo};
-use logbus_client::{At, Cluster, ErrorKind};
+use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, Undo};
+use logbus_client::{Cluster, ErrorKind};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::Refusal;
-use logbus_ops::groups::saved::{self, SavedOffset};
 use logbus_ops::groups::{self, undo_file};
 
 /// Deletes a group that has no members, and saves its offsets in an undo file.
@@ -13,10 +13,7 @@ pub struct DeleteGroup(pub String);
 
 /// The group before its deletion.
 pub struct Plan {
-    /// The committed offsets, or the reason why they cannot be read.
-    offsets: Result<Vec<SavedOffset>, String>,
-    /// Whether a preview has promised an undo file. A script deletes the group even if none can be written.
-    requires_undo: bool,
+    backup: Backup,
     /// The warning that the undo may be incomplete.
     hidden: Option<String>,
 }
@@ -34,15 +31,12 @@ impl Action for DeleteGroup {
     }
 
     async fn plan(&self, context: &Context, for_preview: bool) -> Result<Plan> {
-        let offsets = match saved::save(&context.cluster, &self.0, None).await.map_err(ActionError::from) {
-            Err(error) if error.failure == Failure::Unreachable => return Err(error),
-            saved => saved.map(|saved| saved.offsets).map_err(|error| error.message),
-        };
-        Ok(Plan { offsets, requires_undo: for_preview, hidden: hidden_offsets(&context.cluster, "the undo").await? })
+        let backup = Backup::read(&context.cluster, &self.0, None, for_preview).await?;
+        Ok(Plan { backup, hidden: hidden_offsets(&context.cluster, "the undo").await? })
     }
 
     fn resources(&self, plan: &Plan) -> Resources {
-        let topics = Resources::topics(plan.offsets.iter().flatten().map(|offset| &offset.topic));
+        let topics = Resources::topics(plan.backup.offsets.iter().flatten().map(|offset| &offset.topic));
         Resources { at_risk: vec![("group", self.0.clone())], ..topics }
     }
 
@@ -50,7 +44,7 @@ impl Action for DeleteGroup {
         let mut report = Report { risk: Risk::Destructive, ..Report::default() };
         let state = self.deletable_state(&context.cluster).await?;
         report.add(&self.0, state.map(|state| format!("would delete group {} ({state}, 0 members)", self.0)));
-        match plan.offsets.as_ref().map(Vec::len) {
+        match plan.backup.offsets.as_ref().map(Vec::len) {
             _ if !report.has_changes => {}
             Ok(0) => report.warnings.push(no_undo("the group has no committed offsets")),
             Ok(count) => report.lines.push(format!("the undo restores its {}", plural(count, "committed offset"))),
@@ -62,20 +56,12 @@ impl Action for DeleteGroup {
     }
 
     fn difference(&self, previewed: &Plan, current: &Plan) -> Option<String> {
-        (previewed.offsets != current.offsets).then(|| format!("the offsets of group {} changed", self.0))
+        previewed.backup.difference(&current.backup, &self.0)
     }
 
     async fn run(&self, Context { cluster, .. }: &Context, plan: &Plan) -> Result<(Report, ())> {
         let (group, mut report) = (&self.0, Report::default());
-        let partitions: Vec<At> = plan.offsets.iter().flatten().map(|s| (s.topic.clone(), s.partition)).collect();
-        let file = match &plan.offsets {
-            Err(reason) => Err(no_undo(reason)),
-            Ok(_) if partitions.is_empty() => Ok(None),
-            Ok(_) => match undo_file::write(cluster, group, &partitions, None).await {
-                Err(_) if !plan.requires_undo => Err(no_undo("the undo file cannot be written; see LOGBUS_UNDO_DIR")),
-                file => Ok(Some(file?)),
-            },
-        };
+        let file = plan.backup.write(cluster, group).await?;
         let undo = file.clone().ok().flatten();
         match groups::delete(cluster, std::slice::from_ref(group)).await {
             // The group may be gone if only the response was lost.
@@ -119,8 +105,4 @@ impl DeleteGroup {
             _ => "`logbus groups list` shows the existing groups".into(),
         })
     }
-}
-
-fn no_undo(reason: &str) -> String {
-    format!("there is no undo: {reason}")
 }

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::describe;
+use super::placement::{self, Placement};
 use super::throttle::rate_argument;
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
-use crate::{Action, ActionError, Context, Report, Resources, Result, Role, Undo, list, with_connection_options};
+use crate::groups::Selection;
+use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, Role, Undo, list, with_connection_options};
 use logbus_client::{At, Cluster, read_text};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::configs::impact::min_isr_above;
@@ -39,6 +41,8 @@ pub enum Goal {
     Drain(i32),
     /// The one in a plan or undo file.
     File(PathBuf),
+    /// These partitions of a topic are on other brokers.
+    Partitions(Selection, Placement),
     /// This topic has this replication factor.
     ReplicationFactor(String, usize),
     /// One that the caller computed to balance the brokers.
@@ -61,6 +65,7 @@ impl Action for Reassign {
         match &self.goal {
             Goal::Drain(broker) => format!("drain broker {broker}"),
             Goal::File(_) => "move the replicas".to_owned(),
+            Goal::Partitions((topic, _), _) => format!("reassign partitions of topic {topic}"),
             Goal::ReplicationFactor(topic, _) => format!("change the replication factor of topic {topic}"),
             Goal::Rebalance(_) => "balance the brokers".to_owned(),
         }
@@ -74,11 +79,15 @@ impl Action for Reassign {
         let command = match &self.goal {
             Goal::Drain(broker) => SuggestedCommand::new("brokers drain").arg(broker),
             Goal::File(file) => SuggestedCommand::new("partitions reassign apply").arg(file.display()),
+            Goal::Partitions(partitions, to) => to.command(partitions),
             Goal::ReplicationFactor(topic, n) => SuggestedCommand::new("topics alter").arg(topic).option("-r", n),
             Goal::Rebalance(_) => SuggestedCommand::new("brokers rebalance"),
         };
         let command = command.options("--throttle", self.throttle.map(rate_argument));
-        vec![command.flag_if(matches!(self.goal, Goal::Drain(_) | Goal::Rebalance(_)), "--execute")]
+        vec![
+            command
+                .flag_if(matches!(self.goal, Goal::Drain(_) | Goal::Partitions(..) | Goal::Rebalance(_)), "--execute"),
+        ]
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, _: bool) -> Result<Plan> {
@@ -89,6 +98,7 @@ impl Action for Reassign {
                 if is_unknown { error.with_code(ErrorCode::BrokerIdNotRegistered) } else { error }
             })?,
             Goal::File(file) => apply::plan_of(cluster, &read(file)?).await?,
+            Goal::Partitions(partitions, to) => to.plan(cluster, partitions).await?,
             Goal::ReplicationFactor(topic, factor) => {
                 apply::nothing_moves(cluster).await?;
                 let layout = gather(cluster, Some(std::slice::from_ref(topic))).await?;
@@ -110,6 +120,14 @@ impl Action for Reassign {
         let mut report =
             Report { table: Some(table(plan, Style::Human)), ..self.report(&context.cluster, plan, "").await? };
         report.blocked = apply::nothing_moves(&context.cluster).await.err().map(ActionError::from);
+        if let Goal::ReplicationFactor(topic, _) | Goal::Partitions((topic, _), _) = &self.goal
+            && report.has_changes
+        {
+            report.warnings.extend(placement::warnings(&context.cluster, topic, plan).await?);
+        }
+        if plan.moves.iter().any(|m| m.to.len() < m.from.len()) {
+            report.risk = Risk::Destructive;
+        }
         let rate = self.throttle.filter(|_| report.has_changes).map(rate_argument);
         report.lines.extend(rate.map(|rate| format!("replication is throttled to {rate}/s per broker")));
         Ok((report, Reassignment { plan: plan.clone(), throttle: None }))
@@ -127,7 +145,9 @@ impl Action for Reassign {
         let (cluster, mut started) = (&context.cluster, Reassignment { plan: plan.clone(), throttle: None });
         let (activity, label) = match &self.goal {
             Goal::Drain(broker) => (format!("draining broker {broker}: "), "drain"),
-            Goal::ReplicationFactor(topic, _) => ("moving: ".to_owned(), topic.as_str()),
+            Goal::ReplicationFactor(topic, _) | Goal::Partitions((topic, _), _) => {
+                ("moving: ".to_owned(), topic.as_str())
+            }
             Goal::File(_) | Goal::Rebalance(_) => ("moving: ".to_owned(), "rebalance"),
         };
         let mut report = self.report(cluster, plan, &activity).await?;
@@ -174,7 +194,9 @@ impl Reassign {
             return Ok(Report::unchanged("No reassignment is needed."));
         }
         let mut warnings = Vec::from_iter(shrink_warning(cluster, plan).await?);
-        if matches!(self.goal, Goal::File(_)) && plan.moves.iter().any(|m| m.to.len() < m.from.len()) {
+        if matches!(self.goal, Goal::File(_) | Goal::Partitions(..))
+            && plan.moves.iter().any(|m| m.to.len() < m.from.len())
+        {
             warnings.push("this removes replicas, so that some partitions have fewer than now".to_owned());
         }
         if self.throttle.is_none() && plan.bytes() >= UNTHROTTLED_WARNING_BYTES {

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{find, refused};
+use super::{find, readers, refused};
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, list};
-use logbus_client::{At, Cluster, Metadata, Topic, Topics};
+use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
 use logbus_ops::topics::log_size::{self, Logs};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
-use logbus_ops::{Outcome, groups, topics};
+use logbus_ops::{Outcome, topics};
 use logbus_text::display;
 
-/// Time to look for a topic's producers, and for its groups. A slow broker must not prevent the deletion.
+/// Time to look for a topic's producers. A slow broker must not prevent the deletion.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Deletes topics and their records.
@@ -71,12 +71,13 @@ impl Action for DeleteTopics {
         }
         if report.has_changes {
             report.warnings.push("the records are deleted permanently".to_owned());
-            report.warnings.extend(match timeout(CLIENTS_TIMEOUT, self.readers(&context.cluster)).await {
-                Ok(Ok(groups)) if groups.is_empty() => None,
-                Ok(Ok(groups)) => {
-                    Some(format!("these groups read the records, and lose their offsets: {}", list(groups)))
+            report.warnings.extend(match readers::find(&context.cluster, &self.names).await {
+                Some(groups) if groups.is_empty() => None,
+                Some(groups) => {
+                    let groups = list(groups.into_iter().map(|(group, _)| group));
+                    Some(format!("these groups read the records, and lose their offsets: {groups}"))
                 }
-                _ => Some("the groups that read the records are unknown, because not all could be checked".to_owned()),
+                None => Some(readers::UNKNOWN.to_owned()),
             });
         }
         Ok((report, Vec::new()))
@@ -118,18 +119,6 @@ impl DeleteTopics {
         if !self.if_exists || !result.as_ref().is_err_and(|e| e.code == Some(ErrorCode::UnknownTopicOrPartition)) {
             report.add(name, result);
         }
-    }
-
-    /// Returns the groups that have committed offsets for the topics.
-    async fn readers(&self, cluster: &Cluster) -> Result<Vec<String>> {
-        let mut readers = Vec::new();
-        let (all, mut failed) = groups::list_consuming(cluster).await?;
-        failed.pop().map_or(Ok(()), |(_, refusal)| Err(refusal.about("cannot list the groups")))?;
-        for listed in all {
-            let offsets = groups::saved::save(cluster, &listed.group, None).await?.offsets;
-            readers.extend(offsets.iter().any(|offset| self.names.contains(&offset.topic)).then_some(listed.group));
-        }
-        Ok(readers)
     }
 }
 

@@ -1,10 +1,16 @@
 //! Deletes a topic's oldest records.
 
+use super::readers::{self, Reader};
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Risk};
-use logbus_model::{SuggestedCommand, plural};
+use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Risk, list};
+use logbus_client::Cluster;
+use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_ops::groups::saved::SavedOffset;
 use logbus_ops::records::{self, Trim, TrimTo};
 use logbus_text::{display, style::Style, table::Table};
+
+const COMPACTED_HINT: &str =
+    "produce tombstones for the keys to remove, or set the topic's cleanup.policy to compact,delete first";
 
 /// Deletes a topic's oldest records.
 pub struct TrimTopic {
@@ -21,7 +27,7 @@ impl Action for TrimTopic {
     type Output = Vec<Trim>;
 
     fn title(&self) -> String {
-        format!("delete old records of topic {}", self.topic)
+        format!("delete records of topic {}", self.topic)
     }
 
     fn commands(&self, _: Option<&Vec<Trim>>) -> Vec<SuggestedCommand> {
@@ -42,9 +48,13 @@ impl Action for TrimTopic {
         Resources::topics([&self.topic]).at_risk()
     }
 
-    async fn preview(&self, _: &Context, plan: &Vec<Trim>) -> Result<(Report, Vec<Trim>)> {
+    async fn preview(&self, context: &Context, plan: &Vec<Trim>) -> Result<(Report, Vec<Trim>)> {
         let (table, confirm_with) = (Some(table(plan, Style::Human)), Some(self.topic.clone()));
-        Ok((Report { table, confirm_with, risk: Risk::DeletesRecords, ..report("would delete", plan) }, plan.clone()))
+        let mut report = Report { table, confirm_with, risk: Risk::DeletesRecords, ..report("would delete", plan) };
+        if report.has_changes {
+            report.warnings = self.warnings(&context.cluster, plan).await?;
+        }
+        Ok((report, plan.clone()))
     }
 
     async fn run(&self, context: &Context, plan: &Vec<Trim>) -> Result<(Report, Vec<Trim>)> {
@@ -58,11 +68,52 @@ impl Action for TrimTopic {
     }
 }
 
+impl TrimTopic {
+    /// Returns the consequences of a plan. Fails if the topic's cleanup policy forbids it.
+    async fn warnings(&self, cluster: &Cluster, plan: &[Trim]) -> Result<Vec<String>> {
+        let topic = &self.topic;
+        let mut warnings = vec!["the records are deleted permanently".to_owned()];
+        match super::config(cluster, topic, "cleanup.policy").await {
+            Ok(policy) if !policy.contains("compact") => {}
+            Ok(policy) if policy.contains("delete") => {
+                warnings.push(format!("topic {topic} is compacted: a key whose latest record is deleted is lost"));
+            }
+            Ok(_) => {
+                let message =
+                    format!("brokers do not delete records of topic {topic}, whose cleanup.policy is compact");
+                return Err(ActionError::blocked(message, COMPACTED_HINT));
+            }
+            Err(error) => warnings.push(format!("it is unknown whether the topic is compacted: {}", error.message)),
+        }
+        let readers = readers::find(cluster, std::slice::from_ref(topic)).await;
+        let losses: Vec<String> = readers.iter().flatten().filter_map(|reader| loss(reader, plan)).collect();
+        if !losses.is_empty() {
+            warnings.push(format!("these groups have not consumed all of the records: {}", list(losses)));
+        }
+        if readers.is_none() || !cluster.visibility().await?.all_groups {
+            warnings.push(readers::UNKNOWN.to_owned());
+        }
+        Ok(warnings)
+    }
+}
+
+/// Names a group and the number of records that it would never consume, if there are any.
+fn loss((group, offsets): &Reader, plan: &[Trim]) -> Option<String> {
+    let unread = |saved: &SavedOffset| {
+        let trim = plan.iter().find(|trim| trim.partition == saved.partition)?;
+        Some((trim.to - saved.offset?.max(trim.start)).max(0))
+    };
+    let count: i64 = offsets.iter().filter_map(unread).sum();
+    (count > 0).then(|| format!("{group} ({} unread)", display::grouped(count)))
+}
+
 fn report(verb: &str, trims: &[Trim]) -> Report {
     let item = |trim: &Trim| {
         let name = format!("{}-{}", trim.topic, trim.partition);
-        let error =
-            trim.error.map(|e| ActionError::failed(format!("cannot trim {name}: {}", e.message())).with_code(e));
+        let error = trim.error.map(|code| {
+            let error = ActionError::failed(format!("cannot trim {name}: {}", code.message())).with_code(code);
+            if code == ErrorCode::PolicyViolation { error.with_hint(COMPACTED_HINT) } else { error }
+        });
         Item { name, error }
     };
     let records = plural(display::grouped(trims.iter().map(Trim::records).sum()), "record");

@@ -242,10 +242,15 @@ impl Action {
         if entries.len() > MAX_ENTRIES {
             return Err(format!("the action has more than {MAX_ENTRIES} configs, quotas or headers"));
         }
-        match names.into_iter().chain(entries).find(|name| !(1..=MAX_NAME_BYTES).contains(&name.len())) {
-            Some(name) if name.is_empty() => Err("a name is empty: fill it in, or omit an optional field".to_owned()),
-            Some(_) => Err(format!("a name is longer than {MAX_NAME_BYTES} bytes")),
-            None => Ok(()),
-        }
+        check_names(names.into_iter().chain(entries))
+    }
+}
+
+/// Checks that no name is empty or too long.
+pub(super) fn check_names<'a>(names: impl IntoIterator<Item = &'a String>) -> Result<(), String> {
+    match names.into_iter().find(|name| !(1..=MAX_NAME_BYTES).contains(&name.len())) {
+        Some(name) if name.is_empty() => Err("a name is empty: fill it in, or omit an optional field".to_owned()),
+        Some(_) => Err(format!("a name is longer than {MAX_NAME_BYTES} bytes")),
+        None => Ok(()),
     }
 }

@@ -30,7 +30,7 @@ use logbus_ops::topics::NewTopic;
 
 /// Timeout of each request to Connect, and of the wait for the workers to apply a change.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The default replication throttle of a drain, as in `top`.
+/// The default replication throttle of a reassignment, as in `top`.
 const DEFAULT_THROTTLE: &str = "50MB";
 
 /// Returns the action for a request. `undo_file` resolves the ID of an undo file.
@@ -147,18 +147,25 @@ fn select(topic: Option<String>, partition: Option<i32>) -> Result<Partitions> {
     Ok(Partitions(topic.map(|topic| vec![(topic, partition)])))
 }
 
-fn reassign(goal: Goal, rate: Option<Scalar>) -> Result<Box<dyn AnyAction>> {
+/// Checks a list of partitions. `None` selects all.
+pub(super) fn chosen(partitions: Option<Vec<i32>>) -> Result<Option<Vec<i32>>> {
+    match partitions.as_deref() {
+        Some([]) => Err(ActionError::usage("the list of partitions is empty: omit it to select all partitions")),
+        _ => Ok(partitions),
+    }
+}
+
+pub(super) fn reassign(goal: Goal, rate: Option<Scalar>) -> Result<Box<dyn AnyAction>> {
     let rate = throttle::parse_rate(rate.as_ref().map_or(DEFAULT_THROTTLE, |rate| &rate.0));
     let rate = rate.map_err(|reason| ActionError::usage(format!("invalid throttle: {reason}")))?;
     Ok(Box::new(Reassign { goal, throttle: Some(rate), undo_file: None }))
 }
 
 fn scope(topic: Option<String>, partitions: Option<Vec<i32>>) -> Result<Scope> {
-    match (topic, partitions.as_deref()) {
+    match (topic, partitions) {
         (None, None) => Ok(Scope::Committed),
         (None, Some(_)) => Err(ActionError::usage("partitions can be selected only together with a topic")),
-        (_, Some([])) => Err(ActionError::usage("the list of partitions is empty: omit it to reset all partitions")),
-        (Some(topic), _) => Ok(Scope::Topics(vec![(topic, partitions)])),
+        (Some(topic), partitions) => Ok(Scope::Topics(vec![(topic, chosen(partitions)?)])),
     }
 }
 

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::undo_files::ON_DAEMON_HOST;
-use super::{Action, ActionContext, Column, NewRecord, Outcome, Plan, Preview, Table, input};
+use super::request::{Request, Run, RunResponse};
+use super::undo_files::{self, ON_DAEMON_HOST};
+use super::{Action, ActionContext, Column, NewRecord, Preview, Table, input, users};
 use crate::ApiResult;
 use crate::clusters::ClusterContext;
 use crate::error::one_line;
@@ -11,16 +12,24 @@ use logbus_actions::{ActionError, Confirm, Context, Risk, Undo};
 use logbus_model::{SuggestedCommand, shell_word};
 use logbus_text::table::{self, Side};
 
-/// Previews the action of a request.
-pub(crate) async fn preview(caller: &ClusterContext, request: &Action) -> ApiResult<Preview> {
-    let action = input::parse(request.clone(), &|id, subject| caller.managed.undo_files.find(id, subject))?;
+/// Previews the action of a request. The run is returned beside the preview, whose own plan stays empty.
+pub(crate) async fn preview(caller: &ClusterContext, request: &Request) -> ApiResult<(Preview, Option<Run>)> {
+    let action = request.clone().parse(&caller.managed.undo_files)?;
     let context = context(caller, request)?;
     // The command for the audit log lacks the record. The one in the dialog has its key and headers among the options.
-    let content = if let Action::Produce(record) = request { Some(record_arguments(record)) } else { None };
+    let content =
+        if let Some(Action::Produce(record)) = request.public() { Some(record_arguments(record)) } else { None };
     let dialog = action.dialog(&context).await?;
     // An active group's details are its members, which the group's page already shows.
     let brief = |error: &ActionError| one_line(&ActionError { details: Vec::new(), ..error.clone() });
-    let warnings = sentences(dialog.report.warnings.iter().cloned().chain(dialog.obstacles().map(brief)));
+    let (mut warnings, note) = match request {
+        Request::Maintenance(request) => (users::lockout_warnings(caller, request), request.command_note()),
+        Request::Public(Action::RestoreOffsets { .. } | Action::RestoreReplicas { .. }) => {
+            (Vec::new(), Some(undo_files::command_note()))
+        }
+        Request::Public(_) => (Vec::new(), None),
+    };
+    warnings.extend(dialog.report.warnings.iter().cloned().chain(dialog.obstacles().map(brief)));
     let (mut report, mut command, mut audit_command) = (dialog.report, dialog.command, None);
     match content {
         Some(Some((options, input))) => {
@@ -30,14 +39,11 @@ pub(crate) async fn preview(caller: &ClusterContext, request: &Action) -> ApiRes
         Some(None) => report.lines.push(
             "the command omits the record, because `logbus produce` cannot send line breaks or these headers".into(),
         ),
-        None if matches!(request, Action::RestoreOffsets { .. } | Action::RestoreReplicas { .. }) => {
-            report.lines.push(format!("the command's undo file is {ON_DAEMON_HOST}"));
-        }
-        None => {}
+        None => report.lines.extend(note),
     }
-    Ok(Preview {
+    let preview = Preview {
         lines: sentences(report.lines),
-        warnings,
+        warnings: sentences(warnings),
         table: report.table.filter(|table| !table.is_empty()).map(table),
         command,
         audit_command,
@@ -47,19 +53,20 @@ pub(crate) async fn preview(caller: &ClusterContext, request: &Action) -> ApiRes
             .map(|name| if name.is_empty() { caller.managed.config.name.clone() } else { name }),
         is_destructive: report.risk != Risk::None,
         deletes_records: report.risk == Risk::DeletesRecords,
-        plan: dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm)),
-    })
+        plan: None,
+    };
+    Ok((preview, dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm))))
 }
 
 /// Adds the services that a request needs. An invalid config of another service does not matter to it.
-fn context(caller: &ClusterContext, request: &Action) -> ApiResult<Context> {
+fn context(caller: &ClusterContext, request: &Request) -> ApiResult<Context> {
     let (mut context, config) = (caller.action_context(), &caller.managed.config);
     match request {
-        Action::Produce(record) if !record.raw => {
+        Request::Public(Action::Produce(record)) if !record.raw => {
             context.registry = caller.registry()?;
             context.command_options += &config.registry_options;
         }
-        Action::Connector { .. } => {
+        Request::Public(Action::Connector { .. }) => {
             let client = config.connect_client().map_err(ActionError::from)?;
             // The `connect` commands do not talk to brokers, so they have no `-b`.
             let options = &config.command_options;
@@ -74,7 +81,7 @@ fn context(caller: &ClusterContext, request: &Action) -> ApiResult<Context> {
     Ok(context)
 }
 
-fn plan(caller: &ClusterContext, context: Context, request: Action, confirm: Confirm) -> Plan {
+fn plan(caller: &ClusterContext, context: Context, request: Request, confirm: Confirm) -> Run {
     let managed = Arc::clone(&caller.managed);
     Box::new(move |ActionContext { cluster, role, .. }| {
         Box::pin(async move {
@@ -83,7 +90,9 @@ fn plan(caller: &ClusterContext, context: Context, request: Action, confirm: Con
                 report.lines.push(format!("the previous offsets are saved in {} {ON_DAEMON_HOST}", file.display()));
             }
             let lines = sentences(report.lines.iter().cloned().chain(report.errors().take(10).map(one_line)));
-            Ok(Outcome { lines, undo: report.undo.and_then(|undo| input::undo(request, undo, &managed.undo_files)) })
+            let has_errors = report.errors().next().is_some();
+            let undo = report.undo.and_then(|undo| request.undo(undo, &managed.undo_files));
+            Ok(RunResponse { lines, has_errors, undo })
         })
     })
 }

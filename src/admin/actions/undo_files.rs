@@ -11,6 +11,11 @@ use logbus_model::{ErrorCode, Uuid};
 /// The place of the files that a message names. The reader would otherwise look for them on their own machine.
 pub(super) const ON_DAEMON_HOST: &str = "on the admin daemon's host";
 
+/// Returns the sentence that accompanies a command with an undo file.
+pub(super) fn command_note() -> String {
+    format!("the command's undo file is {ON_DAEMON_HOST}")
+}
+
 /// Maximum number of IDs per cluster. The files themselves are kept.
 const MAX_IDS: usize = 1_000;
 
@@ -18,6 +23,7 @@ const MAX_IDS: usize = 1_000;
 #[derive(PartialEq, Eq)]
 pub(super) enum Subject {
     Group(String),
+    Topic(String),
     Broker(i32),
 }
 

@@ -7,6 +7,7 @@ mod actions;
 mod alerts;
 mod brokers;
 mod connectors;
+mod explanation;
 mod groups;
 mod history;
 mod load;
@@ -15,6 +16,7 @@ mod overview;
 mod records;
 mod schemas;
 mod status;
+mod topic_access;
 mod topics;
 
 use std::time::Duration;
@@ -46,10 +48,13 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{name}/quorum", get(brokers::get_quorum))
         .route("/clusters/{name}/topics", get(topics::list_topics))
         .route("/clusters/{name}/topics/{topic}", get(topics::get_topic))
+        .route("/clusters/{name}/topics/{topic}/producers", get(topic_access::list_producers))
+        .route("/clusters/{name}/topics/{topic}/acls", get(topic_access::list_acls))
         .route("/clusters/{name}/partitions", get(topics::list_partitions))
         .route("/clusters/{name}/groups", get(groups::list_groups))
         .route("/clusters/{name}/group", get(groups::get_group))
         .route("/clusters/{name}/group/members", get(groups::list_members))
+        .route("/clusters/{name}/group/explanation", get(explanation::explain_group))
         .route("/clusters/{name}/reassignments", get(operations::list_reassignments))
         .route("/clusters/{name}/transactions", get(operations::list_transactions))
         .route("/clusters/{name}/connectors", get(connectors::list_connectors))

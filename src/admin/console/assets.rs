@@ -33,6 +33,7 @@ const FILES: &[(&str, &str)] = files!(
     "views/brokers.js" "views/clusters.js" "views/configs.js" "views/connectors.js" "views/events.js" "views/groups.js"
     "views/overview.js" "views/partitions.js" "views/reassignments.js" "views/records.js" "views/schemas.js" "views/security.js"
     "ui/load.js" "views/clients.js"
+    "views/explanation.js" "views/topic-access.js"
     "views/sign-in.js" "views/topics.js" "views/transactions.js"
     "views/query.js" "views/query-result.js" "views/query-tables.js"
 );

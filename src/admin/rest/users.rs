@@ -15,7 +15,7 @@ use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
-use logbus_actions::credentials::AlterCredential;
+use logbus_actions::credentials::{AlterCredential, DeleteUser};
 use logbus_client::Topics;
 use logbus_model::ScramMechanism;
 use logbus_ops::scram::{self, Change, User};
@@ -165,13 +165,10 @@ pub(crate) async fn delete_user(
     let Path(path) = path?;
     resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let users = scram::describe(&state.cluster, std::slice::from_ref(&path.user_name)).await?;
-    let user = users.into_iter().next().ok_or_else(|| user_not_found(&path.user_name))?;
-    let about = format!("cannot describe user {}", path.user_name);
-    let known = user.credentials.map_err(|refusal| Problem::from(refusal.about(about)))?;
-    // Kafka accepts only one change per user in a request.
-    for mechanism in known.iter().filter_map(|known| ScramMechanism::from_name(known.mechanism)) {
-        runner.run(AlterCredential(path.user_name.clone(), Change::Delete(mechanism)), false).await?;
+    if users.is_empty() {
+        return Err(user_not_found(&path.user_name));
     }
+    runner.run(DeleteUser(path.user_name), false).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -189,18 +186,9 @@ pub(crate) async fn set_password(
     body: Result<Json<SetPasswordRequest>, JsonRejection>,
 ) -> ApiResult<StatusCode> {
     let (Path(path), Path(MechanismPath { mechanism }), Json(body)) = (path?, mechanism?, body?);
-    if body.password.is_empty() {
-        return Err(Problem::bad_request("the password is empty"));
-    }
-    let iterations = body.iterations.unwrap_or(ScramMechanism::MIN_ITERATIONS);
-    let most = ScramMechanism::MAX_ITERATIONS;
-    if !(ScramMechanism::MIN_ITERATIONS..=most).contains(&iterations) {
-        let least = ScramMechanism::MIN_ITERATIONS;
-        return Err(Problem::bad_request(format!("iterations must be between {least} and {most}, not {iterations}")));
-    }
+    let action = AlterCredential::set(path.user_name, mechanism.into(), body.iterations, body.password)?;
     resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
-    let change = Change::Set { mechanism: mechanism.into(), iterations, password: body.password.into_bytes() };
-    runner.run(AlterCredential(path.user_name, change), false).await?;
+    runner.run(action, false).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -2,6 +2,7 @@
 
 mod apply;
 mod cancel;
+mod chosen;
 mod plan;
 mod status;
 
@@ -16,6 +17,8 @@ pub enum Verb {
     Plan(plan::Args),
     /// Execute a reassignment plan
     Apply(apply::Args),
+    /// Reassign some partitions of a topic (dry run without --execute)
+    Move(chosen::Args),
     /// Show reassignment progress, and remove the throttle when finished
     Status(status::Args),
     /// Cancel reassignments (dry run without --yes)
@@ -28,6 +31,7 @@ impl Verb {
         match self {
             Verb::Plan(args) => args.run(),
             Verb::Apply(args) => args.run(),
+            Verb::Move(args) => args.run(),
             Verb::Status(args) => args.run(),
             Verb::Cancel(args) => args.run(),
         }

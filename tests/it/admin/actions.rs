@@ -1,12 +1,16 @@
 //! The console's actions.
 
 mod connectors;
+mod details;
 mod frontends;
 mod groups;
 mod partitions;
+mod reassignments;
+mod records;
 mod roles;
 mod security;
 mod topics;
+mod users;
 
 use std::process::Command;
 
@@ -97,6 +101,11 @@ fn split_commands(line: &str) -> Vec<Vec<String>> {
 /// Runs the equivalent command of a preview, as a user who pastes it would.
 #[track_caller]
 fn paste(preview: &Value) {
+    paste_with_input(preview, "");
+}
+
+#[track_caller]
+fn paste_with_input(preview: &Value, input: &str) {
     let script = format!("logbus() {{ \"$LOGBUS\" \"$@\"; }}; {}", preview["command"].as_str().unwrap());
     let mut shell = Command::new("bash");
     for (name, value) in logbus([""; 0]).get_envs() {
@@ -105,7 +114,7 @@ fn paste(preview: &Value) {
             None => shell.env_remove(name),
         };
     }
-    let result = command_result(shell.args(["-c", &script]).env("LOGBUS", logbus_bin()).output().unwrap());
+    let result = run_with_stdin(shell.args(["-c", &script]).env("LOGBUS", logbus_bin()), input);
     assert_eq!(result.code, 0, "{script}\n{}{}", result.out, result.err);
 }
 
@@ -226,9 +235,13 @@ fn a_profile_blocks_what_it_forbids() {
     let delete = json!({"type": "delete_topic", "topic": "orders"});
     let produce = json!({"type": "produce", "topic": "orders", "value": "v"});
     let reset = json!({"type": "reset_offsets", "group": "g", "topic": "orders", "to": "latest"});
+    let trim = json!({"type": "delete_records", "topic": "orders", "all": true});
+    let offsets = json!({"type": "delete_offsets", "group": "h", "topic": "orders"});
+    let user = json!({"type": "set_password", "user": "u", "mechanism": "SCRAM-SHA-512", "password": "p"});
+    setup.tool("groups reset-offsets h --topic orders --to-earliest --execute");
     for (line, actions, reason) in [
-        ("logbus.protect=ord*", [&delete, &reset], "is protected by ord*"),
-        ("logbus.read.only=true", [&delete, &produce], "read-only"),
+        ("logbus.protect=ord*", [&delete, &reset, &trim, &offsets], "is protected by ord*"),
+        ("logbus.read.only=true", [&delete, &produce, &trim, &user], "read-only"),
     ] {
         let file = setup.daemon.directory().join("client.properties");
         std::fs::write(&file, line).unwrap();

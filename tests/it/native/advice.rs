@@ -49,8 +49,8 @@ fn commit(broker: &Broker, partition: i32, offset: i64) {
     });
 }
 
-/// Joins group `g`, and leaves it without a commit.
-fn join_and_leave(broker: &Broker) {
+/// Joins group `g` for topic `t`, and leaves it without a commit.
+pub fn join_and_leave(broker: &Broker) {
     with_client(broker, |cluster| async move {
         let config = ConsumerConfig { group: Some("g".into()), auto_commit: None, ..ConsumerConfig::default() };
         let mut consumer = Consumer::subscribe(cluster, config, vec!["t".into()]).unwrap();

@@ -282,7 +282,7 @@ fn a_dry_run_describes_the_change_without_applying_it() {
         ("topics delete clicks", "would delete topic clicks (2 partitions, 2 records"),
         ("topics trim clicks --all", "TOPIC "),
         ("groups delete readers", "would delete group readers (Empty, 0 members)"),
-        ("groups delete-offsets readers --topic clicks", "would delete the committed offset of clicks-0"),
+        ("groups delete-offsets readers --topic clicks", "would delete 2 committed offsets of group readers: clicks-0"),
         ("partitions reassign cancel", "No reassignment is in progress."),
         ("partitions elect --all --unclean", "No partition needs an election."),
         ("topics alter clicks -p 4", "topic clicks would have 4 partitions"),

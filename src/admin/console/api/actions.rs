@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use self::tokens::{Owner, Pending, Tokens};
 use crate::access::audit::AuditNote;
 use crate::access::{ClientChange, Role};
-use crate::actions::{Action, ActionContext, Column, Outcome, Table, render};
+use crate::actions::request::{Request, RunResponse, run_of};
+use crate::actions::{Action, ActionContext, Column, Table, render};
 use crate::clusters::{Caller, ClusterContext};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_model::acl::Operation;
@@ -73,7 +74,7 @@ async fn serve_preview(
     State(daemon): State<Daemon>,
     Extension(tokens): Extension<Arc<Tokens>>,
     caller: ApiResult<Caller>,
-    body: Result<Json<Action>, JsonRejection>,
+    body: Result<Json<Request>, JsonRejection>,
 ) -> Response {
     let previewed = async { preview(&daemon, &tokens, &caller?.0, &body?.0).await };
     (Extension(AuditNote::Preview), previewed.await.map(Json)).into_response()
@@ -83,33 +84,41 @@ async fn preview(
     daemon: &Daemon,
     tokens: &Tokens,
     caller: &ClusterContext,
-    action: &Action,
+    action: &Request,
 ) -> ApiResult<PreviewResponse> {
     if !daemon.config().offers_actions {
         return Err(Problem::not_found("this admin daemon offers no actions"));
     }
     action.check_limits().map_err(Problem::bad_request)?;
-    let changes_connect = matches!(action, Action::Connector { .. });
+    let changes_connect = matches!(action.public(), Some(Action::Connector { .. }));
     authorize_connect(caller, changes_connect).await?;
-    let mut preview = match &daemon.config().actions {
-        Some(runner) => runner.preview(&context(caller), action).await?,
-        None => render::preview(caller, action).await?,
+    let (mut preview, run) = match (&daemon.config().actions, action.public()) {
+        (Some(runner), Some(action)) => {
+            let mut preview = runner.preview(&context(caller), action).await?;
+            let run = preview.plan.take().map(run_of);
+            (preview, run)
+        }
+        // The built-in action would bypass the rules of the runner that replaces it.
+        (Some(_), None) => return Err(Problem::not_found("this admin daemon does not offer this action")),
+        (None, _) => render::preview(caller, action).await?,
     };
 
-    let title = action.title();
+    let (title, role) = action.title_and_role();
     // Only the console counts the records that a config change deletes, and so only it can require more for them.
-    let role = if preview.deletes_records { Role::Admin } else { action.required_role() };
-    let token = match (caller.identity.role.check(role), preview.plan) {
+    let role = if preview.deletes_records { Role::Admin } else { role };
+    let token = match (caller.identity.role.check(role), run) {
         (Ok(()), Some(plan)) => {
             let description = format!("{title}: {}", preview.audit_command.as_ref().unwrap_or(&preview.command));
             let pending = Pending {
-                title: changed_values(action, preview.table.as_ref())
+                title: action
+                    .public()
+                    .and_then(|action| changed_values(action, preview.table.as_ref()))
                     .map_or(title.clone(), |values| format!("{title} ({values})")),
                 plan,
                 role,
                 changes_connect,
                 confirm_with: preview.confirm_with.clone(),
-                client_change: client_change(action),
+                client_change: action.public().and_then(client_change),
                 description: shortened(description),
                 bytes: estimate_bytes(action, preview.table.as_ref()),
             };
@@ -151,7 +160,7 @@ async fn run(
     request: RunRequest,
     description: &mut String,
     change: &mut Option<ClientChange>,
-) -> ApiResult<Outcome> {
+) -> ApiResult<RunResponse> {
     let pending = tokens.redeem(&request.token, &owner(&caller), Instant::now(), |pending| {
         description.clone_from(&pending.description);
         change.clone_from(&pending.client_change);
@@ -232,7 +241,7 @@ fn owner(caller: &ClusterContext) -> Owner {
 }
 
 /// Estimates the memory of a plan, which holds the action's values and about as much as the preview's table.
-fn estimate_bytes(action: &Action, table: Option<&Table>) -> usize {
+fn estimate_bytes(action: &Request, table: Option<&Table>) -> usize {
     let cells = table.into_iter().flat_map(|table| table.rows.iter().flatten());
     let action_bytes = serde_json::to_vec(action).map_or(0, |json| json.len());
     action_bytes + cells.map(|cell| cell.len() + size_of::<String>()).sum::<usize>()

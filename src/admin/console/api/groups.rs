@@ -60,7 +60,7 @@ impl From<GroupRow> for GroupSummary {
 
 #[derive(Debug, Deserialize)]
 pub(super) struct GroupQuery {
-    id: String,
+    pub(super) id: String,
 }
 
 pub(super) async fn list_groups(Caller(state): Caller) -> Json<Vec<GroupSummary>> {

@@ -124,7 +124,11 @@ function page() {
 }
 
 function draw() {
+  const section = () => app.querySelector(".sidebar [aria-current]");
+  const previous = section();
   drawWithResources(() => patch(app, page()));
+  // On a phone, the sections are a strip that scrolls.
+  if (section() !== previous) section()?.scrollIntoView({ block: "nearest", inline: "center" });
   const hasProblems = app.querySelector(".pill.fail, .pill.warn");
   const names = new Set([app.querySelector("h1")?.textContent, current?.cluster.name, "logbus"].filter(Boolean));
   document.title = (hasProblems ? "(!) " : "") + [...names].join(" · ");
@@ -136,7 +140,6 @@ addEventListener("hashchange", () => {
   visit++;
   closeMenus();
   draw();
-  app.querySelector(".sidebar [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
   // A tab of the same page keeps the scroll position.
   if (app.querySelector("h1")?.textContent !== heading) scrollTo(0, 0);
   app.querySelector("h1")?.focus({ preventScroll: true });

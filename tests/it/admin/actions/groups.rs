@@ -70,6 +70,38 @@ fn a_deleted_group_is_restored_by_its_undo() {
     assert_eq!(committed(&setup, HOSTILE), "4");
 }
 
+#[test]
+fn deletes_the_offsets_of_one_topic_unless_the_group_reads_it() {
+    let setup = Setup::start(&["group.initial.rebalance.delay.ms=0"]).with_orders();
+    let console = &setup.console;
+    let delete = |topic: &str| json!({"type": "delete_offsets", "group": "g", "topic": topic});
+    assert!(console.refusal(&delete("orders"), 404).contains("group g"));
+    setup.tool("topics create other");
+    setup.tool("groups reset-offsets g --topic other --to-earliest --execute");
+    assert_says(&console.preview(&delete("orders")), "lines", "has no committed offsets for these partitions");
+    console.apply(&reset("g", "offset", Some("3")));
+    let stale = console.preview(&delete("orders"));
+    console.apply(&reset("g", "offset", Some("4")));
+    console.assert_stale(&stale, "the offsets of group g changed");
+
+    let preview = console.preview(&delete("orders"));
+    assert_eq!(preview["table"]["rows"], json!([["orders", "0", "4"]]));
+    let outcome = console.run(&preview);
+    assert_says(&outcome, "lines", "Deleted 1 committed offset of group g: orders-0.");
+    assert_eq!(committed(&setup, "g"), "-");
+    console.apply(&outcome["undo"]);
+    assert_eq!(committed(&setup, "g"), "4");
+
+    let mut command = logbus(["consume", "other", "--group", "g", "-b", &setup.broker.bootstrap()]);
+    let _consumer = Consumer(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    assert!(wait_until(|| console.post("preview", &delete("other")).status == 409));
+    assert!(console.refusal(&delete("other"), 409).contains("stop the group's consumers first"));
+    let preview = console.preview(&delete("orders"));
+    assert_says(&preview, "warnings", "The undo works only while the group has no members");
+    paste(&preview);
+    assert_eq!(committed(&setup, "g"), "-");
+}
+
 struct Consumer(Child);
 
 impl Drop for Consumer {

@@ -129,6 +129,7 @@ pub(crate) const TABLE: &[Row] = &[
             ("tests/fixtures/plans/plan.json", "plan: there is no such topic"),
         ],
     ),
+    row("partitions reassign move", "clicks --onto 1", true, &[("nothing --onto 1", "topic nothing does not exist")]),
     row("partitions reassign status", "", true, &[]),
     row("acls list", "", true, &[("", "cannot list ACLs: No Authorizer is configured.")]),
     row("acls explain", "--principal User:a --operation read --topic clicks", true, &[]),

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use parking_lot::Mutex;
 
 use crate::access::{ClientChange, Role};
-use crate::actions::Plan;
+use crate::actions::request::Run;
 use crate::{ApiResult, Problem};
 use logbus_model::Uuid;
 
@@ -36,7 +36,7 @@ pub(super) struct Owner {
 /// A plan, and the conditions for running it.
 pub(super) struct Pending {
     pub(super) title: String,
-    pub(super) plan: Plan,
+    pub(super) plan: Run,
     pub(super) role: Role,
     pub(super) changes_connect: bool,
     pub(super) confirm_with: Option<String>,
@@ -117,7 +117,7 @@ fn evict(entries: &mut VecDeque<Entry>, limits: Limits, new_bytes: usize, is_sel
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actions::Outcome;
+    use crate::actions::request::RunResponse;
 
     fn owner(cluster: &str, user: &str) -> Owner {
         Owner { cluster: cluster.to_owned(), user: Some(user.to_owned()), kafka_user: None }
@@ -126,7 +126,7 @@ mod tests {
     fn pending(bytes: usize) -> Pending {
         Pending {
             title: String::new(),
-            plan: Box::new(|_| Box::pin(async { Ok(Outcome::default()) })),
+            plan: Box::new(|_| Box::pin(async { Ok(RunResponse::default()) })),
             role: Role::Operator,
             changes_connect: false,
             confirm_with: None,

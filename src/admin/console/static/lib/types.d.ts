@@ -199,6 +199,30 @@ export interface TopicDetails {
   consumers: (Group & { topic_lag: number | null })[];
 }
 
+export interface Producer {
+  id: string;
+  epoch: number;
+  partitions: number[];
+  last_timestamp: number | null;
+  open_transactions: [partition: number, offset: number][];
+}
+
+export interface TopicAcls {
+  /** Null if the cluster has no authorizer. */
+  acls: Acl[] | null;
+  is_open_without_acls: boolean | null;
+}
+
+export interface Explanation {
+  findings: { kind: string; text: string }[];
+  stuck_partitions: { text: string; topic: string; partition: number; offset: number }[];
+  stuck_note: string | null;
+  rebalances: string[][];
+  missing: string[];
+  next: string | null;
+  command: string;
+}
+
 export interface Group {
   id: string;
   level: Level;
@@ -471,6 +495,7 @@ export interface Preview {
 
 export interface Outcome {
   lines: string[];
+  has_errors?: boolean;
   undo: Action | null;
 }
 

@@ -169,13 +169,18 @@ class ActionDialog {
     this.show("running", { title, body: skeleton() });
     try {
       /** @type {Outcome} */
-      const { lines, undo } = await request(this.context.url("actions/run"), {
+      const {
+        lines,
+        undo,
+        has_errors: hasErrors,
+      } = await request(this.context.url("actions/run"), {
         body: { token, confirmation: typed || null },
       });
       [this.isRunning, this.leaveTo, this.afterwards] = [false, this.afterwards, ""];
       const [summary = "done", ...details] = lines;
       const body = [
-        h("div", { role: "status" }, notice("ok", capitalized(summary))),
+        h("div", { role: "status" }, notice(hasErrors ? "warn" : "ok", capitalized(summary))),
+        hasErrors && h("p", null, h("strong", null, "The action did not fully succeed.")),
         details.map((line) => h("p", null, capitalized(line))),
       ];
       const buttons = [
@@ -225,11 +230,13 @@ function field({ name, label, type = "text", options, placeholder, help, isRequi
   let control = h("input", {
     ...common,
     type,
-    value,
+    value: type !== "password" && value,
     min: type === "number" && 0,
-    autocomplete: "off",
+    autocomplete: type === "password" ? "new-password" : "off",
     spellcheck: "false",
   });
+  // An attribute would put the password into the page's markup.
+  if (type === "password") Object.assign(control, { value });
   if (options) control = h("select", common, options.map(option));
   else if (type === "lines") control = h("textarea", { ...common, rows: 4, spellcheck: "false" }, value);
   return h("label.field", null, h("span.field-label", null, label), control, help && h("span.muted", null, help));
@@ -251,6 +258,21 @@ function effects({ columns, rows, omitted_rows: omitted }) {
 }
 
 /**
+ * @param {Context} context
+ * @param {string} title
+ * @param {Action | Form} what
+ * @param {string} [afterwards]
+ */
+function openDialog(context, title, what, afterwards) {
+  const dialog = new ActionDialog(context, afterwards);
+  if ("type" in what) return dialog.preview(what, title);
+  return dialog.edit(
+    what,
+    Object.fromEntries(what.fields.map((each) => [each.name, each.value ?? each.options?.[0]?.[0] ?? ""])),
+  );
+}
+
+/**
  * Returns a button that previews an action, or nothing if the user cannot make changes.
  * @param {Context} context
  * @param {string} label
@@ -258,13 +280,33 @@ function effects({ columns, rows, omitted_rows: omitted }) {
  * @param {{kind?: Parameters<typeof button>[2], description?: string, afterwards?: string}} [options]
  */
 export function actionButton(context, label, what, { kind, description, afterwards } = {}) {
-  const open = () => {
-    const dialog = new ActionDialog(context, afterwards);
-    if ("type" in what) return dialog.preview(what, description ?? label);
-    return dialog.edit(
-      what,
-      Object.fromEntries(what.fields.map((each) => [each.name, each.value ?? each.options?.[0]?.[0] ?? ""])),
-    );
-  };
+  const open = () => openDialog(context, description ?? label, what, afterwards);
   return context.canChange && button(label, open, kind, description);
+}
+
+/**
+ * Returns a menu of further actions, or nothing if the user cannot make changes.
+ * @param {Context} context
+ * @param {[label: string, what: Action | Form][]} actions
+ */
+export function actionMenu(context, actions) {
+  const item = (/** @type {(typeof actions)[number]} */ [label, what]) => {
+    const onclick = (/** @type {Event} */ event) => {
+      // The focus returns here when the dialog closes.
+      const menu = /** @type {HTMLElement} */ (event.currentTarget).closest("details");
+      menu?.removeAttribute("open");
+      menu?.querySelector("summary")?.focus();
+      openDialog(context, label, what);
+    };
+    return h("button.menu-item", { type: "button", onclick }, label);
+  };
+  return (
+    context.canChange &&
+    h(
+      "details.menu.action-menu",
+      null,
+      h("summary.button", null, "More", icon("chevron")),
+      h("div.menu-panel.menu-list", null, actions.map(item)),
+    )
+  );
 }

@@ -2,8 +2,8 @@
 
 import { words } from "../lib/format.js";
 
-/** @import { Config, Topic } from "../lib/types" */
-/** @import { Form } from "./dialog.js" */
+/** @import { Config, Partition, Topic, User } from "../lib/types" */
+/** @import { Field, Form } from "./dialog.js" */
 
 const optionalNumber = (text = "") => (text.trim() ? Number(text) : undefined);
 const constants = (/** @type {string} */ list) =>
@@ -22,6 +22,40 @@ function pairs(label, text = "") {
     return [[line.slice(0, at).trim(), line.slice(at + 1).trim()]];
   });
 }
+
+/**
+ * Parses numbers that are separated by commas. Returns nothing for an empty text.
+ * @param {string} label
+ */
+function ids(label, text = "") {
+  if (!text.trim()) return undefined;
+  if (!/^\s*\d{1,9}(\s*,\s*\d{1,9})*\s*$/.test(text)) throw new Error(`${label}: expected numbers separated by commas`);
+  return text.split(",").map(Number);
+}
+
+/** Returns the condition of a field that belongs to one choice of the field `to`. */
+const target = (/** @type {string} */ to) => (/** @type {Record<string, string>} */ values) => values.to === to;
+
+/** @type {Field} */
+const PARTITIONS = { name: "partitions", label: "Partitions", placeholder: "All, or a list such as 0,3" };
+/** @type {Field} */
+const TIME = {
+  name: "time",
+  label: "Time",
+  help: "Such as -1h, yesterday 14:00Z or 2026-11-22T14:00:00Z.",
+  isRequired: true,
+  isShown: target("time"),
+};
+/** @type {Field} */
+const OFFSET = { name: "offset", label: "Offset", type: "number", isRequired: true, isShown: target("offset") };
+/** @type {Field} */
+const THROTTLE = {
+  name: "throttle",
+  label: "Replication throttle",
+  value: "50MB",
+  help: "Bytes per second for each broker.",
+  isRequired: true,
+};
 
 /** @type {Form} */
 export const CREATE_TOPIC = {
@@ -71,6 +105,108 @@ export function addPartitions({ name, partitions }) {
  * @param {string} topic
  * @returns {Form}
  */
+export function deleteRecords(topic) {
+  /** @type {[string, string][]} */
+  const targets = [
+    ["time", "Records before a time"],
+    ["offset", "Records before an offset"],
+    ["end", "All records"],
+  ];
+  return {
+    title: `Delete records of ${topic}`,
+    fields: [
+      PARTITIONS,
+      { name: "to", label: "Delete", options: targets },
+      TIME,
+      { ...OFFSET, help: "The record at this offset is the first one that stays." },
+    ],
+    toAction: ({ partitions, to, time, offset }) => ({
+      type: "delete_records",
+      topic,
+      partitions: ids("Partitions", partitions),
+      ...(to === "end" ? { all: true } : to === "time" ? { time } : { offset }),
+    }),
+  };
+}
+
+/**
+ * @param {Topic} topic
+ * @returns {Form}
+ */
+export function setReplicationFactor({ name, replication_factor: factor, min_isr: minIsr }) {
+  const limit = minIsr === null ? "" : `, and min.insync.replicas is ${minIsr}`;
+  return {
+    title: `Change the replication factor of ${name}`,
+    fields: [
+      {
+        name: "factor",
+        label: "New replication factor",
+        type: "number",
+        help: `It is now ${factor}${limit}. New replicas go to the racks that have the fewest.`,
+        isRequired: true,
+      },
+      THROTTLE,
+    ],
+    toAction: (values) => ({
+      type: "set_replication_factor",
+      topic: name,
+      replication_factor: Number(values.factor),
+      throttle: values.throttle,
+    }),
+  };
+}
+
+/**
+ * Returns the form for one partition, for partitions of one topic, or for any topic.
+ * @param {Partial<Pick<Partition, "topic" | "partition" | "replicas">>} [subject]
+ * @returns {Form}
+ */
+export function reassign({ topic, partition, replicas } = {}) {
+  /** @type {[string, string][]} */
+  const targets = [
+    ["onto", "Spread over brokers"],
+    ["replicas", "Set the exact replicas"],
+  ];
+  const brokers = { placeholder: "Broker IDs, such as 1,2,3", isRequired: true };
+  return {
+    title: `Reassign partitions${topic === undefined ? "" : ` of ${topic}`}`,
+    fields: [
+      { name: "topic", label: "Topic", value: topic, isRequired: true, isShown: () => topic === undefined },
+      { ...PARTITIONS, value: partition?.toString() },
+      { name: "to", label: "Placement", options: targets, value: replicas && "replicas" },
+      {
+        ...brokers,
+        name: "onto",
+        label: "Brokers",
+        help: "Each partition keeps its replication factor, and its replicas are spread over the racks.",
+        isShown: target("onto"),
+      },
+      {
+        ...brokers,
+        name: "replicas",
+        label: "Replicas",
+        value: replicas?.join(","),
+        help: "The first one is the preferred leader.",
+        isShown: target("replicas"),
+      },
+      THROTTLE,
+    ],
+    toAction: (values) => ({
+      type: "reassign_partitions",
+      topic: values.topic?.trim(),
+      partitions: ids("Partitions", values.partitions),
+      ...(values.to === "onto"
+        ? { onto: ids("Brokers", values.onto) ?? [] }
+        : { replicas: ids("Replicas", values.replicas) ?? [] }),
+      throttle: values.throttle,
+    }),
+  };
+}
+
+/**
+ * @param {string} topic
+ * @returns {Form}
+ */
 export function produce(topic) {
   return {
     title: `Produce a record to ${topic}`,
@@ -113,7 +249,6 @@ export function editConfig(resource, { name, value, is_sensitive: isSensitive })
  * @returns {Form}
  */
 export function resetOffsets(group, topics) {
-  const target = (/** @type {string} */ to) => (/** @type {Record<string, string>} */ values) => values.to === to;
   /** @type {[string, string][]} */
   const targets = [
     ["time", "A time"],
@@ -133,22 +268,10 @@ export function resetOffsets(group, topics) {
           ...topics.map((topic) => /** @type {[string, string]} */ ([topic, topic])),
         ],
       },
-      {
-        name: "partitions",
-        label: "Partitions",
-        placeholder: "All, or a list such as 0,3",
-        isShown: (values) => Boolean(values.topic),
-      },
+      { ...PARTITIONS, isShown: (values) => Boolean(values.topic) },
       { name: "to", label: "Reset to", options: targets },
-      {
-        name: "time",
-        label: "Time",
-        value: "-1h",
-        help: "Such as -1h, yesterday 14:00Z or 2026-11-22T14:00:00Z.",
-        isRequired: true,
-        isShown: target("time"),
-      },
-      { name: "offset", label: "Offset", type: "number", isRequired: true, isShown: target("offset") },
+      { ...TIME, value: "-1h" },
+      OFFSET,
       {
         name: "shift",
         label: "Records",
@@ -157,19 +280,28 @@ export function resetOffsets(group, topics) {
         isShown: target("shift"),
       },
     ],
-    toAction: (values) => {
-      const list = values.topic && values.partitions?.trim();
-      if (list && !/^\d+(\s*,\s*\d+)*$/.test(list)) throw new Error("Partitions: expected numbers separated by commas");
-      const partitions = list ? list.split(",").map(Number) : undefined;
-      return {
-        type: "reset_offsets",
-        group,
-        topic: values.topic || undefined,
-        partitions,
-        to: values.to,
-        value: values[values.to ?? ""],
-      };
-    },
+    toAction: (values) => ({
+      type: "reset_offsets",
+      group,
+      topic: values.topic || undefined,
+      partitions: values.topic ? ids("Partitions", values.partitions) : undefined,
+      to: values.to,
+      value: values[values.to ?? ""],
+    }),
+  };
+}
+
+/**
+ * @param {string} group
+ * @param {string[]} topics
+ * @returns {Form}
+ */
+export function deleteOffsets(group, topics) {
+  const help = "The group keeps its offsets for other topics. No member may be subscribed to this one.";
+  return {
+    title: `Delete offsets of ${group}`,
+    fields: [{ name: "topic", label: "Topic", options: topics.map((topic) => [topic, topic]), help }],
+    toAction: ({ topic }) => ({ type: "delete_offsets", group, topic }),
   };
 }
 
@@ -180,21 +312,16 @@ export function resetOffsets(group, topics) {
 export function drain(broker) {
   return {
     title: `Drain broker ${broker}`,
-    fields: [
-      {
-        name: "throttle",
-        label: "Replication throttle",
-        value: "50MB",
-        help: "Bytes per second for each broker.",
-        isRequired: true,
-      },
-    ],
+    fields: [THROTTLE],
     toAction: (values) => ({ type: "drain_broker", broker, throttle: values.throttle }),
   };
 }
 
-/** @type {Form} */
-export const CREATE_ACL = {
+/**
+ * @param {string} [topic]
+ * @returns {Form}
+ */
+export const createAcl = (topic) => ({
   title: "Add an ACL",
   fields: [
     { name: "principal", label: "Principal", placeholder: "User:alice", isRequired: true },
@@ -210,6 +337,7 @@ export const CREATE_ACL = {
     {
       name: "resource_name",
       label: "Resource name",
+      value: topic,
       help: "* matches every name.",
       isRequired: true,
       isShown: (values) => values.resource_type !== "CLUSTER",
@@ -227,7 +355,62 @@ export const CREATE_ACL = {
     ...values,
     ...(values.resource_type === "CLUSTER" && { resource_name: "kafka-cluster", pattern_type: "LITERAL" }),
   }),
-};
+});
+
+/**
+ * Returns the form that creates a user, or changes the password of an existing one.
+ * @param {User} [user]
+ * @returns {Form}
+ */
+export function setPassword(user) {
+  const current = user?.credentials.at(-1);
+  return {
+    title: user ? `Change the password of ${user.user_name}` : "Create a user",
+    fields: [
+      { name: "user", label: "Name", isRequired: true, isShown: () => !user },
+      { name: "password", label: "Password", type: "password", isRequired: true },
+      { name: "repeated", label: "Repeat the password", type: "password", isRequired: true },
+      {
+        name: "mechanism",
+        label: "Mechanism",
+        options: ["SCRAM-SHA-512", "SCRAM-SHA-256"].map((name) => [name, name]),
+        value: current?.mechanism,
+      },
+      {
+        name: "iterations",
+        label: "Iterations",
+        type: "number",
+        value: String(current?.iterations ?? 4096),
+        help: "From 4096 to 16384. More make the password harder to guess.",
+      },
+    ],
+    toAction: ({ user: name, password, repeated, mechanism, iterations }) => {
+      if (password !== repeated) throw new Error("the two passwords differ");
+      return {
+        type: "set_password",
+        user: user?.user_name ?? name?.trim(),
+        password,
+        mechanism,
+        iterations: optionalNumber(iterations),
+      };
+    },
+  };
+}
+
+/**
+ * Returns the form that selects which of a user's credentials to delete.
+ * @param {User} user
+ * @returns {Form}
+ */
+export function deleteCredentials({ user_name: user, credentials }) {
+  /** @type {[string, string][]} */
+  const single = credentials.map(({ mechanism }) => [mechanism, `Only ${mechanism}`]);
+  return {
+    title: `Delete user ${user}`,
+    fields: [{ name: "mechanism", label: "Credentials", options: [["", "All credentials"], ...single] }],
+    toAction: ({ mechanism }) => ({ type: "delete_user", user, mechanism: mechanism || undefined }),
+  };
+}
 
 /** @type {Form} */
 export const SET_QUOTA = {

@@ -4,9 +4,10 @@ import { h } from "../lib/dom.js";
 import { capitalized, compact, count, duration, exact, NONE, partitionsByTopic, plural, rate } from "../lib/format.js";
 import { charts, DURATION_CEILING, sparkline } from "../ui/chart.js";
 import { actionButton } from "../ui/dialog.js";
-import { resetOffsets } from "../ui/forms.js";
+import { deleteOffsets, resetOffsets } from "../ui/forms.js";
 import { card, empty, meter, muted, name, pageHeader, SEVERITY, stats, status, when } from "../ui/parts.js";
 import { numbers, table } from "../ui/table.js";
+import { explanationCard } from "./explanation.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
@@ -157,6 +158,9 @@ export function groupView(context, id) {
   const known = source.data?.group;
   const actions = known && [
     actionButton(context, "Reset offsets…", resetOffsets(id, known.topics)),
+    known.topics.length > 0 &&
+      source.data?.protocol !== "share" &&
+      actionButton(context, "Delete offsets…", deleteOffsets(id, known.topics)),
     actionButton(
       context,
       "Delete…",
@@ -192,6 +196,7 @@ export function groupView(context, id) {
         },
       ]),
       protocol === "share" && deliveryStats(details),
+      explanationCard(context, group),
       charts(context, { group: id }, [
         { title: "Lag", lines: [["lag", "Records"]], format: compact },
         { title: "Lag time", lines: [["lag_ms", "Oldest unread record"]], format: duration, ceiling: DURATION_CEILING },

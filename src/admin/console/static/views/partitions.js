@@ -3,6 +3,7 @@
 import { h } from "../lib/dom.js";
 import { bytes, count, exact, NONE } from "../lib/format.js";
 import { actionButton } from "../ui/dialog.js";
+import { reassign } from "../ui/forms.js";
 import { empty, meter, name, pageHeader, SEVERITY, segments, status, when } from "../ui/parts.js";
 import { numbers, table } from "../ui/table.js";
 
@@ -69,6 +70,14 @@ export function partitionTable(context, rows, { isOneTopic = false, controls, no
       { type: "elect_leaders", topic, partition },
       { kind: "small", description: `Elect the preferred leader of ${topic}-${partition}` },
     );
+  const actions = (/** @type {Partition} */ row) => [
+    elect(row),
+    row.state !== "moving" &&
+      actionButton(context, "Reassign…", reassign(row), {
+        kind: "small",
+        description: `Reassign ${row.topic}-${row.partition}`,
+      }),
+  ];
   const link = (/** @type {Partition} */ row) =>
     isOneTopic
       ? name(String(row.partition), `${context.link("topics", row.topic, "records")}?partition=${row.partition}`)
@@ -87,7 +96,7 @@ export function partitionTable(context, rows, { isOneTopic = false, controls, no
       numbers("End offset", (row) => row.end, exact, true),
       { title: "Records", cell: records, sort: recordCount, kind: "number" },
       numbers("Size", (row) => row.bytes, bytes),
-      context.canChange && { title: "Actions", cell: elect, kind: "actions" },
+      context.canChange && { title: "Actions", cell: actions, kind: "actions" },
     ],
     sort: isOneTopic ? "Partition" : "State",
     text: isOneTopic ? undefined : (row) => `${row.topic}-${row.partition} ${STATES[row.state]}`,

@@ -3,6 +3,7 @@
 import { h } from "../lib/dom.js";
 import { byteRate, bytes, duration, exact, percent } from "../lib/format.js";
 import { actionButton } from "../ui/dialog.js";
+import { reassign } from "../ui/forms.js";
 import { empty, meter, name, pageHeader, stats } from "../ui/parts.js";
 import { whenPolled } from "../ui/polled.js";
 import { numbers, table } from "../ui/table.js";
@@ -71,10 +72,15 @@ export function reassignmentsView(context) {
       ],
       sort: "Partition",
       text: (row) => `${row.topic}-${row.partition}`,
-      empty: empty("No reassignment is in progress", "Draining a broker starts one.", "reassignments"),
+      empty: empty(
+        "No reassignment is in progress",
+        "Reassigning partitions or draining a broker starts one.",
+        "reassignments",
+      ),
     });
   const rows = source.data?.rows ?? [];
   const actions = [
+    actionButton(context, "Reassign partitions…", reassign()),
     actionButton(context, "Remove throttles…", { type: "clear_throttles" }),
     rows.length > 0 && actionButton(context, "Cancel all…", { type: "cancel_reassignments" }, { kind: "danger" }),
   ];

@@ -3,29 +3,41 @@
 import { h } from "../lib/dom.js";
 import { byteRate, words } from "../lib/format.js";
 import { actionButton } from "../ui/dialog.js";
-import { CREATE_ACL, SET_QUOTA } from "../ui/forms.js";
+import { createAcl, deleteCredentials, SET_QUOTA, setPassword } from "../ui/forms.js";
 import { empty, muted, name, pageHeader, tabs, when } from "../ui/parts.js";
 import { table } from "../ui/table.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Acl, Quota, User } from "../lib/types" */
+/** @import { Acl, Child, Quota, User } from "../lib/types" */
+
+export function aclsNotEnforced() {
+  return empty(
+    "ACLs are not enforced",
+    "The cluster has no authorizer, so every client may do everything.",
+    "security",
+  );
+}
 
 /** @param {Context} context */
 function acls(context) {
   /** @type {Resource<{data: Acl[]}>} */
   const source = context.rest("acls");
-  if (source.error?.status === 400 && /authorizer/i.test(source.error.message)) {
-    return empty(
-      "ACLs are not enforced",
-      "The cluster has no authorizer, so every client may do everything.",
-      "security",
-    );
-  }
+  if (source.error?.status === 400 && /authorizer/i.test(source.error.message)) return aclsNotEnforced();
+  return when(source, ({ data }) => aclTable(context, data, empty("No ACLs", null, "security")));
+}
+
+/**
+ * @param {Context} context
+ * @param {Acl[]} rows
+ * @param {Child} nothing
+ */
+export function aclTable(context, rows, nothing) {
   const resource = (/** @type {Acl} */ acl) => [
     muted(`${words(acl.resource_type)} `),
     name(acl.resource_name),
     acl.pattern_type === "PREFIXED" && h("span.tag", null, "prefix"),
+    acl.pattern_type === "LITERAL" && acl.resource_name === "*" && h("span.tag", null, "wildcard"),
   ];
   const remove = (
     /** @type {Acl} */ { principal, host, resource_type, resource_name, pattern_type, operation, permission },
@@ -45,34 +57,44 @@ function acls(context) {
       description: `Remove the ACL of ${principal} on ${resource_name}`,
     });
   };
-  return when(source, ({ data }) =>
-    table(context, {
-      label: "ACLs",
-      rows: data,
-      columns: [
-        { title: "Principal", cell: (acl) => name(acl.principal), sort: (acl) => acl.principal },
-        {
-          title: "Permission",
-          cell: (acl) => (acl.permission === "DENY" ? h("span.tag.fail", null, "Deny") : "Allow"),
-          sort: (acl) => acl.permission,
-        },
-        { title: "Operation", cell: (acl) => words(acl.operation), sort: (acl) => acl.operation },
-        { title: "Resource", cell: resource, sort: (acl) => `${acl.resource_type} ${acl.resource_name}` },
-        { title: "Host", cell: (acl) => name(acl.host) },
-        context.canChange && { title: "Actions", cell: remove, kind: "actions" },
-      ],
-      sort: "Principal",
-      text: (acl) =>
-        [acl.principal, acl.permission, acl.operation, acl.resource_type, acl.resource_name, acl.host].join(" "),
-      empty: empty("No ACLs", null, "security"),
-    }),
-  );
+  return table(context, {
+    label: "ACLs",
+    rows,
+    columns: [
+      { title: "Principal", cell: (acl) => name(acl.principal), sort: (acl) => acl.principal },
+      {
+        title: "Permission",
+        cell: (acl) => (acl.permission === "DENY" ? h("span.tag.fail", null, "Deny") : "Allow"),
+        sort: (acl) => acl.permission,
+      },
+      { title: "Operation", cell: (acl) => words(acl.operation), sort: (acl) => acl.operation },
+      { title: "Resource", cell: resource, sort: (acl) => `${acl.resource_type} ${acl.resource_name}` },
+      { title: "Host", cell: (acl) => name(acl.host) },
+      context.canChange && { title: "Actions", cell: remove, kind: "actions" },
+    ],
+    sort: "Principal",
+    text: (acl) =>
+      [acl.principal, acl.permission, acl.operation, acl.resource_type, acl.resource_name, acl.host].join(" "),
+    empty: nothing,
+  });
 }
 
 /** @param {Context} context */
 function users(context) {
   /** @type {Resource<{data: User[]}>} */
   const source = context.rest("users");
+  const actions = (/** @type {User} */ user) => [
+    actionButton(context, "Change password…", setPassword(user), {
+      kind: "small",
+      description: `Change the password of ${user.user_name}`,
+    }),
+    actionButton(
+      context,
+      "Delete…",
+      user.credentials.length > 1 ? deleteCredentials(user) : { type: "delete_user", user: user.user_name },
+      { kind: "small", description: `Delete user ${user.user_name}` },
+    ),
+  ];
   return when(source, ({ data }) =>
     table(context, {
       label: "users",
@@ -97,6 +119,7 @@ function users(context) {
               "Show ACLs",
             ),
         },
+        context.canChange && { title: "Actions", cell: actions, kind: "actions" },
       ],
       sort: "User",
       text: (user) => user.user_name,
@@ -148,8 +171,8 @@ function quotas(context) {
 }
 
 const TABS = [
-  { id: "acls", label: "ACLs", render: acls, action: { label: "Add ACL…", form: CREATE_ACL } },
-  { id: "users", label: "Users", render: users },
+  { id: "acls", label: "ACLs", render: acls, action: { label: "Add ACL…", form: createAcl() } },
+  { id: "users", label: "Users", render: users, action: { label: "Create user…", form: setPassword() } },
   { id: "quotas", label: "Quotas", render: quotas, action: { label: "Set quota…", form: SET_QUOTA } },
 ];
 

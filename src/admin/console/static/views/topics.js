@@ -4,14 +4,15 @@ import { h } from "../lib/dom.js";
 import { byteRate, bytes, compact, count, exact, NONE, rate } from "../lib/format.js";
 import { selectFrom } from "../lib/sql.js";
 import { BYTES_CEILING, charts } from "../ui/chart.js";
-import { actionButton } from "../ui/dialog.js";
-import { addPartitions, CREATE_TOPIC, produce } from "../ui/forms.js";
+import { actionButton, actionMenu } from "../ui/dialog.js";
+import { addPartitions, CREATE_TOPIC, deleteRecords, produce, reassign, setReplicationFactor } from "../ui/forms.js";
 import { card, empty, name, notice, pageHeader, SEVERITY, segments, stats, tabs, when } from "../ui/parts.js";
 import { numbers, table } from "../ui/table.js";
 import { configTable } from "./configs.js";
 import { verdictOf } from "./groups.js";
 import { partitionTable, recordCount, replicationState } from "./partitions.js";
 import { recordBrowser } from "./records.js";
+import { aclsTab, producersTab } from "./topic-access.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
@@ -145,8 +146,10 @@ function consumersTab(context, { consumers }) {
 const TABS = [
   ["overview", "Overview", overviewTab],
   ["records", "Records", recordBrowser],
+  ["producers", "Producers", producersTab],
   ["consumers", "Consumers", consumersTab],
   ["configs", "Configs", (context, { topic }) => h("div.card", null, configTable(context, "topic", topic.name))],
+  ["acls", "ACLs", aclsTab],
 ];
 
 /**
@@ -164,13 +167,18 @@ export function topicView(context, topicName) {
       h("a.button", { href: `${context.link("query")}?${query}` }, "Query"),
     actionButton(context, "Produce…", produce(topicName)),
     actionButton(context, "Add partitions…", addPartitions(known)),
-    actionButton(context, "Elect leaders…", { type: "elect_leaders", topic: topicName }),
     actionButton(
       context,
       "Delete…",
       { type: "delete_topic", topic: topicName },
       { kind: "danger", afterwards: context.link("topics") },
     ),
+    actionMenu(context, [
+      ["Elect leaders…", { type: "elect_leaders", topic: topicName }],
+      ["Reassign partitions…", reassign({ topic: topicName })],
+      ["Change replication factor…", setReplicationFactor(known)],
+      ["Delete records…", deleteRecords(topicName)],
+    ]),
   ];
   const body = (/** @type {TopicDetails} */ details) => {
     const current = TABS.find(([id]) => id === context.parts[2]) ?? TABS[0];

@@ -67,7 +67,12 @@ pub(super) const ROWS: &[Row] = &[
         effect: "t-1 offsets 0..0",
         ..ROW
     },
-    Row { cli: "topics trim t --offset 4 --yes", effect: "t-0 offsets 4..10", ..DELETION },
+    Row {
+        cli: "topics trim t --offset 4 --yes",
+        console: r#"{"type": "delete_records", "topic": "t", "offset": 4}"#,
+        effect: "t-0 offsets 4..10",
+        ..DELETION
+    },
     Row {
         cli: "configs set --topic t retention.ms=30d",
         rest: r#"PUT topics/t/configs/retention.ms {"value": "2592000000"}"#,
@@ -101,7 +106,12 @@ pub(super) const ROWS: &[Row] = &[
         effect: "!g committed",
         ..DELETION
     },
-    Row { cli: "groups delete-offsets g --topic t --yes", effect: "!g committed", ..DELETION },
+    Row {
+        cli: "groups delete-offsets g --topic t --yes",
+        console: r#"{"type": "delete_offsets", "group": "g", "topic": "t"}"#,
+        effect: "!g committed",
+        ..DELETION
+    },
     Row {
         setup: &["@assign 1,0"],
         cli: "partitions elect t",
@@ -120,6 +130,18 @@ pub(super) const ROWS: &[Row] = &[
         ..ROW
     },
     Row { console: r#"undo:{"type": "drain_broker", "broker": 1}"#, effect: "t-0 replicas [0, 1]", ..ROW },
+    Row {
+        cli: "partitions reassign move t:0 --onto 0,2 --execute",
+        console: r#"{"type": "reassign_partitions", "topic": "t", "partitions": [0], "onto": [0, 2]}"#,
+        effect: "t-0 replicas [0, 2]",
+        ..ROW
+    },
+    Row {
+        cli: "topics alter t --replication-factor 3",
+        console: r#"{"type": "set_replication_factor", "topic": "t", "replication_factor": 3}"#,
+        effect: "t-0 replicas [0, 1, 2]",
+        ..ROW
+    },
     Row {
         setup: &["partitions move-dir t:0 --broker 0 --to @home/a"],
         cli: "partitions move-dir t:0 --broker 0 --to @home/b",
@@ -174,7 +196,15 @@ pub(super) const ROWS: &[Row] = &[
         effect: "user x",
         ..ADMIN
     },
-    Row { cli: "users delete-scram x", rest: "DELETE users/x", effect: "!user x", ..ADMIN },
+    Row {
+        setup: &["users set-scram x"],
+        cli: "users delete-scram x",
+        rest: "DELETE users/x",
+        console: r#"{"type": "delete_user", "user": "x"}"#,
+        effect: "!user x",
+        race: "users set-scram x --iterations 5000",
+        ..ADMIN
+    },
     Row {
         setup: &["@producer"],
         cli: "transactions abort p --yes",

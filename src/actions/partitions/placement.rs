@@ -1,0 +1,168 @@
+//! Plans the reassignment of chosen partitions, and warns of a placement that tolerates fewer failures.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::groups::Selection;
+use crate::{ActionError, Result, list, topics};
+use logbus_client::{At, Cluster};
+use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_ops::OpsError;
+use logbus_ops::cluster::{Node, listed_brokers};
+use logbus_ops::reassign::{Layout, Move, Plan, apply, balance, gather, name};
+use logbus_text::display;
+
+/// The brokers that chosen partitions are reassigned to.
+pub enum Placement {
+    /// Each partition gets exactly these replicas, the preferred leader first.
+    Replicas(Vec<i32>),
+    /// The replicas are spread over these brokers and their racks. Each partition keeps its replication factor.
+    Onto(Vec<i32>),
+}
+
+impl Placement {
+    pub(super) fn command(&self, (topic, partitions): &Selection) -> SuggestedCommand {
+        let selected = partitions.as_ref().map_or(topic.clone(), |ids| format!("{topic}:{}", display::ids(ids)));
+        let command = SuggestedCommand::new("partitions reassign move").arg(selected);
+        match self {
+            Placement::Replicas(ids) => command.option("--replicas", display::ids(ids)),
+            Placement::Onto(ids) => command.option("--onto", display::ids(ids)),
+        }
+    }
+
+    pub(super) async fn plan(&self, cluster: &Cluster, (topic, partitions): &Selection) -> Result<Plan> {
+        let (Placement::Replicas(ids) | Placement::Onto(ids)) = self;
+        let mut brokers = BTreeSet::new();
+        if let Some(id) = ids.iter().find(|id| !brokers.insert(**id)) {
+            return Err(ActionError::usage(format!("broker {id} is listed twice")));
+        }
+        if brokers.is_empty() {
+            return Err(ActionError::usage("the list of brokers is empty"));
+        }
+        let existing: BTreeSet<i32> = topics::fetch(cluster, topic).await?.partitions.iter().map(|p| p.index).collect();
+        let chosen = partitions.as_ref().map_or(existing.clone(), |ids| ids.iter().copied().collect());
+        if let Some(index) = chosen.difference(&existing).next() {
+            let message =
+                format!("{topic}-{index} does not exist: the topic has {}", plural(existing.len(), "partition"));
+            return Err(ActionError::failed(message).with_code(ErrorCode::UnknownTopicOrPartition));
+        }
+        apply::nothing_moves(cluster).await?;
+        if let Placement::Replicas(replicas) = self {
+            let wanted = chosen.iter().map(|index| ((topic.clone(), *index), replicas.clone())).collect();
+            return Ok(apply::plan_of(cluster, &wanted).await?);
+        }
+        let mut layout = gather(cluster, Some(std::slice::from_ref(topic))).await?;
+        layout.partitions.retain(|(_, index), _| chosen.contains(index));
+        spread(&layout, &brokers)
+    }
+}
+
+fn spread(layout: &Layout, brokers: &BTreeSet<i32>) -> Result<Plan> {
+    if let Some((at, placed)) = layout.partitions.iter().find(|(_, placed)| placed.replicas.len() > brokers.len()) {
+        let (replicas, chosen) = (plural(placed.replicas.len(), "replica"), plural(brokers.len(), "broker"));
+        return Err(ActionError::usage(format!("{} has {replicas}, which do not fit on {chosen}", name(at)))
+            .with_hint("list more brokers, or give the exact replicas to lower the replication factor"));
+    }
+    // With exact sizes, ordinary traffic would change the plan between a preview and its run.
+    let mut rounded = layout.clone();
+    for placed in rounded.partitions.values_mut() {
+        placed.bytes = placed.bytes.checked_next_power_of_two().unwrap_or(placed.bytes);
+    }
+    Ok(Plan::between(layout, &balance::onto(&rounded, brokers).map_err(OpsError::from)?.target()))
+}
+
+/// Returns the warnings about the placement that a plan for one topic reaches.
+pub(super) async fn warnings(cluster: &Cluster, topic: &str, plan: &Plan) -> Result<Vec<String>> {
+    let nodes = listed_brokers(cluster).await?.nodes;
+    let partitions = topics::fetch(cluster, topic).await?.partitions;
+    let offline = partitions.iter().filter(|p| p.leader < 0).map(|p| (topic.to_owned(), p.index)).collect();
+    let mut warnings = placement_warnings(plan, &nodes, &offline);
+    if let Some(factor) = plan.moves.iter().filter(|m| m.to.len() < m.from.len()).map(|m| m.to.len()).min() {
+        let min_isr = topics::config(cluster, topic, "min.insync.replicas").await;
+        warnings.extend(tolerance_warning(factor, min_isr.map_err(|error| error.message)));
+    }
+    Ok(warnings)
+}
+
+fn placement_warnings(plan: &Plan, nodes: &[Node], offline: &BTreeSet<At>) -> Vec<String> {
+    let brokers: BTreeMap<_, _> = nodes.iter().map(|node| (node.id, node.rack.clone())).collect();
+    let layout = Layout { brokers, ..Layout::default() };
+    let racks = layout.spread(&Vec::from_iter(layout.brokers.keys().copied()));
+    let is_down = |id: &i32| !nodes.iter().any(|node| node.id == *id && !node.fenced);
+    let warning = |text: &str, applies: &dyn Fn(&Move) -> bool| {
+        let names: Vec<String> = plan.moves.iter().filter(|m| applies(m)).map(|m| name(&m.at())).collect();
+        (!names.is_empty()).then(|| format!("{text}: {}", list(names)))
+    };
+    let warnings = [
+        warning("replicas would share a rack, although another rack has none", &|m| {
+            layout.spread(&m.to) < racks.min(m.to.len())
+        }),
+        warning("a replica stays on a broker that is down, so the reassignment may wait for that broker", &|m| {
+            m.to.iter().any(is_down)
+        }),
+        warning("the reassignment cannot finish until these partitions have a leader", &|m| offline.contains(&m.at())),
+    ];
+    warnings.into_iter().flatten().collect()
+}
+
+/// Warns if a lower replication factor leaves no replica to spare. `shrink_warning` covers one below the min ISR.
+fn tolerance_warning(factor: usize, min_isr: Result<String, String>) -> Option<String> {
+    match min_isr.map(|value| value.parse::<usize>()) {
+        Err(reason) => Some(format!("min.insync.replicas is unknown, and may exceed the replication factor: {reason}")),
+        _ if factor == 1 => Some("with one replica, a partition is offline whenever its broker is down".to_owned()),
+        Ok(min_isr) => (min_isr == Ok(factor)).then(|| {
+            format!(
+                "min.insync.replicas={factor} equals the new replication factor, so writes with acks=all fail while \
+                 any replica is out of the ISR, for example during a restart"
+            )
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_ops::reassign::Placed;
+
+    fn warnings_for(to: &[i32], racks: [Option<&str>; 3], down: i32) -> String {
+        let node = |(id, rack): (i32, Option<&str>)| Node {
+            id,
+            host: String::new(),
+            port: 0,
+            rack: rack.map(str::to_owned),
+            fenced: id == down,
+        };
+        let plan =
+            Plan { moves: vec![Move { topic: "t".into(), partition: 0, from: vec![1], to: to.into(), bytes: 0 }] };
+        placement_warnings(&plan, &(1..).zip(racks).map(node).collect::<Vec<_>>(), &BTreeSet::new()).join("\n")
+    }
+
+    #[test]
+    fn a_shared_rack_draws_a_warning_only_if_another_rack_is_unused() {
+        let racks = [Some("a"), Some("a"), Some("b")];
+        assert!(warnings_for(&[1, 2], racks, 0).starts_with("replicas would share a rack"));
+        assert!(warnings_for(&[1, 2], racks, 3).starts_with("replicas would share a rack"));
+        assert_eq!(warnings_for(&[1, 3], racks, 0), "");
+        assert_eq!(warnings_for(&[1, 2, 3], racks, 0), "");
+        assert_eq!(warnings_for(&[1, 2], [None; 3], 0), "");
+        assert!(warnings_for(&[1, 3], racks, 1).contains("a broker that is down"));
+    }
+
+    #[test]
+    fn an_unreadable_min_isr_is_reported_as_unknown() {
+        assert!(tolerance_warning(2, Err("denied".into())).unwrap().contains("is unknown"));
+        assert!(tolerance_warning(2, Ok("2".into())).unwrap().contains("equals the new replication factor"));
+        assert_eq!(tolerance_warning(2, Ok("1".into())), None);
+    }
+
+    #[test]
+    fn a_little_traffic_does_not_change_the_plan() {
+        let plan = |sizes: [u64; 2]| {
+            let placed = |bytes| Placed { replicas: vec![1], leader: Some(1), isr: vec![1], bytes };
+            let partitions = (0..).zip(sizes).map(|(index, bytes)| (("t".to_owned(), index), placed(bytes))).collect();
+            let layout = Layout { brokers: [(1, None), (2, None)].into(), partitions, ..Layout::default() };
+            spread(&layout, &[1, 2].into()).unwrap()
+        };
+        assert_eq!(plan([700, 710]).target(), plan([720, 710]).target());
+        assert_eq!((plan([9_000, 710]).moves[0].partition, plan([9_000, 710]).bytes()), (1, 710));
+    }
+}

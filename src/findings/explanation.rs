@@ -1,0 +1,186 @@
+//! Explains why a group rebalances or does not advance, for `logbus explain group` and the console.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use logbus_client::{Cluster, StartAt};
+use logbus_model::{SuggestedCommand, TimestampMs, plural};
+use logbus_ops::OpsError;
+use logbus_ops::browse::{self, Field, Limits, Position, Start, View};
+use logbus_ops::groups::{self, DescribedGroup};
+use logbus_ops::lag::diagnosis::{self, Finding};
+use logbus_ops::lag::rebalances::Rebalance;
+use logbus_ops::lag::{self, Lags, PartitionVerdict, TopicLag, Verdict};
+use logbus_records::Encoding;
+use logbus_text::{display, table::Table};
+
+/// Maximum number of stuck partitions whose next record is read.
+const MAX_RECORDS: usize = 5;
+/// The size to which a key or value is truncated.
+const PREVIEW_BYTES: usize = 200;
+
+/// The sentence that follows the stuck partitions.
+pub const LATER_RECORD: &str = "The consumer may also fail on a later record of the same poll.";
+
+/// The state of a group, and its causes.
+#[derive(Serialize)]
+pub struct Explanation {
+    /// The group.
+    pub group: String,
+    /// The group type.
+    #[serde(rename = "type")]
+    pub kind: &'static str,
+    /// The group state.
+    pub state: String,
+    /// The observations, as sentences.
+    pub findings: Vec<Finding>,
+    /// The recent rebalances, or `None` if the offsets topic could not be read.
+    pub rebalances: Option<Vec<Rebalance>>,
+    /// The stuck partitions with the largest lag.
+    pub stuck_partitions: Vec<StuckPartition>,
+    /// The command that shows more about the main problem. It changes nothing.
+    #[serde(skip)]
+    pub next: Option<SuggestedCommand>,
+}
+
+/// A partition that does not advance, with its first unprocessed record.
+#[derive(Serialize)]
+pub struct StuckPartition {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The record's offset.
+    pub offset: i64,
+    /// The record's timestamp.
+    pub timestamp: i64,
+    /// The start of the key.
+    pub key: Option<String>,
+    /// The start of the value.
+    pub value: Option<String>,
+    /// The size of the whole value.
+    pub value_size: usize,
+    /// The reason why a value with a schema ID could not be decoded with the configured schemas.
+    pub value_error: Option<String>,
+}
+
+impl StuckPartition {
+    /// Describes the position, without the record's content.
+    pub fn sentence(&self) -> String {
+        let StuckPartition { topic, partition, offset, .. } = self;
+        format!("{topic}-{partition} is stuck at offset {offset}, written at {}", display::time(self.timestamp))
+    }
+}
+
+/// An explanation, and what it could not cover.
+pub struct Observed {
+    /// The explanation.
+    pub explanation: Explanation,
+    /// The lag on each topic, including the partitions whose offsets are unavailable.
+    pub lags: Vec<TopicLag>,
+    /// Each subject that could not be read, with its error.
+    pub failures: Vec<(String, OpsError)>,
+}
+
+/// Watches a group's offsets for `sample`, and explains them. `view` decodes the records of stuck partitions, and
+/// `has_schemas` is whether it has a source of schemas.
+///
+/// # Errors
+/// [`OpsError`] if the group does not exist or cannot be described.
+pub async fn observe(
+    cluster: &Cluster,
+    name: &str,
+    sample: Duration,
+    view: &View,
+    has_schemas: bool,
+) -> Result<Observed, OpsError> {
+    let names = [name.to_owned()];
+    // A group that does not exist is reported without waiting for the sample.
+    describe(cluster, &names).await?;
+    let (Lags { rows: lags, untold: mut failures }, deliveries) =
+        lag::lag_with_deliveries(cluster, Some(&names), sample).await?;
+    let topics: Vec<String> = lags.iter().map(|row| row.topic.clone()).collect();
+    let (timeline, group) = (lag::timeline(cluster, name, &topics).await, describe(cluster, &names).await?);
+    let mut stuck_partitions = Vec::new();
+    for partition in diagnosis::stuck_partitions(&lags).into_iter().take(MAX_RECORDS) {
+        match next_record(cluster, partition, view, has_schemas).await {
+            Ok(stuck) => stuck_partitions.extend(stuck),
+            Err(error) => failures.push((format!("{}-{}", partition.topic, partition.partition), error)),
+        }
+    }
+    let mut findings = diagnosis::findings(&group, timeline.as_ref(), &lags, TimestampMs::now().0);
+    findings.extend(diagnosis::deliveries(&deliveries));
+    let explanation = Explanation {
+        next: next_command(&group, &lags, &stuck_partitions),
+        findings,
+        rebalances: timeline.map(|timeline| timeline.rebalances),
+        group: group.group,
+        kind: group.kind,
+        state: group.state,
+        stuck_partitions,
+    };
+    Ok(Observed { explanation, lags, failures })
+}
+
+async fn describe(cluster: &Cluster, names: &[String]) -> Result<DescribedGroup, OpsError> {
+    let described = groups::describe_any(cluster, names).await?.pop();
+    Ok(described.ok_or_else(|| OpsError::Invalid("no group was given".to_owned()))?.1?)
+}
+
+fn next_command(group: &DescribedGroup, lags: &[TopicLag], stuck: &[StuckPartition]) -> Option<SuggestedCommand> {
+    if let Some(StuckPartition { topic, partition, offset, .. }) = stuck.first() {
+        let consume = SuggestedCommand::new("consume").arg(topic).option("-p", partition).option("--from", offset);
+        return Some(consume.flag("-n 1 -f json"));
+    }
+    if let Some(row) = lags.iter().find(|row| matches!(row.verdict, Verdict::HeldBack { .. })) {
+        return Some(SuggestedCommand::new("explain lso").arg(&row.topic));
+    }
+    if !matches!(group.state.as_str(), "Stable" | "Empty") {
+        return Some(SuggestedCommand::new("groups describe").arg(&group.group));
+    }
+    let needs_sample = lags.iter().any(|row| row.verdict != Verdict::Ok);
+    needs_sample.then(|| SuggestedCommand::new("lag").arg(&group.group).flag("--sample 1m"))
+}
+
+async fn next_record(
+    cluster: &Cluster,
+    stuck: &PartitionVerdict,
+    view: &View,
+    has_schemas: bool,
+) -> Result<Option<StuckPartition>, OpsError> {
+    let start = Start::At(stuck.committed.map_or(StartAt::Earliest, StartAt::Offset));
+    let limits = Limits { records: 1, bytes: 0, field_bytes: PREVIEW_BYTES, weigh: <[u8]>::len };
+    let position = Position::First { partition: Some(stuck.partition), start };
+    let Some(record) = browse::page(cluster, &stuck.topic, position, limits, view).await?.records.pop() else {
+        return Ok(None);
+    };
+    let preview = |field: &Field| {
+        String::from_utf8_lossy(&field.bytes).into_owned() + if field.is_truncated { "…" } else { "" }
+    };
+    Ok(Some(StuckPartition {
+        topic: stuck.topic.clone(),
+        partition: record.partition,
+        offset: record.offset,
+        timestamp: record.timestamp_ms,
+        key: record.key.as_ref().map(preview),
+        value: record.value.as_ref().map(preview),
+        value_size: record.value.as_ref().map_or(0, |value| value.size),
+        value_error: match record.value.map(|value| value.encoding) {
+            Some(Encoding::Undecodable(_, reason)) if has_schemas => Some(reason),
+            _ => None,
+        },
+    }))
+}
+
+/// Returns a table with one row per rebalance.
+pub fn rebalance_table(rebalances: &[Rebalance]) -> Table {
+    let mut table = Table::new(&["TIME", ">GENERATION", "JOINED", "LEFT"]);
+    let clients = |ids: Vec<&str>| if ids.len() > 2 { plural(ids.len(), "member") } else { ids.join(", ") };
+    for Rebalance { time_ms, generation, joined, left, .. } in rebalances {
+        let joined = clients(joined.iter().map(|member| member.client_id.as_str()).collect());
+        let left = clients(left.iter().map(|departure| departure.member.client_id.as_str()).collect());
+        table.row([display::time(*time_ms), generation.to_string(), joined, left]);
+    }
+    table
+}

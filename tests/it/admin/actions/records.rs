@@ -1,0 +1,79 @@
+//! Deleting records.
+
+use serde_json::{Value, json};
+
+use super::{Setup, assert_says, paste};
+
+fn delete(fields: Value) -> Value {
+    let mut action = json!({"type": "delete_records", "topic": "orders"});
+    action.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    action
+}
+
+/// Returns the log start offsets of topic `orders`.
+fn starts(setup: &Setup) -> Vec<Value> {
+    let preview = setup.console.preview(&delete(json!({"all": true})));
+    preview["table"]["rows"].as_array().unwrap().iter().map(|row| row[2].clone()).collect()
+}
+
+#[test]
+fn deletes_exactly_the_previewed_records_and_names_the_groups_that_lose_some() {
+    let setup = Setup::start(&[]).with_orders();
+    let console = &setup.console;
+    setup.tool_with_input("produce orders --partition 1", "a\nb\n");
+    setup.tool("groups reset-offsets slow --topic orders:0 --to-offset 1 --execute");
+    setup.tool("groups reset-offsets fast --topic orders --to-latest --execute");
+    let preview = console.preview(&delete(json!({"partitions": [0], "offset": "4"})));
+    assert_eq!((&preview["confirm_with"], &preview["is_destructive"]), (&json!("orders"), &json!(true)));
+    assert_says(&preview, "warnings", "have not consumed all of the records: slow (3 unread).");
+    assert_eq!(starts(&setup), ["0", "0"]);
+    assert_eq!(console.run(&preview), json!({"lines": ["Deleted 4 records in 1 partition."], "undo": null}));
+    assert_eq!(starts(&setup), ["4", "0"]);
+    assert_eq!(console.preview(&delete(json!({"time": "-1h"})))["token"], json!(null));
+
+    paste(&console.preview(&delete(json!({"partitions": [0], "offset": 6}))));
+    assert_eq!(starts(&setup), ["6", "0"]);
+    paste(&console.preview(&delete(json!({"partitions": [1], "time": "2999-01-01T00:00:00Z"}))));
+    assert_eq!(starts(&setup), ["6", "2"]);
+
+    let preview = console.preview(&delete(json!({"all": true})));
+    setup.tool_with_input("produce orders --partition 0", "late\n");
+    console.run(&preview);
+    assert_eq!(setup.tool("consume orders --from-beginning --until end"), "late\n");
+
+    let preview = console.preview(&delete(json!({"all": true})));
+    setup.tool("topics delete orders --yes");
+    let setup = setup.with_orders();
+    setup.console.assert_stale(&preview, "topic orders was deleted or recreated");
+    assert_eq!(starts(&setup), ["0", "0"]);
+}
+
+#[test]
+fn a_compacted_topic_and_invalid_input_delete_no_records() {
+    let setup = Setup::start(&[]).with_orders();
+    let (console, all) = (&setup.console, delete(json!({"all": true})));
+    for (fields, status, reason) in [
+        (json!({}), 400, "exactly one of"),
+        (json!({"all": true, "offset": 1}), 400, "exactly one of"),
+        (json!({"offset": -1}), 400, "is not an offset"),
+        (json!({"offset": 5}), 400, "past the log end offset 0 of orders-1"),
+        (json!({"time": "soon"}), 400, "soon"),
+        (json!({"all": true, "partitions": []}), 400, "is empty"),
+        (json!({"all": true, "partitions": [2]}), 404, "partition 2 does not exist"),
+    ] {
+        let message = console.refusal(&delete(fields), status);
+        assert!(message.contains(reason), "{message}");
+    }
+
+    let early = console.preview(&json!({"type": "delete_records", "topic": "orders", "partitions": [0], "all": true}));
+    setup.tool("configs set --topic orders cleanup.policy=compact --yes");
+    let response = console.try_run(&early);
+    assert!(response.status == 400 && response.body.contains("produce tombstones"), "{}", response.body);
+    let preview = console.preview(&all);
+    assert_eq!(preview["token"], json!(null));
+    assert_says(&preview, "warnings", "whose cleanup.policy is compact");
+
+    setup.tool("configs set --topic orders cleanup.policy=compact,delete --yes");
+    assert_says(&console.preview(&all), "warnings", "a key whose latest record is deleted is lost");
+    assert_eq!(starts(&setup), ["0", "0"]);
+}
