@@ -355,6 +355,7 @@ describe("actions", () => {
     await confirm();
     await done();
     await page.getByRole("link", { name: "scratch" }).click();
+    await page.locator("main summary", { hasText: "More" }).click();
     await act("Add partitions…", { total: "3" }, /logbus topics alter/, "scratch");
     await done();
     await act("Produce…", { key: "k", value: "from the console", headers: "a=b" }, /logbus produce/);

@@ -199,7 +199,7 @@ test("a user is created, changed and deleted, and the password is in no page or 
   await confirm();
   await press("Done", dialog());
 
-  await press("Change the password of alice");
+  await press("Change password of alice");
   await preview({ password: "hunter4", repeated: "hunter4", mechanism: "SCRAM-SHA-256" }, /keeps its own password/);
   await confirm();
   await press("Done", dialog());
@@ -233,11 +233,15 @@ test("a stuck group is explained, with its record only for users who may read re
   assert.doesNotMatch(await page.locator("main").innerText(), /total|Delete offsets|Open the record/);
 });
 
-test("on a phone, the current section is in view after a reload", async () => {
+test("on a phone, the current section is in view after a reload, and every tab of a topic fits", async () => {
   await page.setViewportSize({ width: 390, height: 800 });
   await go("/events");
   await page.reload();
   const box = () => page.locator(".sidebar [aria-current]").boundingBox();
   await until("the section is in view", async () => (await box()).x + (await box()).width <= 390);
   await assertSound("navigation");
+  await page.setViewportSize({ width: 390, height: 800 });
+  await go("/topics/orders/acls");
+  const last = await page.locator(".tabs [aria-current]").boundingBox();
+  assert.ok(last.x + last.width <= 390 - 11, JSON.stringify(last));
 });

@@ -18,6 +18,8 @@ export const VIEWS = {
       topics: "/topics",
       topic: "/topics/clicks",
       records: "/topics/orders/records",
+      "topic-producers": "/topics/orders/producers",
+      "topic-acls": "/topics/orders/acls",
       "topic-consumers": "/topics/orders/consumers",
       "topic-configs": "/topics/orders/configs",
       query: "/query?topic=orders&sql=SELECT+*+FROM+orders+LIMIT+20",

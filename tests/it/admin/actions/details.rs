@@ -17,7 +17,8 @@ fn a_topic_has_its_producers_and_every_acl_that_matches_it() {
     let (_, producers) = get(&setup, "topics/orders/producers");
     assert_eq!((&producers["is_known"], &producers["rows"][0]["partitions"]), (&json!(true), &json!([0])));
     assert_eq!(get(&setup, "topics/missing/producers").0, 404);
-    assert_eq!(get(&setup, "topics/orders/acls").1, json!({"acls": [], "is_open_without_acls": true}));
+    // Like Kafka, the broker hides the value of an authorizer's config.
+    assert_eq!(get(&setup, "topics/orders/acls").1, json!({"acls": [], "is_open_without_acls": null}));
 
     for resource in ["orders", "*", "other", "orders-2", "ord --prefixed", "oth --prefixed"] {
         setup.tool(&format!("acls add --allow User:ANONYMOUS --operation describe --topic {resource}"));

@@ -138,8 +138,8 @@ class ActionDialog {
     };
     const isReady = expected === null || typed === expected;
     const body = [
-      preview.lines.map((line) => h("p", null, capitalized(line))),
-      preview.warnings.map((line) => notice("warn", capitalized(line))),
+      preview.lines.map((line) => h("p", null, line)),
+      preview.warnings.map((line) => notice("warn", line)),
       preview.table && effects(preview.table),
       h("div.field", null, h("span.field-label", null, "Equivalent command"), command(preview.command)),
       token &&
@@ -177,11 +177,11 @@ class ActionDialog {
         body: { token, confirmation: typed || null },
       });
       [this.isRunning, this.leaveTo, this.afterwards] = [false, this.afterwards, ""];
-      const [summary = "done", ...details] = lines;
+      const [summary = "Done.", ...details] = lines;
       const body = [
-        h("div", { role: "status" }, notice(hasErrors ? "warn" : "ok", capitalized(summary))),
+        h("div", { role: "status" }, notice(hasErrors ? "warn" : "ok", summary)),
         hasErrors && h("p", null, h("strong", null, "The action did not fully succeed.")),
-        details.map((line) => h("p", null, capitalized(line))),
+        details.map((line) => h("p", null, line)),
       ];
       const buttons = [
         undo && button("Undo…", () => this.preview(undo, "Undo")),

@@ -86,7 +86,7 @@ function users(context) {
   const actions = (/** @type {User} */ user) => [
     actionButton(context, "Change password…", setPassword(user), {
       kind: "small",
-      description: `Change the password of ${user.user_name}`,
+      description: `Change password of ${user.user_name}`,
     }),
     actionButton(
       context,

@@ -166,7 +166,6 @@ export function topicView(context, topicName) {
       context.session.has_queries &&
       h("a.button", { href: `${context.link("query")}?${query}` }, "Query"),
     actionButton(context, "Produce…", produce(topicName)),
-    actionButton(context, "Add partitions…", addPartitions(known)),
     actionButton(
       context,
       "Delete…",
@@ -174,6 +173,7 @@ export function topicView(context, topicName) {
       { kind: "danger", afterwards: context.link("topics") },
     ),
     actionMenu(context, [
+      ["Add partitions…", addPartitions(known)],
       ["Elect leaders…", { type: "elect_leaders", topic: topicName }],
       ["Reassign partitions…", reassign({ topic: topicName })],
       ["Change replication factor…", setReplicationFactor(known)],
