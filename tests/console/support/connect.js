@@ -48,7 +48,8 @@ export async function startConnect(sandbox, connectors) {
       ];
     if (method === "DELETE") all.delete(name);
     connector.state = { pause: "PAUSED", stop: "STOPPED" }[verb] ?? "RUNNING";
-    connector.tasks.fill(connector.state);
+    // A stopped connector has no tasks.
+    connector.tasks = Array(verb === "stop" ? 0 : connectors[name].tasks).fill(connector.state);
     return [202, status(connector)];
   };
   const server = createServer((request, response) => {
