@@ -4,6 +4,7 @@ through Alertmanager, and a clean rolling restart must give none."""
 import argparse
 import json
 import os
+import shutil
 import subprocess
 import sys
 import threading
@@ -15,14 +16,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests/launcher"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
 
 from confluent_kafka import Consumer, KafkaException, Producer
 from kafka_launcher import Cluster, free_port
 from kafka_launcher.connect import ConnectWorker
 
-ALERTMANAGER = ROOT / ".cache/alertmanager/usr/bin/prometheus-alertmanager"
+ALERTMANAGER = "prometheus-alertmanager"
 WAIT_SECONDS = 600
 # These findings describe the machine that runs the test.
 OF_THE_MACHINE = ["slow-requests", "disk-full"]
@@ -165,7 +165,7 @@ def start_alertmanager(cluster: Cluster, webhook: Webhook) -> str:
     file.write_text(json.dumps({"route": route, "receivers": [receiver]}))
     options = [f"--config.file={file}", f"--storage.path={cluster.home / 'alertmanager'}"]
     options += [f"--web.listen-address={address}", "--cluster.listen-address="]
-    cluster.processes.start([str(ALERTMANAGER), *options], cluster.home / "alertmanager.log")
+    cluster.processes.start([ALERTMANAGER, *options], cluster.home / "alertmanager.log")
     wait_until("Alertmanager serves", lambda: http(f"http://{address}/api/v2/status"))
     return f"http://{address}"
 
@@ -241,7 +241,7 @@ def main() -> None:
     parser.add_argument("--logbus", required=True, type=os.path.abspath, help="the logbus binary")
     parser.add_argument("--delay", type=int, default=120, help="the alert delay in seconds (default: 120)")
     args = parser.parse_args()
-    if not ALERTMANAGER.exists():
+    if not shutil.which(ALERTMANAGER):
         sys.exit(f"{ALERTMANAGER} is missing: run `make setup`")
     log("starting Kafka and Connect")
     with ExitStack() as stack:
