@@ -44,10 +44,10 @@ pub(crate) enum Reading {
 /// One incident.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Alert {
-    /// The finding. Its ID and severity do not change once the alert fires, because receivers identify it by them.
+    /// The finding when the alert fired. Receivers identify the alert by its ID and severity, and its end repeats its cause.
     pub(crate) problem: Problem,
-    /// Another finding that has taken its place.
-    successor: Option<Problem>,
+    /// The finding that was observed last since then, which may be of another kind.
+    latest: Option<Problem>,
     /// The time of the first observation.
     pub(crate) started_at: i64,
     /// The receivers for which the start was queued. They also get the end.
@@ -67,7 +67,7 @@ pub(crate) struct Alert {
 impl Alert {
     /// Returns the finding that was observed last.
     pub(crate) fn latest(&self) -> &Problem {
-        self.successor.as_ref().unwrap_or(&self.problem)
+        self.latest.as_ref().unwrap_or(&self.problem)
     }
 
     const fn rated(&self) -> Rated<'_> {
@@ -170,13 +170,7 @@ impl Tracker {
         for mut alert in std::mem::take(&mut self.firing) {
             let related = index.about(&alert.problem.id.subject).filter(|f| cause::continues(alert.rated(), rated(f)));
             let found = related.min_by_key(|finding| rated(finding) != alert.rated());
-            match found {
-                Some(same) if rated(same) == alert.rated() => {
-                    (alert.problem, alert.successor) = (Problem::of(same), None)
-                }
-                Some(other) => alert.successor = Some(Problem::of(other)),
-                None => {}
-            }
+            alert.latest = found.map(Problem::of).or(alert.latest);
             let held_ms = alert.read(found.is_some(), seen, step_ms, self.watched_ms);
             match alert.reading {
                 Reading::Present => alert.progress_ms = 0,
@@ -257,7 +251,7 @@ impl Tracker {
             *count += 1;
             self.pending.push(Alert {
                 problem: Problem::of(finding),
-                successor: None,
+                latest: None,
                 started_at: now,
                 notified: BTreeSet::new(),
                 deferred: BTreeSet::new(),

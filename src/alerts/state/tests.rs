@@ -119,6 +119,18 @@ fn the_stages_of_an_incident_are_one_alert() {
 }
 
 #[test]
+fn the_end_repeats_the_cause_of_the_start() {
+    let mut daemon = Daemon::new();
+    daemon.run(300, &["broker-down:3"]);
+    let findings = [Finding { cause: "down since before the daemon's restart".into(), ..finding("broker-down:3") }];
+    let seen = Observation { findings: &findings, proves_absent: &|_, _| true, is_reachable: true };
+    daemon.state.observe(&seen, &daemon.policy, daemon.now);
+    daemon.run(300, &[]);
+    let causes = daemon.state.outbox.finished.iter().map(|sent| sent.message.notice().unwrap().problem.cause.as_str());
+    assert_eq!(causes.collect::<Vec<_>>(), ["cause of broker-down:3"; 2]);
+}
+
+#[test]
 fn a_warning_does_not_hide_the_failure_that_follows_it() {
     let mut daemon = Daemon::with(Route { severity: Severity::Warn, ..Route::default() });
     assert_eq!(daemon.run(300, &["warn disk-filling:1"]), ["firing disk-filling:1"]);
