@@ -109,7 +109,11 @@ impl Origin<'_> {
             Subject::Cluster => String::new(),
             Subject::Broker(id) => format!("/brokers/{id}"),
             Subject::Group(name) => format!("/groups/{}", percent_encoded(name)),
-            Subject::Connector(name) => format!("/connectors/{}", percent_encoded(name)),
+            // The part before a slash is either the Connect cluster or a part of the name. The list finds both.
+            Subject::Connector(id) => match id.split_once('/') {
+                Some((_, rest)) => format!("/connectors?filter={}", percent_encoded(rest)),
+                None => format!("/connectors/{}", percent_encoded(id)),
+            },
             Subject::Partition(..) | Subject::Transaction(_) => "/transactions".to_owned(),
         });
         let path = path.filter(|path| path.len() <= MAX_LINK_PATH);

@@ -34,13 +34,13 @@ impl Route {
     }
 
     pub(crate) fn matches(&self, id: &FindingId, severity: Severity) -> bool {
+        let is_listed = |name: &str| self.names.iter().any(|glob| glob_matches(glob, name));
         let is_named = match &id.subject {
             _ if self.names.is_empty() => true,
             Subject::Cluster | Subject::Broker(_) => false,
-            Subject::Group(name)
-            | Subject::Connector(name)
-            | Subject::Transaction(name)
-            | Subject::Partition(name, _) => self.names.iter().any(|glob| glob_matches(glob, name)),
+            // With several Connect clusters, the subject is `CLUSTER/NAME`.
+            Subject::Connector(id) => is_listed(id) || id.split_once('/').is_some_and(|(_, name)| is_listed(name)),
+            Subject::Group(name) | Subject::Transaction(name) | Subject::Partition(name, _) => is_listed(name),
         };
         is_named && severity <= self.severity && !self.ignore.iter().any(|pattern| pattern.matches(id))
     }
@@ -106,6 +106,13 @@ mod tests {
         assert_eq!(matched(&named), ["group-stalled:billing:eu", "hanging-transaction:billing-0"]);
         let ignore = ["broker-down", "*:billing*"].map(|text| FindingPattern::parse(text).unwrap()).into();
         assert_eq!(matched(&Route { ignore, ..all }), ["group-stopped:audit"]);
+    }
+
+    #[test]
+    fn a_name_matches_a_connector_with_or_without_its_connect_cluster() {
+        let id = FindingId { kind: Kind::ConnectorFailed, subject: Subject::Connector("etl/billing".into()) };
+        let matches = |glob: &str| Route { names: vec![glob.into()], ..Route::default() }.matches(&id, Severity::Fail);
+        assert_eq!(["bill*", "etl/*", "cdc/*"].map(matches), [true, true, false]);
     }
 
     #[test]

@@ -48,6 +48,12 @@ fn a_webhook_gets_the_cause_a_link_and_the_next_command() {
 }
 
 #[test]
+fn a_connector_of_a_named_connect_cluster_is_linked_through_the_list() {
+    let id = FindingId { kind: Kind::ConnectorFailed, subject: Subject::Connector("etl/a&b".into()) };
+    assert_eq!(ORIGIN.link(Some(&id)), "https://ops.example/kafka/#/c/prod/connectors?filter=a%26b");
+}
+
+#[test]
 fn the_clusters_options_never_become_names() {
     let next = |group| ORIGIN.command(&SuggestedCommand::new("lag").arg(group).to_string());
     assert_eq!(next("--execute"), "logbus lag -C prod -- --execute");
