@@ -82,7 +82,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Kafka Connect of {{ or $labels.cluster $labels.instance }} does not respond"
+          summary: "Kafka Connect{{ with $labels.connect_cluster }} cluster {{ . }}{{ end }} of {{ or $labels.cluster $labels.instance }} does not respond"
           next: logbus connect list
       - alert: ProbeFails
         expr: >-

@@ -1,14 +1,20 @@
-//! Pauses, resumes, stops, restarts and deletes a connector.
+//! Pauses, resumes, stops, restarts and deletes a connector. `config` creates and updates one.
+
+mod config;
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+pub use self::config::{CreateConnector, UpdateConnector, UpdateResult};
+
 use crate::command::Optional as _;
 use crate::{
     Action, ActionError, Context, Failure, Report, Resources, Result, Risk, Role, Undo, with_connection_options,
 };
-use logbus_connect::{ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, health};
+use logbus_connect::{
+    ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id, health,
+};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_text::{display, table::Table};
 
@@ -18,6 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub struct ChangeConnector {
     /// The connector.
     pub name: String,
+    /// Its Connect cluster, if there are several.
+    pub connect_cluster: Option<String>,
     /// The change.
     pub change: ConnectorChange,
     /// Time to wait for the workers to apply a transition.
@@ -58,7 +66,7 @@ impl Action for ChangeConnector {
             "{} {}connector {}",
             self.change.words()[0],
             if only_failed { "the failed tasks of " } else { "" },
-            self.name
+            self.id()
         )
     }
 
@@ -67,7 +75,7 @@ impl Action for ChangeConnector {
     }
 
     fn commands(&self, _: Option<&Connector>) -> Vec<SuggestedCommand> {
-        let command = SuggestedCommand::new(self.change.words()[2]).arg(&self.name);
+        let command = health::command(self.change.words()[2], self.connect_cluster.as_deref()).arg(&self.name);
         vec![match self.change {
             ConnectorChange::Restart(Restart::Failed) => command.flag("--failed"),
             ConnectorChange::Restart(Restart::Task(task)) => command.option("--task", task),
@@ -76,7 +84,7 @@ impl Action for ChangeConnector {
     }
 
     async fn plan(&self, context: &Context, _: bool) -> Result<Connector> {
-        Ok(client(context)?.connector(&self.name).await?)
+        Ok(self.client(context)?.connector(&self.name).await?)
     }
 
     fn resources(&self, _: &Connector) -> Resources {
@@ -87,7 +95,7 @@ impl Action for ChangeConnector {
     }
 
     async fn preview(&self, context: &Context, connector: &Connector) -> Result<(Report, ())> {
-        let (name, verb) = (&self.name, self.change.words()[0]);
+        let (name, verb) = (self.id(), self.change.words()[0]);
         let summary = format!("would {verb} connector {name} ({})", overall_state(connector));
         let report = match self.change {
             // The state of a failed connector does not show whether it is paused.
@@ -99,7 +107,7 @@ impl Action for ChangeConnector {
             ConnectorChange::Delete => Report {
                 warnings: vec!["the connector's config is deleted permanently, with the secrets in it".to_owned()],
                 risk: Risk::Destructive,
-                confirm_with: Some(name.clone()),
+                confirm_with: Some(self.name.clone()),
                 ..Report::new(format!("{summary} and its config, but not its offsets"))
             },
         };
@@ -108,19 +116,19 @@ impl Action for ChangeConnector {
 
     fn difference(&self, previewed: &Connector, current: &Connector) -> Option<String> {
         let is_same = current.config == previewed.config && current.state == previewed.state;
-        (!is_same).then(|| format!("the config or the state of connector {} changed", self.name))
+        (!is_same).then(|| format!("the config or the state of connector {} changed", self.id()))
     }
 
     async fn run(&self, context: &Context, before: &Connector) -> Result<(Report, ())> {
-        let (client, name, verb) = (client(context)?, &self.name, self.change.words()[1]);
-        let mut report = Report::new(format!("{verb} connector {name}"));
+        let (client, name, verb) = (self.client(context)?, &self.name, self.change.words()[1]);
+        let mut report = Report::new(format!("{verb} connector {}", self.id()));
         match self.change {
             ConnectorChange::Transition(transition) => {
                 client.transition(name, transition).await?;
                 match self.wait_for(context, transition).await {
-                    Ok(after) if after.has_failed() => {
-                        report.lines[0].extend(health::problem(&after).map(|p| format!(", but {}", p.text)))
-                    }
+                    Ok(after) if after.has_failed() => report.lines[0].extend(
+                        health::problem(after.in_cluster(client.cluster())).map(|p| format!(", but {}", p.text)),
+                    ),
                     Ok(_) => {}
                     Err(error) => (report.lines, report.problems) = (Vec::new(), vec![error]),
                 }
@@ -145,7 +153,7 @@ impl Action for ChangeConnector {
     async fn verify(&self, context: &Context, _: &Connector, (): &()) -> Result<bool> {
         // The run has waited for a transition, which can take long. Connect keeps no evidence of a restart.
         Ok(!self.deletes()
-            || matches!(client(context)?.connector(&self.name).await, Err(ConnectError::UnknownConnector(_))))
+            || matches!(self.client(context)?.connector(&self.name).await, Err(ConnectError::UnknownConnector(_))))
     }
 }
 
@@ -155,14 +163,22 @@ impl ChangeConnector {
     }
 
     fn suggest(&self, context: &Context, subcommand: &'static str) -> String {
-        with_connection_options(&SuggestedCommand::new(subcommand).arg(&self.name), &context.command_options)
+        suggest(context, health::command(subcommand, self.connect_cluster.as_deref()).arg(&self.name))
+    }
+
+    fn id(&self) -> String {
+        connector_id(self.connect_cluster.as_deref(), &self.name)
+    }
+
+    fn client<'a>(&self, context: &'a Context) -> Result<&'a ConnectClient> {
+        client(context, self.connect_cluster.as_deref())
     }
 
     /// Waits until the workers have applied a transition, so that the next command of a script can rely on it.
     async fn wait_for(&self, context: &Context, transition: Transition) -> Result<Connector> {
-        let (name, deadline) = (&self.name, Instant::now() + self.timeout);
+        let (name, deadline) = (self.id(), Instant::now() + self.timeout);
         loop {
-            let connector = client(context)?.connector(name).await?;
+            let connector = self.client(context)?.connector(&self.name).await?;
             if has_reached(&connector, transition) {
                 return Ok(connector);
             }
@@ -185,7 +201,7 @@ impl ChangeConnector {
 
     /// Names the instances that a restart affects.
     fn restart_report(&self, context: &Context, connector: &Connector, restart: Restart, verb: &str) -> Result<Report> {
-        let (name, failed) = (&self.name, plural(connector.tasks_in(State::Failed).count(), "failed task"));
+        let (name, failed) = (self.id(), plural(connector.tasks_in(State::Failed).count(), "failed task"));
         let subject = match restart {
             _ if connector.state == State::Stopped => {
                 let message = format!("connector {name} is stopped, and a restart does not start it");
@@ -212,9 +228,15 @@ impl ChangeConnector {
     }
 }
 
-fn client(context: &Context) -> Result<&ConnectClient> {
+/// Returns the context's client, which must be that of the Connect cluster that the action names.
+fn client<'a>(context: &'a Context, connect_cluster: Option<&str>) -> Result<&'a ConnectClient> {
+    let client = context.connect.as_ref().filter(|client| client.cluster() == connect_cluster);
     let missing = || ActionError::usage("no Kafka Connect URL is configured for this cluster");
-    context.connect.as_ref().ok_or_else(|| missing().with_hint(format!("set {URL_CONFIG} in the client properties")))
+    client.ok_or_else(|| missing().with_hint(format!("set {URL_CONFIG} in the client properties")))
+}
+
+fn suggest(context: &Context, command: SuggestedCommand) -> String {
+    with_connection_options(&command, &context.command_options)
 }
 
 /// Returns whether a connector and its tasks are in the state that a transition leads to.

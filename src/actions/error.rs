@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::Undo;
 use logbus_client::text_file::how_to_save;
 use logbus_client::{ClientError, ErrorKind};
-use logbus_connect::{CLASS_KEY, ConnectError};
+use logbus_connect::{CLASS_KEY, ConnectError, InvalidKey};
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::workflows::offset_reset::OffsetsError;
@@ -151,6 +151,9 @@ impl From<ConnectError> for ActionError {
             ConnectError::InvalidConfig { keys, .. } => {
                 let lines = keys.iter().flat_map(|key| key.errors.iter().map(|error| format!("{}: {error}", key.key)));
                 failed.details = lines.collect();
+                if keys.iter().any(InvalidKey::needs_secret) {
+                    return ActionError { failure: Failure::Usage, ..failed };
+                }
                 failed = failed.with_hint(match keys.iter().any(|key| key.key == CLASS_KEY) {
                     true => "`logbus connect plugins` lists the installed plugins",
                     false => "`logbus connect plugins CLASS` describes a plugin's keys",
@@ -173,9 +176,16 @@ impl From<ConnectError> for ActionError {
 impl From<RegistryError> for ActionError {
     fn from(error: RegistryError) -> ActionError {
         let failure = if error.is_unavailable() { Failure::Unreachable } else { Failure::Other };
+        let code = match &error {
+            _ if error.is_unavailable() => None,
+            _ if error.is_not_found() => Some(ErrorCode::ResourceNotFound),
+            RegistryError::Denied { .. } => Some(ErrorCode::ClusterAuthorizationFailed),
+            RegistryError::Invalid(_) | RegistryError::Refused { .. } => Some(ErrorCode::InvalidRequest),
+            _ => None,
+        };
         let failed = match &error {
             RegistryError::Client(error) => error.clone().into(),
-            _ => ActionError { failure, ..ActionError::failed(error.to_string()) },
+            _ => ActionError { failure, code, ..ActionError::failed(error.to_string()) },
         };
         ActionError { hint: error.hint(), hint_is_for_commands: true, ..failed }
     }

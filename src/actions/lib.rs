@@ -19,6 +19,7 @@ pub mod quotas;
 mod report;
 mod resources;
 mod runner;
+pub mod schemas;
 pub mod topics;
 pub mod transactions;
 

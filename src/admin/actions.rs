@@ -1,6 +1,7 @@
 //! The console's requests and responses for the actions of `logbus_actions`.
 
 mod action;
+pub(crate) mod editors;
 mod input;
 mod maintenance;
 pub(crate) mod render;

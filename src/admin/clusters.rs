@@ -17,6 +17,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 
 pub(crate) use caller::{Caller, ClusterContext};
+pub(crate) use connectors::CONNECT_TIMEOUT;
 
 use self::caller::{CachedData, Callers};
 use crate::actions::undo_files::UndoFiles;
@@ -28,7 +29,7 @@ use crate::{ApiResult, Daemon, Problem};
 use logbus_actions::partitions::ThrottleWatcher;
 use logbus_alerts::Alerter;
 use logbus_client::{Cluster, Guard, Properties};
-use logbus_connect::{ConnectClient, ConnectError};
+use logbus_connect::{ConnectClusters, ConnectError};
 use logbus_http_client::parse_url;
 use logbus_model::shell_word;
 use logbus_registry::{RegistryClient, check_may_delete};
@@ -97,12 +98,22 @@ impl ClusterConfig {
         matches!(self.properties.flag(Guard::READ_ONLY), Ok(Some(true)))
     }
 
-    /// Returns the client for the Connect cluster that the properties name, if they name one.
+    /// Returns the clients for the Connect clusters that the properties name, if they name any.
     ///
     /// # Errors
-    /// Fails if its URL or TLS config is invalid.
-    pub fn connect_client(&self) -> Result<Option<ConnectClient>, ConnectError> {
-        ConnectClient::from_properties(None, &self.properties)
+    /// Fails if a name, a URL or a TLS config is invalid.
+    pub fn connect_clusters(&self) -> Result<Option<ConnectClusters>, ConnectError> {
+        ConnectClusters::from_properties(&self.properties)
+    }
+
+    /// Returns `command_options` for the commands that do not talk to brokers, and so have no `-b`.
+    pub(crate) fn options_without_brokers(&self) -> &str {
+        logbus_connect::health::without_brokers(&self.command_options)
+    }
+
+    /// Returns the options that select a Connect cluster in a suggested command.
+    pub(crate) fn connect_options(&self, client: &logbus_connect::ConnectClient) -> String {
+        format!(" --connect-url {}{}", shell_word(&client.url()), self.options_without_brokers())
     }
 }
 
@@ -138,7 +149,7 @@ pub(crate) struct ManagedCluster {
 
 impl ManagedCluster {
     pub(crate) fn new(config: ClusterConfig) -> Arc<ManagedCluster> {
-        let connect = config.connect_client().map_err(|error| error.to_string()).transpose();
+        let connect = config.connect_clusters().map_err(|error| error.to_string()).transpose();
         let own = Arc::new(CachedData::new(config.client.clone(), connect));
         let recorder = Recorder::new(Arc::clone(&own.monitor), config.history_file.clone());
         Arc::new(ManagedCluster {

@@ -12,6 +12,7 @@ use crate::{ApiResult, Problem};
 use axum::http::StatusCode;
 use logbus_client::{BoxFuture, Cluster, Guard};
 use logbus_http_client::{Failure, Request, Response};
+use logbus_model::acl::ResourceType;
 use logbus_records::{Decoder, Format, FormatRules, Mask};
 use logbus_registry::{Exchange, RegistryClient, RegistryError};
 use logbus_registry_server::{self as server, Registry};
@@ -67,6 +68,21 @@ impl ClusterContext {
             RegistryClient::new(Arc::new(exchange), Guard::default())
         };
         Ok(self.managed.registry.as_ref().map(built_in))
+    }
+
+    /// Checks that the caller's principal may change schemas. An external registry sees only the daemon's credentials,
+    /// so the ACLs on the built-in registry's topic apply to it too.
+    pub(crate) async fn authorize_schema_change(&self) -> ApiResult<()> {
+        self.authorize_describe(ResourceType::Topic, server::TOPIC).await.map_err(routes::explain_denial)?;
+        // The built-in registry writes with the caller's client.
+        if self.identity.kafka_user.is_none() || matches!(self.managed.external_registry, Ok(None)) {
+            return Ok(());
+        }
+        let denial = format!("changing schemas needs an ACL that allows Write on the topic {}", server::TOPIC);
+        self.authorize_write(server::TOPIC).await.map_err(|problem| match problem.status() {
+            StatusCode::FORBIDDEN => problem.with_message(denial),
+            _ => problem,
+        })
     }
 
     /// Returns the decoder for the records that this caller reads.

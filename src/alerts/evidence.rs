@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cause::family;
-use logbus_connect::State as ConnectorState;
+use logbus_connect::{State as ConnectorState, connector_id};
 use logbus_findings::{CheckId, Evidence as Measured, Finding, FindingId, Impact, Kind, Severity, Subject, sampled};
 use logbus_model::{OFFSETS_TOPIC, partition_for_coordinator};
 use logbus_ops::health::{Check, Level};
@@ -69,7 +69,7 @@ impl<'a> Evidence<'a> {
                 let is_blocked = self.group(id).is_some_and(|group| unavailable.blocks(group));
                 self.has(Part::Groups) && has_controller && !is_blocked
             }
-            (_, Subject::Connector(_)) => self.cluster.connectors_missing().is_none(),
+            (_, Subject::Connector(id)) => self.has_connect_cluster_of(id),
             _ => true,
         }
     }
@@ -89,7 +89,7 @@ impl<'a> Evidence<'a> {
                 self.trust.is_vouched && self.has(Part::Settings) && !self.has_unavailable_partitions()
             }
             (kind, Subject::Group(group)) => self.trust.is_vouched && self.clears_group(kind, group),
-            (_, Subject::Connector(name)) => self.clears_connector(name),
+            (_, Subject::Connector(id)) => self.clears_connector(id),
             (_, Subject::Partition(..) | Subject::Transaction(_)) => {
                 self.was_measured(CheckId::HeldBack) && self.checks_reached_every_node()
             }
@@ -137,14 +137,21 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    fn clears_connector(&self, name: &str) -> bool {
-        let Some(connect) = self.cluster.connectors() else { return false };
+    /// Returns whether a connector's own Connect cluster has responded recently.
+    fn has_connect_cluster_of(&self, id: &str) -> bool {
+        let is_own = |name: Option<&str>| id.starts_with(&connector_id(name, ""));
+        let mut clusters = self.cluster.connectors().into_iter().flat_map(|state| state.by_cluster());
+        clusters.any(|(name, _)| is_own(name))
+            && !self.cluster.connect_outages().iter().any(|outage| is_own(outage.connect_cluster.as_deref()))
+    }
+
+    fn clears_connector(&self, id: &str) -> bool {
         // A restart alone is not a recovery.
-        let is_restarting = connect.connectors.iter().filter(|connector| connector.name == name).any(|connector| {
+        let is_restarting = self.cluster.all_connectors().filter(|connector| connector.id() == id).any(|connector| {
             connector.state == ConnectorState::Restarting
                 || connector.tasks_in(ConnectorState::Restarting).next().is_some()
         });
-        self.cluster.connectors_missing().is_none() && !is_restarting
+        self.has_connect_cluster_of(id) && !is_restarting
     }
 
     fn clears_check(&self, kind: Kind, severity: Severity) -> bool {
@@ -351,5 +358,16 @@ mod tests {
             [Ok(ConnectorState::Running), Ok(ConnectorState::Restarting), Err("refused")].map(after),
             [true, false, false]
         );
+    }
+
+    #[test]
+    fn only_its_own_connect_cluster_shows_that_a_connector_has_recovered() {
+        let mut cluster = healthy();
+        let restarting = Connector { name: "c".into(), state: ConnectorState::Restarting, ..Connector::default() };
+        for (name, result) in [("a", Ok(vec![])), ("b", Ok(vec![restarting])), ("ab", Err("refused".to_owned()))] {
+            cluster.take_connectors_of(Some(name), result, cluster.now);
+        }
+        let has_recovered = |id: &str| is_absent(&cluster, Kind::ConnectorFailed, Subject::Connector(id.into()));
+        assert_eq!(["a/c", "b/c", "ab/c", "unknown/c"].map(has_recovered), [true, false, false, false]);
     }
 }

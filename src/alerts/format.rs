@@ -129,7 +129,11 @@ impl Origin<'_> {
             !is_quoted && command[at..].starts_with(" -- ")
         });
         let (before, after) = command.split_at(separator.map_or(command.len(), |(at, _)| at));
-        format!("{before}{}{after}", self.command_options)
+        let options = match command.starts_with("logbus connect ") {
+            true => logbus_connect::health::without_brokers(self.command_options),
+            false => self.command_options,
+        };
+        format!("{before}{options}{after}")
     }
 }
 

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::error::{CliError, Exit};
 use super::output::{Output, print_out};
 use super::table::Table;
-use logbus_actions::{Report, Undo};
+use logbus_actions::{Context, Report, Undo, preview_or_run};
 use logbus_cli_common::terminal::{cell, line_for_err};
 
 /// The outcome for one resource.
@@ -145,6 +145,20 @@ impl<'a> Actions<'a> {
             print_out(&format!("Nothing was changed: {apply_hint}.\n"))?;
         }
         Ok(exit)
+    }
+}
+
+/// Like [`preview_or_run`], but an action that has nothing to change also succeeds with a read-only profile.
+pub async fn ensure<A: logbus_actions::Action>(
+    context: &Context,
+    action: A,
+    dry_run: bool,
+) -> Result<(Report, A::Output), CliError> {
+    let is_read_only = context.cluster.config().guard.check_change("this action").is_err();
+    let (report, output) = preview_or_run(context, action, dry_run || is_read_only).await?;
+    match report.denied {
+        Some(denied) if report.has_changes && !dry_run => Err(denied.into()),
+        _ => Ok((report, output)),
     }
 }
 

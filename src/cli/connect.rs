@@ -14,7 +14,7 @@ use super::{display, note, progress};
 use logbus_actions::{Action, Context, Report, preview_or_run};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Guard, Properties, parse_bootstrap};
-use logbus_connect::{ConnectClient, URL_CONFIG, is_credential};
+use logbus_connect::ConnectClusters;
 use logbus_machine::profiles::Profiles;
 use logbus_model::{shell_quoted, shell_word};
 use logbus_ops::cluster::Side;
@@ -82,28 +82,25 @@ impl Connect {
         let mut profile = Profiles::of_user()?.load(&name)?;
         note::warn_about_properties(&format!("profile {name}"), &profile);
         // The profile's credentials for a service are for its own servers only.
-        for (url_config, is_credential) in
-            [(URL_CONFIG, is_credential as fn(&str) -> bool), (registry::URL_CONFIG, registry::is_credential)]
-        {
-            if file.get(url_config).is_some_and(|url| Some(url) != profile.get(url_config)) {
-                let keys: Vec<String> = profile.iter().map(|(key, _)| key.to_owned()).collect();
-                keys.iter().filter(|key| is_credential(key)).for_each(|key| profile.remove(key));
-            }
+        logbus_connect::withhold_credentials(&mut profile, &file);
+        if file.get(registry::URL_CONFIG).is_some_and(|url| Some(url) != profile.get(registry::URL_CONFIG)) {
+            let keys: Vec<String> = profile.iter().map(|(key, _)| key.to_owned()).collect();
+            keys.iter().filter(|key| registry::is_credential(key)).for_each(|key| profile.remove(key));
         }
         Ok(file.over(&profile).resolved()?)
     }
 
-    /// Returns a client for Kafka Connect, if one is configured.
-    pub fn connect_client(&self, url: Option<&str>) -> Result<Option<ConnectClient>, CliError> {
+    /// Returns the Connect cluster that a name or a URL selects, or else all that are configured.
+    pub fn connect_clusters(&self, name: Option<&str>, url: Option<&str>) -> Result<Option<ConnectClusters>, CliError> {
         let properties = self.properties()?;
-        let from_env = self.url_from_env("LOGBUS_CONNECT_URL", URL_CONFIG, &properties)?;
-        Ok(ConnectClient::from_properties(url.or(from_env.as_deref()), &properties)?)
+        let from_env = self.url_from_env("LOGBUS_CONNECT_URL", logbus_connect::is_configured, &properties)?;
+        Ok(ConnectClusters::select(name, url.or(from_env.as_deref().filter(|_| name.is_none())), &properties)?)
     }
 
     /// Returns a client for the Schema Registry, if one is configured.
     pub(crate) fn registry_client(&self, url: Option<&str>) -> Result<Option<RegistryClient>, CliError> {
         let properties = self.properties()?;
-        let from_env = self.url_from_env(registry::URL_VARIABLE, registry::URL_CONFIG, &properties)?;
+        let from_env = self.url_from_env(registry::URL_VARIABLE, has_registry, &properties)?;
         let client = RegistryClient::from_properties(url.or(from_env.as_deref()), &properties)?;
         Ok(client.map(|client| client.with_timeout(self.timeout())))
     }
@@ -111,16 +108,20 @@ impl Connect {
     /// Returns the URLs of the Schema Registry from the environment or the properties.
     pub(crate) fn registry_url(&self) -> Result<Option<String>, CliError> {
         let properties = self.properties()?;
-        let from_env = self.url_from_env(registry::URL_VARIABLE, registry::URL_CONFIG, &properties)?;
+        let from_env = self.url_from_env(registry::URL_VARIABLE, has_registry, &properties)?;
         Ok(from_env.or_else(|| properties.get(registry::URL_CONFIG).map(str::to_owned)))
     }
 
     /// Returns a service's URL from the environment, unless the user named a profile or file that has one. This is the
     /// same order of precedence as for the bootstrap servers.
-    fn url_from_env(&self, variable: &str, config: &str, properties: &Properties) -> Result<Option<String>, CliError> {
+    fn url_from_env(
+        &self,
+        variable: &str,
+        has_url: fn(&Properties) -> bool,
+        properties: &Properties,
+    ) -> Result<Option<String>, CliError> {
         let is_profile_named = self.profile.is_some() || env_var("LOGBUS_PROFILE").is_some();
-        let is_named =
-            is_profile_named && properties.get(config).is_some() || self.file_properties()?.get(config).is_some();
+        let is_named = is_profile_named && has_url(properties) || has_url(&self.file_properties()?);
         Ok(env_var(variable).filter(|_| !is_named))
     }
 
@@ -259,6 +260,10 @@ impl Connect {
     {
         self.run(|cluster| progress::with_spinner(activity, operation(cluster)))
     }
+}
+
+fn has_registry(properties: &Properties) -> bool {
+    properties.get(registry::URL_CONFIG).is_some()
 }
 
 /// Returns an environment variable, unless it is unset or empty.

@@ -15,6 +15,7 @@ use super::error::{CliError, Exit};
 use logbus_connect::Transition;
 
 pub use options::ConnectUrl;
+pub(crate) use options::{one_client, require_url};
 
 /// The `connect` subcommands.
 #[derive(Debug, Subcommand)]

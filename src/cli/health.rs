@@ -112,11 +112,10 @@ impl Args {
         let (limits, sampling) = (self.limits(), Sampling { sample: self.sample, network: self.network });
         let activity = format!("sampling the cluster for {}", display::duration(self.sample));
         // Connect gets the same share of the timeout as a slow broker.
-        let client =
-            self.connect_url.client(&self.connect)?.map(|client| client.with_timeout(self.connect.timeout() / 4));
+        let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.with_timeout(self.connect.timeout() / 4));
         let options = Options { sampling, limits, groups: true };
         let report = self.connect.run_with_spinner(&activity, |cluster| async move {
-            logbus_findings::inspect(&cluster, client.as_ref(), &options).await
+            logbus_findings::inspect(&cluster, connect.as_ref(), &options).await
         })?;
         let checks = &report.checks;
         let rows: Vec<Row<'_>> =
@@ -131,13 +130,12 @@ impl Args {
             |_, style| table(checks, style),
         )?;
         let failed: Vec<&Check> = checks.iter().filter(is_failure).collect();
-        let connect_error = report.connect_error.map(CliError::from);
-        connect_error.iter().for_each(CliError::print);
+        report.connect_errors.iter().for_each(|error| CliError::from(error.clone()).print());
         if failed.is_empty() {
             if let Some(gap) = health::hidden(checks) {
                 return Err(partial_result::hidden(gap, "check your own topics with `logbus isr` and `logbus lag`"));
             }
-            return Ok(if connect_error.is_some() { Exit::Partly } else { Exit::Done });
+            return Ok(if report.connect_errors.is_empty() { Exit::Done } else { Exit::Partly });
         }
         let names: Vec<&str> = failed.iter().map(|check| check.check).collect();
         let next = failed.iter().find_map(|check| check.next.as_deref());

@@ -14,8 +14,6 @@ use clap::Subcommand;
 use super::error::{CliError, Exit};
 use logbus_registry::Setting;
 
-pub(crate) use register::reasons;
-
 /// The `schemas` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {

@@ -22,7 +22,7 @@ use logbus_actions::partitions::ThrottleWatcher;
 use logbus_actions::{Context, with_connection_options};
 use logbus_cli_common::terminal;
 use logbus_client::{ClientError, Cluster};
-use logbus_connect::Connector;
+use logbus_connect::ConnectorRef;
 use logbus_load::{BrokerLoads, Clients};
 use logbus_model::SuggestedCommand;
 use logbus_ops::quorum::Quorum;
@@ -125,7 +125,7 @@ struct Tabs<'a> {
     clients: Option<&'a Clients>,
     /// The last known connectors. Absent without Kafka Connect.
     #[serde(skip_serializing_if = "Option::is_none")]
-    connectors: Option<&'a [Connector]>,
+    connectors: Option<Vec<ConnectorRef<'a>>>,
 }
 
 impl Tabs<'_> {
@@ -138,7 +138,7 @@ impl Tabs<'_> {
             transactions: snapshot.transactions.as_deref(),
             broker_load: cluster.broker_loads().and_then(|polled| polled.as_ref().ok()),
             clients: cluster.clients().and_then(|polled| polled.as_ref().ok()),
-            connectors: cluster.connectors().map(|state| state.connectors.as_slice()),
+            connectors: cluster.connectors().map(|_| cluster.all_connectors().collect()),
         }
     }
 }
@@ -183,7 +183,8 @@ impl Args {
         let (command_options, watcher) = (self.connect.typed_options(), Some(Arc::clone(&drains)));
         let context = Context { command_options, watcher, ..Context::new(cluster.clone()) };
         let runner = actions::Dialogs::new(context, self.throttle);
-        let source = ClusterSource::new(&cluster).with_connect(self.connect_url.client(&self.connect)?);
+        let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.clients().to_vec());
+        let source = ClusterSource::new(&cluster).with_connect_clients(connect.unwrap_or_default());
         let source = source.with_decoder(self.decoding.decoder(&self.connect)?);
         let result = match self.output {
             OutputFormat::Table => runtime.block_on(tui::run_view(source, runner, options, opens_clients)),

@@ -61,7 +61,8 @@ const LOGBUS_CONFIGS: [&str; 6] = [
     "logbus.value.formats",
 ];
 
-/// The configs for Kafka Connect. `ssl.*` configs are valid with the same prefix.
+/// The configs for Kafka Connect. `ssl.*` configs are valid with the same prefix, and all of them with the prefix
+/// `logbus.connect.clusters.NAME.`.
 const CONNECT_CONFIGS: [&str; 3] = ["logbus.connect.url", "logbus.connect.username", "logbus.connect.password"];
 
 /// The configs for a Schema Registry, which are also valid with the prefix `schema.registry.`, as `ssl.*` configs are.
@@ -75,7 +76,9 @@ const REGISTRY_CONFIGS: [&str; 5] = [
 
 fn is_service_config(name: &str) -> bool {
     let is_ssl = |name: &str| name.starts_with("ssl.") && JAVA_CONFIGS.contains(&name);
+    let of_named_cluster = name.strip_prefix("logbus.connect.clusters.").and_then(|rest| rest.split_once('.'));
     CONNECT_CONFIGS.contains(&name)
+        || of_named_cluster.is_some_and(|(_, key)| matches!(key, "url" | "username" | "password") || is_ssl(key))
         || REGISTRY_CONFIGS.contains(&name)
         || name.strip_prefix("logbus.connect.").is_some_and(is_ssl)
         || name.strip_prefix("schema.registry.").is_some_and(|name| is_ssl(name) || REGISTRY_CONFIGS.contains(&name))

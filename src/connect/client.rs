@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use logbus_client::{Guard, Properties};
 use logbus_http_client::{Method, Request, Servers};
@@ -13,16 +13,20 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::config::{self, CLASS_KEY, Change, Config, Definition, NAME_KEY};
-use crate::connector::{Connector, Info, Status};
+use crate::connector::{Connector, Info, Status, Traces};
 use crate::error::{ConnectError, Result};
 use crate::offsets::Offsets;
-use crate::plugins::{InvalidKey, Plugin, PluginKey, Validation};
-use crate::secrets::Secrets;
+use crate::plugins::{self, InvalidKey, Plugin, PluginKey, Validation};
+use crate::secrets::{MASK, Secrets};
 use crate::trace::shortened;
 use crate::transport::{self, Response, path_segment};
 use crate::workers;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for which the keys of a plugin are cached. A plugin can be installed or upgraded at any time.
+const PLUGIN_CACHE_TIME: Duration = Duration::from_secs(300);
+/// The same, if the worker failed to list them.
+const FAILURE_CACHE_TIME: Duration = Duration::from_secs(10);
 
 /// A change of a connector's target state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,13 +50,48 @@ pub enum Restart {
     Task(u32),
 }
 
+/// A validated connector that has not been created yet.
+pub struct Creation {
+    name: String,
+    definition: Definition,
+    secrets: Secrets,
+}
+
+impl Creation {
+    /// Returns the config, with secrets masked.
+    pub fn masked_config(&self) -> Config {
+        self.secrets.mask_config(&self.definition.config)
+    }
+}
+
 /// A validated config update that has not been applied yet.
 pub struct Update {
     name: String,
+    /// The config that the update replaces.
+    current: Config,
     config: Config,
     secrets: Secrets,
     /// The differences from the current config.
     pub changes: Vec<Change>,
+    /// The keys whose secrets stay as they are.
+    pub kept_secrets: Vec<String>,
+}
+
+impl Update {
+    /// Returns whether both updates replace the same config, including its secrets.
+    pub fn has_same_base(&self, other: &Update) -> bool {
+        self.current == other.current
+    }
+
+    /// Returns whether the current config has a key.
+    pub fn had_key(&self, key: &str) -> bool {
+        self.current.contains_key(key)
+    }
+
+    /// Returns whether the new config has a key whose value is null.
+    pub fn is_null(&self, key: &str) -> bool {
+        self.config.get(key) == Some(&None)
+    }
 }
 
 /// A client for one Connect cluster. Clones share their state.
@@ -62,14 +101,18 @@ pub struct Update {
 pub struct ConnectClient {
     shared: Arc<Shared>,
     timeout: Duration,
+    cluster: Option<Arc<str>>,
 }
 
 struct Shared {
     workers: Servers,
     guard: Guard,
-    /// The keys of type PASSWORD, by connector class.
-    password_keys: Mutex<HashMap<String, BTreeSet<String>>>,
+    /// The result of [`ConnectClient::password_keys`] for each class, and its expiry time.
+    password_keys: Mutex<HashMap<String, (PasswordKeys, Instant)>>,
 }
+
+/// A plugin's keys of type PASSWORD, or `None` if the worker failed to list them.
+type PasswordKeys = Option<BTreeSet<String>>;
 
 impl fmt::Debug for ConnectClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -91,7 +134,16 @@ impl ConnectClient {
         }
         let guard = Guard::from_properties(&properties)?;
         let shared = Shared { workers: Servers::new(workers), guard, password_keys: Mutex::default() };
-        Ok(Some(ConnectClient { shared: Arc::new(shared), timeout: DEFAULT_TIMEOUT }))
+        Ok(Some(ConnectClient { shared: Arc::new(shared), timeout: DEFAULT_TIMEOUT, cluster: None }))
+    }
+
+    pub(crate) fn named(self, cluster: &str) -> ConnectClient {
+        ConnectClient { cluster: Some(cluster.into()), ..self }
+    }
+
+    /// Returns the name of the Connect cluster, if it is one of several.
+    pub fn cluster(&self) -> Option<&str> {
+        self.cluster.as_deref()
     }
 
     /// Sets the timeout of each request, including its retries. The default is 30 seconds.
@@ -105,8 +157,27 @@ impl ConnectClient {
         self.shared.workers.urls()
     }
 
-    /// Returns all connectors, sorted by name.
+    /// Returns all connectors, sorted by name. A failure is described only by its exception classes.
     pub async fn connectors(&self) -> Result<Vec<Connector>> {
+        self.read_all(Traces::Drop).await
+    }
+
+    /// Returns one connector. A failure is described only by its exception classes.
+    pub async fn connector(&self, name: &str) -> Result<Connector> {
+        self.read_one(name, Traces::Drop).await
+    }
+
+    /// Like [`ConnectClient::connectors`], with stack traces. They can quote records, which no mask can hide there.
+    pub async fn connectors_with_traces(&self) -> Result<Vec<Connector>> {
+        self.read_all(Traces::Keep).await
+    }
+
+    /// Like [`ConnectClient::connector`], with stack traces. They can quote records, which no mask can hide there.
+    pub async fn connector_with_traces(&self, name: &str) -> Result<Connector> {
+        self.read_one(name, Traces::Keep).await
+    }
+
+    async fn read_all(&self, traces: Traces) -> Result<Vec<Connector>> {
         #[derive(Deserialize)]
         struct WithInfo {
             info: Info,
@@ -121,22 +192,23 @@ impl ConnectClient {
         let mut connectors = Vec::new();
         for (name, WithInfo { info }) in all {
             let status = statuses.remove(&name).and_then(|entry| entry.status);
-            let secrets = Secrets::new(&[&info.config], self.password_keys(info.class()).await?);
-            connectors.push(Connector::new(name, &info, status.unwrap_or_default(), &secrets));
+            connectors.push(self.masked(name, &info, status.unwrap_or_default(), traces).await?);
         }
         Ok(connectors)
     }
 
-    /// Returns one connector.
-    pub async fn connector(&self, name: &str) -> Result<Connector> {
+    async fn read_one(&self, name: &str, traces: Traces) -> Result<Connector> {
         let info = self.info(name).await?;
         let status = match self.get(connector_path(name, "/status")?).await {
             // A new connector has no status until a worker starts it.
             Err(ConnectError::Refused { status: 404, .. }) => Status::default(),
             response => response?.json()?,
         };
-        let secrets = Secrets::new(&[&info.config], self.password_keys(info.class()).await?);
-        Ok(Connector::new(name.to_owned(), &info, status, &secrets))
+        self.masked(name.to_owned(), &info, status, traces).await
+    }
+
+    async fn masked(&self, name: String, info: &Info, status: Status, traces: Traces) -> Result<Connector> {
+        Ok(Connector::new(name, info, status, &self.secrets(&[&info.config]).await?, traces))
     }
 
     /// Returns the installed connector plugins. With `all`, also returns converters, transformations and predicates.
@@ -157,19 +229,28 @@ impl ConnectClient {
         self.invalid_keys(&secrets.unmask(config.clone(), &Config::new())?, secrets).await.map(|(keys, _)| keys)
     }
 
-    /// Validates a config and creates the connector.
-    pub async fn create(&self, definition: &Definition) -> Result<()> {
+    /// Validates the config of a new connector.
+    pub async fn plan_creation(&self, definition: &Definition) -> Result<Creation> {
         let name = definition.name().ok_or_else(|| ConnectError::Invalid("the connector has no name".to_owned()))?;
         path_segment(name)?;
-        self.shared.guard.check_change("creating a connector")?;
         let secrets = self.secrets(&[&definition.config]).await?;
         let config = secrets.unmask(definition.config.clone(), &Config::new())?;
         let secrets = self.require_valid(name, &config, secrets).await?;
-        let mut body = json!({"name": name, "config": config});
+        Ok(Creation { name: name.to_owned(), definition: definition.clone(), secrets })
+    }
+
+    pub(crate) fn check_create(&self) -> Result<()> {
+        Ok(self.shared.guard.check_change("creating a connector")?)
+    }
+
+    /// Creates a connector.
+    pub async fn create_planned(&self, Creation { name, definition, secrets }: &Creation) -> Result<()> {
+        self.check_create()?;
+        let mut body = json!({"name": name, "config": definition.config});
         if let Some(state) = &definition.initial_state {
             body["initial_state"] = json!(state);
         }
-        self.send(Request::new(Method::POST, "/connectors".into()).with_body(&body), &secrets).await.map(drop)
+        self.send(Request::new(Method::POST, "/connectors".into()).with_body(&body), secrets).await.map(drop)
     }
 
     /// Validates a change of a connector's config. `edit` gets the current config with secrets masked. A masked value
@@ -180,9 +261,30 @@ impl ConnectClient {
         let mut wanted = secrets.mask_config(&current);
         edit(&mut wanted);
         wanted.insert(NAME_KEY.to_owned(), Some(name.to_owned()));
+        let masked = wanted.iter().filter(|(_, value)| value.as_ref().is_some_and(|value| value.contains(MASK)));
+        let kept_secrets: Vec<String> = masked.map(|(key, _)| key.clone()).collect();
         let config = secrets.unmask(wanted, &current)?;
+        // With another plugin, a key may no longer be a PASSWORD, and everyone would then see its value.
+        let afterwards = self.secrets(&[&config]).await?;
+        let is_revealed = |key: &&String| secrets.hides(key, &current) && !afterwards.hides(key, &config);
+        let keys: Vec<InvalidKey> =
+            kept_secrets.iter().filter(is_revealed).map(|key| InvalidKey::revealed(key)).collect();
+        if !keys.is_empty() {
+            return Err(ConnectError::InvalidConfig { name: name.to_owned(), keys });
+        }
         let secrets = self.require_valid(name, &config, self.secrets(&[&current, &config]).await?).await?;
-        Ok(Update { name: name.to_owned(), changes: config::diff(&current, &config, &secrets), config, secrets })
+        let changes = config::diff(&current, &config, &secrets);
+        Ok(Update { name: name.to_owned(), current, config, secrets, changes, kept_secrets })
+    }
+
+    /// Returns whether Connect reports the changes of an update.
+    pub async fn is_applied(&self, update: &Update) -> Result<bool> {
+        let now = self.info(&update.name).await?.config;
+        // A proxy in front of Connect may mask the secrets.
+        let matches = |key: &String| {
+            now.get(key) == update.config.get(key) || update.secrets.hides(key, &update.config) && now.contains_key(key)
+        };
+        Ok(update.changes.iter().all(|change| matches(&change.key)))
     }
 
     /// Applies an update. Connect then restarts the connector and its tasks.
@@ -284,7 +386,7 @@ impl ConnectClient {
             response => response?.json()?,
         };
         let secrets = secrets.with_password_keys(validation.password_keys(), config);
-        Ok((validation.invalid_keys(&secrets), secrets))
+        Ok((validation.invalid_keys(config, &secrets), secrets))
     }
 
     async fn info(&self, name: &str) -> Result<Info> {
@@ -297,23 +399,34 @@ impl ConnectClient {
     async fn secrets(&self, configs: &[&Config]) -> Result<Secrets> {
         let mut keys = BTreeSet::new();
         for config in configs {
-            keys.extend(self.password_keys(class_of(config).unwrap_or_default()).await?);
+            for (prefix, class) in plugins::plugins_of(config) {
+                match self.password_keys(class).await? {
+                    Some(declared) => keys.extend(declared.iter().map(|key| format!("{prefix}{key}"))),
+                    None => keys.extend(plugins::keys_under(&prefix, config).cloned()),
+                }
+            }
         }
         Ok(Secrets::new(configs, keys))
     }
 
-    /// Returns a plugin's keys of type PASSWORD, or none if the worker cannot list them.
-    async fn password_keys(&self, class: &str) -> Result<BTreeSet<String>> {
-        if let Some(keys) = self.shared.password_keys.lock().get(class) {
+    async fn password_keys(&self, class: &str) -> Result<PasswordKeys> {
+        let now = Instant::now();
+        if let Some((keys, _)) = self.shared.password_keys.lock().get(class).filter(|(_, expiry)| now < *expiry) {
             return Ok(keys.clone());
         }
-        let keys: BTreeSet<String> = match self.plugin_keys(class).await {
-            Ok(keys) => keys.into_iter().filter(PluginKey::is_password).map(|key| key.name).collect(),
+        let keys: PasswordKeys = match self.plugin_keys(class).await {
+            Ok(keys) => Some(keys.into_iter().filter(PluginKey::is_password).map(|key| key.name).collect()),
             Err(error) if error.is_unreachable() => return Err(error),
-            // The worker is older than 3.2, or lacks the plugin. That may change, so the result is not cached.
-            Err(_) => return Ok(BTreeSet::new()),
+            // A worker before Kafka 3.2 lacks the route. For a missing plugin, the message names the class.
+            Err(ConnectError::Refused { status: 404, message }) if message == "HTTP 404 Not Found" => {
+                Some(BTreeSet::new())
+            }
+            Err(_) => None,
         };
-        self.shared.password_keys.lock().insert(class.to_owned(), keys.clone());
+        let expiry = now + if keys.is_some() { PLUGIN_CACHE_TIME } else { FAILURE_CACHE_TIME };
+        let mut cache = self.shared.password_keys.lock();
+        cache.retain(|_, (_, expiry)| now < *expiry);
+        cache.insert(class.to_owned(), (keys.clone(), expiry));
         Ok(keys)
     }
 

@@ -66,9 +66,9 @@ pub struct Connector {
     pub state: State,
     /// The worker that runs the connector instance, as `host:port`.
     pub worker: Option<String>,
-    /// The root cause of the connector's failure, or else that of its first failed task, in one line.
+    /// The cause of the connector's failure, or else that of its first failed task. See [`Task::cause`].
     pub cause: Option<String>,
-    /// The stack trace, if the connector instance has failed.
+    /// The stack trace, if the connector instance has failed and traces were requested.
     pub trace: Option<String>,
     /// The tasks, sorted by ID.
     pub tasks: Vec<Task>,
@@ -86,13 +86,58 @@ pub struct Task {
     pub state: State,
     /// The worker that runs the task, as `host:port`.
     pub worker: Option<String>,
-    /// The root cause of the failure, in one line.
+    /// The exception classes of the failure. If traces were requested, the root cause with its message.
     pub cause: Option<String>,
-    /// The stack trace, if the task has failed.
+    /// The stack trace, if the task has failed and traces were requested.
     pub trace: Option<String>,
 }
 
+/// Whether to keep stack traces and their messages, which can quote records.
+#[derive(Clone, Copy)]
+pub enum Traces {
+    Drop,
+    Keep,
+}
+
+/// Returns the name that identifies a connector within a Kafka cluster: `orders`, or `etl/orders` if there are several
+/// Connect clusters.
+pub fn connector_id(connect_cluster: Option<&str>, name: &str) -> String {
+    connect_cluster.map_or_else(|| name.to_owned(), |cluster| format!("{cluster}/{name}"))
+}
+
+/// A connector with its Connect cluster. Connectors in different clusters can have the same name.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct ConnectorRef<'a> {
+    /// The Connect cluster, if the Kafka cluster has several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connect_cluster: Option<&'a str>,
+    /// The connector.
+    #[serde(flatten)]
+    pub connector: &'a Connector,
+}
+
+impl ConnectorRef<'_> {
+    /// Returns the [`connector_id`].
+    pub fn id(&self) -> String {
+        connector_id(self.connect_cluster, &self.name)
+    }
+}
+
+impl std::ops::Deref for ConnectorRef<'_> {
+    type Target = Connector;
+
+    fn deref(&self) -> &Connector {
+        self.connector
+    }
+}
+
 impl Connector {
+    /// Pairs the connector with its Connect cluster.
+    #[doc(hidden)]
+    pub const fn in_cluster<'a>(&'a self, connect_cluster: Option<&'a str>) -> ConnectorRef<'a> {
+        ConnectorRef { connect_cluster, connector: self }
+    }
+
     /// Returns the tasks that are in a state.
     pub fn tasks_in(&self, state: State) -> impl Iterator<Item = &Task> {
         self.tasks.iter().filter(move |task| task.state == state)
@@ -109,10 +154,15 @@ impl Connector {
         (self.kind == "sink").then(|| overridden.unwrap_or_else(|| format!("connect-{}", self.name)))
     }
 
-    pub(crate) fn new(name: String, info: &Info, status: Status, secrets: &Secrets) -> Connector {
+    pub(crate) fn new(name: String, info: &Info, status: Status, secrets: &Secrets, traces: Traces) -> Connector {
         let task = |instance: Instance| {
-            let trace = instance.trace.map(|trace| secrets.mask_text(&trace));
-            let cause = trace.as_deref().and_then(trace::cause);
+            let (cause, trace) = match traces {
+                Traces::Drop => (instance.trace.as_deref().and_then(trace::classes), None),
+                Traces::Keep => {
+                    let trace = instance.trace.map(|trace| secrets.mask_text(&trace));
+                    (trace.as_deref().and_then(trace::cause), trace)
+                }
+            };
             Task { id: instance.id, state: instance.state, worker: instance.worker_id, cause, trace }
         };
         let Task { state, worker, cause, trace, .. } = task(status.connector);

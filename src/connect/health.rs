@@ -4,12 +4,12 @@ use logbus_model::{SortRows as _, SuggestedCommand};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 use serde::Serialize;
 
-use crate::connector::{Connector, State};
+use crate::client::ConnectClient;
+use crate::connector::{ConnectorRef, State};
+use crate::error::ConnectError;
 
 /// The name of the health check.
 pub const CHECK: &str = CheckId::Connectors.title();
-/// The command that shows the state of all connectors.
-pub const LIST_COMMAND: &str = "logbus connect list";
 /// Maximum number of connectors or tasks to name. The rest are counted.
 const MAX_NAMED: usize = 3;
 
@@ -18,16 +18,19 @@ const MAX_NAMED: usize = 3;
 pub struct Problem {
     /// The connector.
     pub connector: String,
+    /// Its Connect cluster, if there are several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connect_cluster: Option<String>,
     /// `Fail` if the connector or a task has failed, and `Warn` if one has no worker or status, or there are no tasks.
     pub level: Level,
-    /// The description, such as `task 0 of connector orders failed: NoSuchFileException: /data/out`.
+    /// The description, such as `task 0 of connector orders failed: NoSuchFileException`.
     pub text: String,
     /// The command that shows more detail.
     pub next: String,
 }
 
 /// Returns a connector's problem, if it has one.
-pub fn problem(connector: &Connector) -> Option<Problem> {
+pub fn problem(connector: ConnectorRef<'_>) -> Option<Problem> {
     let (level, text) = if let Some((subject, _)) = subject(connector, State::Failed) {
         let cause = connector.cause.as_deref().unwrap_or("Connect reports no trace");
         (Level::Fail, format!("{subject} failed: {cause}"))
@@ -35,25 +38,64 @@ pub fn problem(connector: &Connector) -> Option<Problem> {
         (Level::Warn, format!("{subject} {verb} not assigned to a worker"))
     } else if connector.state == State::Running && connector.tasks.is_empty() {
         // Connect reports no failure if `taskConfigs()` throws.
-        (Level::Warn, format!("connector {} is running but has no tasks", connector.name))
+        (Level::Warn, format!("connector {} is running but has no tasks", connector.id()))
     } else {
         let (subject, verb) = subject(connector, State::Unknown)?;
         (Level::Warn, format!("{subject} {verb} in an unknown state"))
     };
-    let next = SuggestedCommand::new("connect describe").arg(&connector.name).into();
-    Some(Problem { connector: connector.name.clone(), level, text, next })
+    let connect_cluster = connector.connect_cluster.map(str::to_owned);
+    let next = command("connect describe", connector.connect_cluster).arg(&connector.name).into();
+    Some(Problem { connector: connector.name.clone(), connect_cluster, level, text, next })
+}
+
+/// Starts a command that selects a Connect cluster, if there are several.
+pub fn command(subcommand: &'static str, connect_cluster: Option<&str>) -> SuggestedCommand {
+    let command = SuggestedCommand::new(subcommand);
+    connect_cluster.into_iter().fold(command, |command, name| command.option("--connect-cluster", name))
+}
+
+/// Removes `-b` from the options that select a Kafka cluster, for the commands that do not talk to brokers.
+pub fn without_brokers(options: &str) -> &str {
+    &options[[" -C ", " --command-config "].iter().find_map(|name| options.find(name)).unwrap_or(options.len())..]
+}
+
+/// A Connect cluster whose connectors are not known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outage {
+    /// The cluster, if there are several.
+    pub connect_cluster: Option<String>,
+    /// The reason.
+    pub why: String,
+}
+
+impl Outage {
+    /// Creates the outage that a failed request shows.
+    pub fn of(client: &ConnectClient, error: &ConnectError) -> Outage {
+        Outage { connect_cluster: client.cluster().map(str::to_owned), why: error.to_string() }
+    }
+
+    /// Returns the reason, with the name of the cluster.
+    pub fn text(&self) -> String {
+        let about = self.connect_cluster.as_ref().map(|name| format!("Connect cluster {name}: "));
+        about.unwrap_or_default() + &self.why
+    }
+
+    /// Returns the command that shows the state of the cluster's connectors.
+    pub fn next(&self) -> String {
+        command("connect list", self.connect_cluster.as_deref()).into()
+    }
 }
 
 /// Returns the problems of all connectors, the most severe first.
-pub fn problems(connectors: &[Connector]) -> Vec<Problem> {
-    let mut problems: Vec<Problem> = connectors.iter().filter_map(problem).collect();
+pub fn problems<'a>(connectors: impl IntoIterator<Item = ConnectorRef<'a>>) -> Vec<Problem> {
+    let mut problems: Vec<Problem> = connectors.into_iter().filter_map(problem).collect();
     problems.sort_rows_by_key(|problem| problem.level);
     problems
 }
 
 /// Names the parts of a connector that are in `state`, and returns the matching form of "to be".
-fn subject(connector: &Connector, state: State) -> Option<(String, &'static str)> {
-    let name = &connector.name;
+fn subject(connector: ConnectorRef<'_>, state: State) -> Option<(String, &'static str)> {
+    let name = connector.id();
     let ids: Vec<String> = connector.tasks_in(state).map(|task| task.id.to_string()).collect();
     Some(match ids.len() {
         _ if connector.state == state => (format!("connector {name}"), "is"),
@@ -64,29 +106,28 @@ fn subject(connector: &Connector, state: State) -> Option<(String, &'static str)
     })
 }
 
-/// Evaluates the connectors, or the reason why Connect did not return them. Without a response the level is unknown.
-pub fn check(connectors: Result<&[Connector], &str>) -> Check {
-    let check =
-        |level, value, detail, next| Check { check: CHECK, level, value, limit: 0.0, unit: Unit::Count, detail, next };
-    let connectors = match connectors {
-        Ok(connectors) => connectors,
-        Err(why) => return check(Level::Unknown, None, why.to_owned(), Some(LIST_COMMAND.to_owned())),
-    };
+/// Evaluates the connectors of the clusters that responded. If another did not, the level is unknown unless one of
+/// these connectors has failed.
+pub fn check<'a>(connectors: impl IntoIterator<Item = ConnectorRef<'a>>, outages: &[Outage]) -> Check {
     let problems = problems(connectors);
     let failed = problems.iter().filter(|problem| problem.level == Level::Fail).count();
     let mut named: Vec<String> = problems.iter().take(MAX_NAMED).map(|problem| problem.text.clone()).collect();
     if problems.len() > MAX_NAMED {
         named.push(format!("and {} more", problems.len() - MAX_NAMED));
     }
-    let worst = problems.first();
-    let (level, next) = (worst.map_or(Level::Ok, |worst| worst.level), worst.map(|worst| worst.next.clone()));
-    check(level, Some(failed as f64), named.join("; "), next)
+    named.extend(outages.iter().map(Outage::text));
+    let (level, value, next) = match (outages.first(), problems.first()) {
+        (Some(outage), _) if failed == 0 => (Level::Unknown, None, Some(outage.next())),
+        (_, Some(worst)) => (worst.level, Some(failed as f64), Some(worst.next.clone())),
+        (_, None) => (Level::Ok, Some(0.0), None),
+    };
+    Check { check: CHECK, level, value, limit: 0.0, unit: Unit::Count, detail: named.join("; "), next }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Task;
+    use crate::{Connector, Task};
 
     fn connector(state: State, tasks: &[State]) -> Connector {
         let tasks = (0..).zip(tasks).map(|(id, state)| Task { id, state: *state, ..Task::default() }).collect();
@@ -96,7 +137,7 @@ mod tests {
     #[test]
     fn the_sentence_names_what_failed() {
         use State::{Failed, Running, Unassigned};
-        let text = |state, tasks| problem(&connector(state, tasks)).unwrap().text;
+        let text = |state, tasks| problem(connector(state, tasks).in_cluster(None)).unwrap().text;
         assert_eq!(text(Failed, &[Failed]), "connector a b failed: Boom");
         assert_eq!(text(Running, &[Unassigned, Failed]), "task 1 of connector a b failed: Boom");
         assert_eq!(text(Running, &[Failed; 2]), "tasks 0, 1 of connector a b failed: Boom");
@@ -106,13 +147,25 @@ mod tests {
 
     #[test]
     fn the_check_is_ok_only_with_a_response_and_no_problem() {
-        let level = |state| check(Ok(&[connector(State::Running, &[state])])).level;
+        let level = |state| check([connector(State::Running, &[state]).in_cluster(None)], &[]).level;
         assert_eq!(
             [State::Running, State::Paused, State::Unassigned, State::Unknown, State::Failed].map(level),
             [Level::Ok, Level::Ok, Level::Warn, Level::Warn, Level::Fail]
         );
-        assert_eq!(check(Err("refused")).level, Level::Unknown);
-        let failed = check(Ok(&[connector(State::Failed, &[])]));
-        assert_eq!(failed.next.unwrap(), "logbus connect describe 'a b'");
+        let failed = connector(State::Failed, &[]);
+        assert_eq!(check([failed.in_cluster(None)], &[]).next.unwrap(), "logbus connect describe 'a b'");
+        assert_eq!(check([], &[Outage { connect_cluster: None, why: "refused".into() }]).level, Level::Unknown);
+    }
+
+    #[test]
+    fn an_outage_of_one_cluster_hides_no_failure_in_another() {
+        let outages = [Outage { connect_cluster: Some("cdc".into()), why: "refused".into() }];
+        let in_etl = |state| check([connector(State::Running, &[state]).in_cluster(Some("etl"))], &outages);
+        let failed = in_etl(State::Failed);
+        assert_eq!(failed.level, Level::Fail);
+        assert_eq!(failed.detail, "task 0 of connector etl/a b failed: Boom; Connect cluster cdc: refused");
+        let unknown = in_etl(State::Running);
+        assert_eq!(unknown.level, Level::Unknown);
+        assert_eq!(unknown.next.unwrap(), "logbus connect list --connect-cluster cdc");
     }
 }

@@ -1,9 +1,12 @@
 //! A client for Kafka Connect's REST API.
 //!
 //! [`ConnectClient`] sends the requests, and masks secrets in everything that it returns, so no frontend can show one by
-//! mistake. [`health`] describes failed connectors in the words that all frontends use.
+//! mistake. Stack traces can quote records, so it returns them only from the methods that say so. [`ConnectClusters`] has
+//! a client for each Connect cluster. [`health`] describes failed connectors in the words that all frontends use.
 
 mod client;
+mod clusters;
+mod compat;
 mod config;
 mod connector;
 mod error;
@@ -15,11 +18,14 @@ mod trace;
 mod transport;
 mod workers;
 
-pub use client::{ConnectClient, Restart, Transition, Update};
+pub use client::{ConnectClient, Creation, Restart, Transition, Update};
+pub use clusters::{
+    ConnectClusters, DEFAULT_NAME, check_name, is_configured, is_credential_of, url_config, withhold_credentials,
+};
 pub use config::{CLASS_KEY, Change, Config, Definition, NAME_KEY};
-pub use connector::{Connector, State, Task};
+pub use connector::{Connector, ConnectorRef, State, Task, connector_id};
 pub use error::{ConnectError, Result};
 pub use offsets::{Offsets, PartitionOffset};
 pub use plugins::{InvalidKey, Plugin, PluginKey};
-pub use secrets::{MASK, mask_config, mask_inline};
-pub use workers::{URL_CONFIG, is_credential};
+pub use secrets::{MASK, as_placeholder, mask_config, mask_inline};
+pub use workers::URL_CONFIG;

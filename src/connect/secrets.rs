@@ -1,112 +1,27 @@
 //! Masks the secrets in connector configs, and in the traces and messages that quote them.
 
+mod find;
+
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::LazyLock;
 
 use logbus_model::SortRows as _;
-use regex::Regex;
 
-use crate::config::Config;
+use self::find::{REFERENCE, inline_secrets, is_secret_name};
+use crate::config::{Config, NAME_KEY};
 use crate::error::{ConnectError, Result};
+use crate::plugins::InvalidKey;
 
 /// The text that replaces a secret.
 pub const MASK: &str = "(hidden)";
-
-/// Words that mark a key as secret, without separators.
-const SECRET_WORDS: &[&str] = &[
-    "password",
-    "passwd",
-    "passphrase",
-    "secret",
-    "apikey",
-    "accesskey",
-    "accountkey",
-    "privatekey",
-    "userinfo",
-    "authorization",
-];
-/// Last words of a key that mark it as secret.
-const SECRET_ENDINGS: &[&str] = &["pwd", "pass", "sig", "signature", "keyfile"];
-/// Last words of a key that describe a token or credential instead of holding it.
-const DESCRIPTIVE_ENDINGS: &[&str] =
-    &["url", "uri", "endpoint", "class", "provider", "source", "location", "path", "type", "ms", "seconds"];
+/// The text that replaces a new secret in a command. Unlike [`MASK`], it never stands for the stored secret.
+const PLACEHOLDER: &str = "(enter the secret)";
 /// A shorter secret is masked in traces only as a whole word, because it is likely to occur inside other words.
 const MIN_SUBSTRING_BYTES: usize = 4;
 
-fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("the patterns are constants")
-}
-
-/// A config provider reference (KIP-297), which names a secret without revealing it.
-static REFERENCE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(\$\{[^}:]+:[^}]*\})+\s*$"));
-/// The password in `scheme://user:password@host`.
-static URL_PASSWORD: LazyLock<Regex> = LazyLock::new(|| pattern(r"://(?:\$\{[^}]*\}|[^\s/:{])*:(\S+)@"));
-/// The password in Oracle's `jdbc:oracle:thin:user/password@host`.
-static ORACLE_PASSWORD: LazyLock<Regex> = LazyLock::new(|| pattern(r"jdbc:oracle:[a-z0-9]+:[^\s/@]+/(\S+)@"));
-/// The credentials of an HTTP `Authorization` header.
-static HEADER_CREDENTIALS: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#"(?i-u:authorization)"?\s*[:=]\s*"?(?:[A-Za-z]+ )?([^\s",;|]+)"#));
-/// The name in `name=value`, `"name": value` or `Header-Name: value`.
-static OPTION_NAME: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#"([A-Za-z0-9_.-]+)[ \t]*=[ \t]*|"([A-Za-z0-9_.-]+)"\s*:\s*|([A-Za-z]+-[A-Za-z-]+): ?"#));
-/// The value that follows: in quotes, in braces as in SQL Server's URLs, or the start of a bare value.
-static OPTION_VALUE: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#"^(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|\{((?:\}\}|[^}])*)\}|(\S))"#));
-
-/// Returns whether a key's name suggests that its value is secret.
-fn is_secret_name(key: &str) -> bool {
-    let key = key.to_ascii_lowercase();
-    let letters: String = key.chars().filter(char::is_ascii_alphanumeric).collect();
-    let last = key.rsplit(['.', '_', '-']).next().unwrap_or_default();
-    SECRET_WORDS.iter().any(|word| letters.contains(word))
-        || SECRET_ENDINGS.contains(&last)
-        // A bare `key` is a record's key, as in the `key=` of a trace.
-        || last == "key" && key != last
-        || (letters.contains("token") || letters.contains("credential")) && !DESCRIPTIVE_ENDINGS.contains(&last)
-}
-
-/// Returns the positions of the credentials inside URLs, JDBC strings, JAAS lines and JSON.
-fn inline_secrets(text: &str) -> Vec<Range<usize>> {
-    let mut found = Vec::new();
-    for pattern in [&URL_PASSWORD, &ORACLE_PASSWORD, &HEADER_CREDENTIALS] {
-        found.extend(pattern.captures_iter(text).filter_map(|captures| captures.get(1)).map(|secret| secret.range()));
-    }
-    // In `//host:1433;user=ann@example.com`, the colon starts a port.
-    found.retain(|range| {
-        let secret = &text[range.clone()];
-        let rest = secret.trim_start_matches(|c: char| c.is_ascii_digit());
-        rest.len() == secret.len() || !rest.starts_with(['/', ';', '?']) || !rest.contains('=')
-    });
-    let mut covered = 0;
-    for option in OPTION_NAME.captures_iter(text) {
-        let start = option.get_match().end();
-        let is_secret = option.iter().skip(1).flatten().any(|name| is_secret_name(name.as_str()));
-        if !is_secret || start < covered {
-            continue;
-        }
-        let value = OPTION_VALUE.captures(&text[start..]).and_then(|value| value.iter().skip(1).flatten().next());
-        if let Some(value) = value {
-            let is_bare = value.start() == 0;
-            let length =
-                if is_bare { bare_length(&text[..option.get_match().start()], &text[start..]) } else { value.end() };
-            covered = start + length;
-            found.push(start + value.start()..covered);
-        }
-    }
-    found.retain(|range| !range.is_empty() && !REFERENCE.is_match(&text[range.clone()]));
-    found
-}
-
-/// Returns the length of the unquoted value at the start of `rest`. It ends at the separator that precedes its name,
-/// because a password may contain the other separators.
-fn bare_length(before_name: &str, rest: &str) -> usize {
-    let end = match before_name.chars().next_back() {
-        Some(';') => rest.find([';', '\n']),
-        Some('?' | '&') => rest.find(|c: char| c == '&' || c.is_whitespace()),
-        _ => rest.find(|c: char| c == ';' || c.is_whitespace()),
-    };
-    end.unwrap_or(rest.len())
+/// Rewrites a masked value for a suggested command, which then fails until the user fills in the secret.
+pub fn as_placeholder(masked: &str) -> String {
+    masked.replace(MASK, PLACEHOLDER)
 }
 
 /// Replaces the ranges, which may overlap, with the mask.
@@ -136,7 +51,7 @@ pub fn mask_config(config: &Config) -> Config {
 /// The secrets of one connector.
 #[derive(Default)]
 pub struct Secrets {
-    /// The keys that the plugin declares with the type PASSWORD.
+    /// The keys that a plugin declares with the type PASSWORD, and those of a plugin whose keys are unknown.
     password_keys: BTreeSet<String>,
     values: BTreeSet<String>,
 }
@@ -197,10 +112,16 @@ impl Secrets {
         replace(text, ranges)
     }
 
-    /// Replaces each masked value in `wanted` with the value in `current` that it hides.
+    /// Returns whether a key's value is masked as a whole.
+    pub fn hides(&self, key: &str, config: &Config) -> bool {
+        matches!(config.get(key), Some(Some(value)) if self.is_secret(key, value))
+    }
+
+    /// Replaces each masked value in `wanted` with the value that it hides under the same key in `current`.
     ///
     /// Fails if a mask remains, because writing it would destroy the secret.
     pub fn unmask(&self, mut wanted: Config, current: &Config) -> Result<Config> {
+        let mut invalid = Vec::new();
         for (key, value) in &mut wanted {
             let Some(value) = value else { continue };
             if let Some(Some(stored)) = current.get(key)
@@ -210,13 +131,12 @@ impl Secrets {
             }
             // Kafka's own tools, and some proxies in front of Connect, mask in these ways.
             let is_foreign_mask = value == "[hidden]" || value.len() >= 4 && value.bytes().all(|byte| byte == b'*');
-            if value.contains(MASK) || is_foreign_mask && self.is_secret(key, value) {
-                return Err(ConnectError::Invalid(format!(
-                    "the value of {key} contains a mask instead of a secret: give the real value"
-                )));
+            if value.contains(MASK) || value.contains(PLACEHOLDER) || is_foreign_mask && self.is_secret(key, value) {
+                invalid.push(InvalidKey::masked(key));
             }
         }
-        Ok(wanted)
+        let name = wanted.get(NAME_KEY).cloned().flatten().unwrap_or_default();
+        if invalid.is_empty() { Ok(wanted) } else { Err(ConnectError::InvalidConfig { name, keys: invalid }) }
     }
 }
 

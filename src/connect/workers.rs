@@ -9,7 +9,7 @@ use crate::secrets::mask_inline;
 pub const URL_CONFIG: &str = "logbus.connect.url";
 const USERNAME_CONFIG: &str = "logbus.connect.username";
 const PASSWORD_CONFIG: &str = "logbus.connect.password";
-const PREFIX: &str = "logbus.connect.";
+pub const PREFIX: &str = "logbus.connect.";
 
 /// Returns whether a client config identifies the user to Connect.
 pub fn is_credential(key: &str) -> bool {
@@ -35,7 +35,7 @@ pub fn from_properties(url_override: Option<&str>, properties: &Properties) -> R
     urls.iter().map(worker).collect()
 }
 
-fn parse_urls(list: &str) -> Result<Vec<Url>, ClientError> {
+pub fn parse_urls(list: &str) -> Result<Vec<Url>, ClientError> {
     // Checked before splitting and parsing, whose errors would quote a part of the password.
     if list.contains('@') {
         return Err(ClientError::Config(format!(

@@ -104,7 +104,7 @@ pub enum Subject {
     Partition(String, i32),
     /// A transactional ID.
     Transaction(String),
-    /// A connector.
+    /// A connector: its name, or `CLUSTER/NAME` if there are several Connect clusters.
     Connector(String),
 }
 

@@ -5,12 +5,14 @@ mod retention;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::join_all;
+
 pub use self::retention::expiring_backlogs;
 
 use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
 use crate::{Condition, Finding, GroupVerdict, Outage, Report, Unknown, connectors, group, sampled};
 use logbus_client::{At, Cluster};
-use logbus_connect::ConnectClient;
+use logbus_connect::ConnectClusters;
 use logbus_model::SortRows as _;
 use logbus_ops::Result;
 use logbus_ops::causes::Cause;
@@ -45,7 +47,7 @@ impl Default for Options {
 ///
 /// # Errors
 /// [`logbus_ops::OpsError`] if the cluster is unreachable.
-pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClient>, options: &Options) -> Result<Report> {
+pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, options: &Options) -> Result<Report> {
     let inspection = Box::pin(health::inspect(cluster, options.sampling, &options.limits)).await?;
     let mut findings = of_cluster(&inspection, &options.limits);
     let mut forecasts = Vec::new();
@@ -56,22 +58,28 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClient>, options
     };
     let Inspection { facts, mut checks, .. } = inspection;
     checks.push(groups_check);
-    let mut connect_error = None;
-    if let Some(client) = connect {
-        let result = client.connectors().await;
-        findings.extend(result.iter().flatten().filter_map(connectors::finding));
-        checks.push(match &result {
-            Ok(all) => logbus_connect::health::check(Ok(all)),
-            Err(error) => logbus_connect::health::check(Err(&error.to_string())),
-        });
-        connect_error = result.err();
+    let mut connect_errors = Vec::new();
+    if let Some(clusters) = connect {
+        let (mut all, mut outages) = (Vec::new(), Vec::new());
+        let results = join_all(clusters.clients().iter().map(|client| client.connectors())).await;
+        for (client, result) in clusters.clients().iter().zip(&results) {
+            match result {
+                Ok(connectors) => all.extend(connectors.iter().map(|each| each.in_cluster(client.cluster()))),
+                Err(error) => {
+                    outages.push(logbus_connect::health::Outage::of(client, error));
+                    connect_errors.push(error.clone());
+                }
+            }
+        }
+        findings.extend(all.iter().copied().filter_map(connectors::finding));
+        checks.push(logbus_connect::health::check(all, &outages));
     }
     checks.sort_rows_by_key(|check| check.level);
     findings.extend(groups.iter().filter_map(GroupVerdict::finding).chain(forecasts));
     let findings = sampled::merge(findings, &sampled::evaluate(&facts, &checks, &options.limits));
     let unknown = checks.iter().filter(|check| check.level == Level::Unknown);
     let unknown = unknown.filter_map(|c| Some(Unknown { check: c.id()?, reason: c.detail.clone() })).collect();
-    Ok(Report { findings, unknown, checks, groups, facts, connect_error })
+    Ok(Report { findings, unknown, checks, groups, facts, connect_errors })
 }
 
 /// Samples one group, and returns its verdict and its lag on each topic.

@@ -28,8 +28,8 @@ pub struct Report {
     pub groups: Vec<GroupVerdict>,
     /// The measurements.
     pub facts: Facts,
-    /// The reason why Kafka Connect did not return its connectors.
-    pub connect_error: Option<ConnectError>,
+    /// The error of each Connect cluster that did not return its connectors.
+    pub connect_errors: Vec<ConnectError>,
 }
 
 impl Report {

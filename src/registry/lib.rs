@@ -2,6 +2,7 @@
 //! that logbus serves is in `server/`.
 
 pub mod backup;
+pub mod check;
 mod client;
 pub mod compare;
 mod config;

@@ -44,7 +44,9 @@ pub(super) async fn poll_twice(
     let all: Vec<Part> = Part::ALL.into_iter().chain(needs).collect();
     let again: Vec<Part> = all.iter().copied().filter(is_polled_again).collect();
     let second_poll = Instant::now() + options.interval;
-    let connectors = source.connect_client().map(|client| tokio::spawn(async move { connect::poll(&client).await }));
+    let connect_polls = Vec::from_iter(source.connect_clients().into_iter().map(|client| {
+        (client.cluster().map(str::to_owned), tokio::spawn(async move { connect::poll(&client).await }))
+    }));
     let inventory_source = Arc::clone(source);
     let inventory = tokio::spawn(async move { inventory_source.inventory().await });
     let wanted = source.load_source().zip(load::wanted(&model));
@@ -65,10 +67,10 @@ pub(super) async fn poll_twice(
     if let Ok(Some(inventory)) = inventory.await {
         model.picture.take_inventory(inventory, model.picture.now);
     }
-    if let Some(connectors) = connectors {
+    for (cluster, connectors) in connect_polls {
         let result = connectors.await.unwrap_or_else(|error| Err(error.to_string()));
         // The frame keeps its time, so that a slow Connect does not make the brokers' data look stale.
-        model.picture.take_connectors(result, model.picture.now);
+        model.picture.take_connectors_of(cluster.as_deref(), result, model.picture.now);
     }
     let mut missing_load = Vec::new();
     if let Some(load) = load {

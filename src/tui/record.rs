@@ -12,10 +12,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
 use super::dialog::outcome_event;
-use super::run::{TopError, spawn_connect_poller, spawn_inventory_poller, spawn_pollers};
+use super::run::{ConnectPoll, TopError, spawn_connect_poller, spawn_inventory_poller, spawn_pollers};
 use super::terminal::stop_signal;
 use super::update::Event;
-use logbus_watch::connect::ConnectorsResult;
 use logbus_watch::events::Incident;
 use logbus_watch::format;
 use logbus_watch::inventory::Inventory;
@@ -28,7 +27,7 @@ const QUEUE_CAPACITY: usize = 64;
 
 enum Entry {
     Polled(Box<PollResult>),
-    Connectors(ConnectorsResult, i64),
+    Connectors(ConnectPoll),
     Inventory(Inventory, i64),
     Done(Incident),
     Interval(Duration),
@@ -64,8 +63,8 @@ impl RecordingWriter {
     }
 
     /// Records the result of a Connect poll.
-    pub(super) fn record_connectors(&self, result: ConnectorsResult, at: i64) {
-        let _ = self.entries.try_send(Entry::Connectors(result, at));
+    pub(super) fn record_connectors(&self, poll: ConnectPoll) {
+        let _ = self.entries.try_send(Entry::Connectors(poll));
     }
 
     /// Records the result of a poll of configs and ACLs.
@@ -105,7 +104,7 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
     for entry in inbox {
         append(match entry {
             Entry::Polled(polled) => recorder.take(*polled)?,
-            Entry::Connectors(result, at) => recorder.take_connectors(result, at)?,
+            Entry::Connectors((cluster, result, at)) => recorder.take_connectors_of(cluster.as_deref(), result, at)?,
             Entry::Inventory(inventory, at) => recorder.take_inventory(inventory, at)?,
             Entry::Done(incident) => recorder.note(incident)?,
             Entry::Interval(interval) => {
@@ -137,7 +136,7 @@ pub(super) async fn run_headless(
     while !writer.has_failed() {
         tokio::select! {
             () = &mut stop => break,
-            Some((result, at)) = connectors.recv() => writer.record_connectors(result, at),
+            Some(poll) = connectors.recv() => writer.record_connectors(poll),
             Some((inventory, at)) = inventories.recv() => writer.record_inventory(inventory, at),
             event = inbox.recv() => match event {
                 Some(event) => writer.record(&event),

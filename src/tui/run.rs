@@ -187,15 +187,19 @@ pub(super) fn spawn_pollers(
     pollers
 }
 
-/// Polls Kafka Connect, if the source has it, until `pollers` is dropped. Returns the results with their times.
+/// The name of a Connect cluster if there are several, the result of a poll, and its time.
+pub(super) type ConnectPoll = (Option<String>, ConnectorsResult, i64);
+
+/// Polls each Connect cluster of the source until `pollers` is dropped. Returns the results.
 pub(super) fn spawn_connect_poller(
     source: &impl Source,
     interval: Duration,
     pollers: &mut JoinSet<()>,
-) -> mpsc::UnboundedReceiver<(ConnectorsResult, i64)> {
+) -> mpsc::UnboundedReceiver<ConnectPoll> {
     let (results, inbox) = mpsc::unbounded_channel();
-    if let Some(client) = source.connect_client() {
-        let on_result = move |result, at| results.send((result, at)).is_ok();
+    for client in source.connect_clients() {
+        let (results, cluster) = (results.clone(), client.cluster().map(str::to_owned));
+        let on_result = move |result, at| results.send((cluster.clone(), result, at)).is_ok();
         pollers.spawn(connect::poll_forever(client, interval.min(MAX_CONNECT_INTERVAL), on_result));
     }
     inbox
@@ -231,9 +235,7 @@ async fn run_live(
     let mut pollers = spawn_pollers(source, &interval_rx, Some(active_part).filter(|_| tape.is_none()), on_result);
     let mut connectors = spawn_connect_poller(&**source, options.interval, &mut pollers);
     let mut inventories = spawn_inventory_poller(source, &interval_rx, &mut pollers);
-    if source.connect_client().is_some() {
-        model.picture.expect_connectors();
-    }
+    source.connect_clients().iter().for_each(|client| model.picture.expect_connect_cluster(client.cluster()));
     // Data must go stale on screen even when no responses arrive.
     let mut clock = tokio::time::interval(Duration::from_secs(1));
     clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -267,9 +269,10 @@ async fn run_live(
                 model = handle(model, first);
                 is_stale = true;
             }
-            Some((result, at)) = connectors.recv() => {
-                tape.iter().for_each(|tape| tape.record_connectors(result.clone(), at));
-                model.picture.take_connectors(result, at);
+            Some(poll) = connectors.recv() => {
+                tape.iter().for_each(|tape| tape.record_connectors(poll.clone()));
+                let (cluster, result, at) = poll;
+                model.picture.take_connectors_of(cluster.as_deref(), result, at);
                 is_stale = true;
             }
             Some((inventory, at)) = inventories.recv() => {

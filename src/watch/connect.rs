@@ -1,5 +1,6 @@
-//! The connectors of a Kafka Connect cluster: polling, findings and events.
+//! The connectors of Kafka Connect: polling, findings and events.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -9,8 +10,8 @@ use super::format;
 use super::poller::now_ms;
 use super::samples::Since;
 use super::snapshot::ClusterSnapshot;
-use logbus_connect::health::{self, LIST_COMMAND};
-use logbus_connect::{ConnectClient, Connector, State};
+use logbus_connect::health::{self, Outage};
+use logbus_connect::{ConnectClient, Connector, ConnectorRef, State};
 use logbus_findings::Finding;
 use logbus_ops::health::Check;
 
@@ -32,6 +33,9 @@ pub struct ConnectState {
     pub polled_at: Option<i64>,
     /// Since when and why polls have failed.
     pub failing: Option<Since>,
+    /// The state of each Connect cluster, if there are several. The other fields are then empty.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    clusters: BTreeMap<String, ConnectState>,
     /// The connectors that have failed and have not run since. A restart alone is not a recovery.
     #[serde(skip)]
     unrecovered: Vec<String>,
@@ -60,14 +64,34 @@ pub async fn poll_forever(
 impl ClusterSnapshot {
     /// Records that the cluster has a Connect cluster, so that its data counts as missing until the first poll.
     pub fn expect_connectors(&mut self) {
-        self.history.connect.get_or_insert_default();
+        self.expect_connect_cluster(None);
+    }
+
+    /// Like [`ClusterSnapshot::expect_connectors`], for the Connect cluster that a client names.
+    #[doc(hidden)]
+    pub fn expect_connect_cluster(&mut self, cluster: Option<&str>) {
+        self.connect_state_mut(cluster);
+    }
+
+    fn connect_state_mut(&mut self, cluster: Option<&str>) -> &mut ConnectState {
+        let state = self.history.connect.get_or_insert_default();
+        match cluster {
+            Some(name) => state.clusters.entry(name.to_owned()).or_default(),
+            None => state,
+        }
     }
 
     /// Applies the result of a Connect poll that completed at `at`.
     pub fn take_connectors(&mut self, result: ConnectorsResult, at: i64) {
+        self.take_connectors_of(None, result, at);
+    }
+
+    /// Like [`ClusterSnapshot::take_connectors`], for the Connect cluster that a client names.
+    #[doc(hidden)]
+    pub fn take_connectors_of(&mut self, cluster: Option<&str>, result: ConnectorsResult, at: i64) {
         self.now = self.now.max(at);
-        let changes = self.history.connect.get_or_insert_default().take(result, at);
-        self.report_connect(changes, at);
+        let changes = self.connect_state_mut(cluster).take(cluster, result, at);
+        self.report_connect(cluster, changes, at);
     }
 
     /// Replaces the state of Connect with one that was polled for another snapshot.
@@ -83,28 +107,65 @@ impl ClusterSnapshot {
 
     /// Returns the reason why the state of the connectors is not current, if it is not.
     pub fn connectors_missing(&self) -> Option<String> {
-        let state = self.connectors()?;
+        let outages: Vec<String> = self.connect_outages().iter().map(Outage::text).collect();
+        (!outages.is_empty()).then(|| outages.join("; "))
+    }
+
+    /// Returns the Connect clusters whose connectors are not current.
+    #[doc(hidden)]
+    pub fn connect_outages(&self) -> Vec<Outage> {
         let max_age = (self.interval.max(MIN_INTERVAL) + TIMEOUT) * 3;
-        match (&state.failing, state.polled_at) {
-            (Some(since), _) => Some(since.why.clone()),
-            (None, None) => Some("no response from Kafka Connect yet".to_owned()),
-            (None, Some(at)) if i128::from(self.now) - i128::from(at) > max_age.as_millis().cast_signed() => {
-                Some(format!("no response from Kafka Connect since {}", format::clock(at)))
-            }
-            (None, Some(_)) => None,
-        }
+        let outage = |(cluster, state): (Option<&str>, &ConnectState)| {
+            let why = match (&state.failing, state.polled_at) {
+                (Some(since), _) => since.why.clone(),
+                (None, None) => "no response from Kafka Connect yet".to_owned(),
+                (None, Some(at)) if i128::from(self.now) - i128::from(at) > max_age.as_millis().cast_signed() => {
+                    format!("no response from Kafka Connect since {}", format::clock(at))
+                }
+                (None, Some(_)) => return None,
+            };
+            Some(Outage { connect_cluster: cluster.map(str::to_owned), why })
+        };
+        self.connectors().into_iter().flat_map(ConnectState::by_cluster).filter_map(outage).collect()
+    }
+
+    /// Returns the last known connectors of all Connect clusters.
+    #[doc(hidden)]
+    pub fn all_connectors(&self) -> impl Iterator<Item = ConnectorRef<'_>> {
+        let clusters = self.connectors().into_iter().flat_map(ConnectState::by_cluster);
+        clusters.flat_map(|(cluster, state)| state.connectors.iter().map(move |each| each.in_cluster(cluster)))
+    }
+
+    /// Returns the connectors of the Connect clusters that have responded recently.
+    #[doc(hidden)]
+    pub fn current_connectors(&self) -> impl Iterator<Item = ConnectorRef<'_>> {
+        let outages = self.connect_outages();
+        self.all_connectors().filter(move |connector| is_current(connector, &outages))
     }
 
     /// Returns the health check for the connectors, as `logbus health` reports it.
     pub fn connectors_check(&self) -> Option<Check> {
-        let connectors = self.connectors()?.connectors.as_slice();
-        Some(health::check(self.connectors_missing().as_deref().map_or(Ok(connectors), Err)))
+        self.connectors().map(|_| health::check(self.current_connectors(), &self.connect_outages()))
     }
 }
 
 impl ConnectState {
+    /// Returns the state of each Connect cluster, with its name if there are several.
+    #[doc(hidden)]
+    pub fn by_cluster(&self) -> impl Iterator<Item = (Option<&str>, &ConnectState)> {
+        let named = self.clusters.iter().map(|(name, state)| (Some(name.as_str()), state));
+        named.chain(self.clusters.is_empty().then_some((None, self)))
+    }
+
+    /// Removes connectors from every Connect cluster.
+    #[doc(hidden)]
+    pub fn retain(&mut self, is_kept: &dyn Fn(&Connector) -> bool) {
+        self.connectors.retain(is_kept);
+        self.clusters.values_mut().for_each(|state| state.retain(is_kept));
+    }
+
     /// Applies a result and returns the events, each with whether it is for the worse.
-    fn take(&mut self, result: ConnectorsResult, at: i64) -> Vec<(bool, String)> {
+    fn take(&mut self, cluster: Option<&str>, result: ConnectorsResult, at: i64) -> Vec<(bool, String)> {
         let mut events = Vec::new();
         let connectors = match (result, &mut self.failing) {
             (Ok(connectors), _) => connectors,
@@ -118,7 +179,7 @@ impl ConnectState {
             }
         };
         self.failing = None;
-        let changes = self.changes(&connectors);
+        let changes = self.changes(cluster, &connectors);
         // The first response is not a change.
         if self.polled_at.replace(at).is_some() {
             events.extend(changes);
@@ -127,11 +188,11 @@ impl ConnectState {
         events
     }
 
-    fn changes(&mut self, connectors: &[Connector]) -> Vec<(bool, String)> {
+    fn changes(&mut self, cluster: Option<&str>, connectors: &[Connector]) -> Vec<(bool, String)> {
         let mut events = Vec::new();
         let was_unrecovered = std::mem::take(&mut self.unrecovered);
         for connector in connectors {
-            let (name, before) = (&connector.name, find(&self.connectors, &connector.name));
+            let (name, before) = (&connector.in_cluster(cluster).id(), find(&self.connectors, &connector.name));
             match (before.map(|before| before.state), connector.state) {
                 (None, _) => events.push((false, format!("connector {name} created"))),
                 (Some(was), is) if was == is => {}
@@ -143,7 +204,7 @@ impl ConnectState {
                 _ => {}
             }
             if before.map_or(connector.has_failed(), |before| has_new_failure(before, connector)) {
-                events.extend(health::problem(connector).map(|problem| (true, problem.text)));
+                events.extend(health::problem(connector.in_cluster(cluster)).map(|problem| (true, problem.text)));
             }
             let is_running = connector.state == State::Running
                 && !connector.tasks.is_empty()
@@ -157,7 +218,7 @@ impl ConnectState {
             }
         }
         let deleted = self.connectors.iter().filter(|old| find(connectors, &old.name).is_none());
-        events.extend(deleted.map(|old| (false, format!("connector {} deleted", old.name))));
+        events.extend(deleted.map(|old| (false, format!("connector {} deleted", old.in_cluster(cluster).id()))));
         events
     }
 
@@ -169,6 +230,7 @@ impl ConnectState {
             connector.trace = None;
             connector.tasks.iter_mut().for_each(|task| task.trace = None);
         }
+        summary.clusters.values_mut().for_each(|state| *state = state.summary());
         summary
     }
 }
@@ -184,14 +246,20 @@ fn has_new_failure(before: &Connector, now: &Connector) -> bool {
 
 /// Returns a finding for each connector with a problem.
 pub(super) fn findings(snapshot: &ClusterSnapshot) -> Vec<Finding> {
-    let connectors = snapshot.connectors().map_or(&[][..], |state| &state.connectors);
-    let stale = snapshot.connectors_missing().map(|_| "last known state".to_owned());
-    let found = connectors.iter().filter_map(logbus_findings::connectors::finding);
-    found.map(|finding| Finding { effects: stale.iter().cloned().collect(), ..finding }).collect()
+    let outages = snapshot.connect_outages();
+    let finding = |connector: ConnectorRef<'_>| {
+        let stale = (!is_current(&connector, &outages)).then(|| "last known state".to_owned());
+        Some(Finding { effects: Vec::from_iter(stale), ..logbus_findings::connectors::finding(connector)? })
+    };
+    snapshot.all_connectors().filter_map(finding).collect()
 }
 
-pub(super) fn missing_data(snapshot: &ClusterSnapshot) -> Option<MissingData> {
-    snapshot.connectors_missing().map(|text| MissingData { text, next: LIST_COMMAND.to_owned() })
+fn is_current(connector: &ConnectorRef<'_>, outages: &[Outage]) -> bool {
+    outages.iter().all(|outage| outage.connect_cluster.as_deref() != connector.connect_cluster)
+}
+
+pub(super) fn missing_data(snapshot: &ClusterSnapshot) -> Vec<MissingData> {
+    snapshot.connect_outages().iter().map(|outage| MissingData { text: outage.text(), next: outage.next() }).collect()
 }
 
 #[cfg(test)]
@@ -235,7 +303,33 @@ mod tests {
         assert_eq!(events(outage()), ["down"]);
         let snapshot = after(outage());
         assert_eq!(findings::findings(&snapshot)[0].effects, ["last known state"]);
-        assert_eq!(findings::missing_data(&snapshot), [MissingData { text: "down".into(), next: LIST_COMMAND.into() }]);
+        assert_eq!(
+            findings::missing_data(&snapshot),
+            [MissingData { text: "down".into(), next: "logbus connect list".into() }]
+        );
+    }
+
+    #[test]
+    fn connectors_of_the_same_name_in_two_clusters_stay_apart() {
+        let mut snapshot = ClusterSnapshot::default();
+        ["cdc", "etl"].into_iter().for_each(|name| snapshot.expect_connect_cluster(Some(name)));
+        let mut poll = |cluster: &str, result: ConnectorsResult| {
+            snapshot.take_connectors_of(Some(cluster), result, 1);
+            snapshot.connectors_check().unwrap().level
+        };
+        assert_eq!(poll("etl", sink(State::Running)), Level::Unknown);
+        assert_eq!(poll("cdc", sink(State::Running)), Level::Ok);
+        assert_eq!(poll("etl", sink(State::Failed)), Level::Fail);
+        assert_eq!(poll("cdc", sink(State::Running)), Level::Fail);
+        assert_eq!(poll("cdc", Err("down".into())), Level::Fail);
+        let events: Vec<&str> = snapshot.incidents.iter().map(|incident| &*incident.text).collect();
+        assert_eq!(events, ["task 0 of connector etl/sink failed: Boom", "Connect cluster cdc: down"]);
+        let [finding] = &super::findings(&snapshot)[..] else { panic!("expected one finding") };
+        assert_eq!((finding.id.to_string(), finding.effects.len()), ("connector-failed:etl/sink".to_owned(), 0));
+        assert_eq!(Vec::from_iter(snapshot.current_connectors().map(|each| each.id())), ["etl/sink"]);
+        let mut state = snapshot.connectors().unwrap().clone();
+        state.retain(&|connector| connector.name != "sink");
+        assert!(state.by_cluster().all(|(_, state)| state.connectors.is_empty()));
     }
 
     #[test]

@@ -11,7 +11,7 @@ mod partitions;
 mod storage;
 mod topics;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,7 @@ use super::inventory::Inventory;
 use super::parts::Part;
 use super::samples::TopicSample;
 use super::snapshot::ClusterSnapshot;
+use logbus_connect::health::Outage;
 
 /// Maximum number of events kept.
 const MAX_EVENTS: usize = 200;
@@ -54,7 +55,8 @@ pub(super) fn append(log: &mut VecDeque<Incident>, incident: Incident) {
 #[derive(Clone, Debug, Default)]
 pub(super) struct EventTracker {
     cluster: nodes::Reachability,
-    connect: nodes::Reachability,
+    /// By the name of the Connect cluster, if there are several.
+    connect: BTreeMap<Option<String>, nodes::Reachability>,
     nodes: nodes::Nodes,
     topics: topics::Topics,
     groups: groups::Groups,
@@ -128,11 +130,16 @@ impl ClusterSnapshot {
         });
     }
 
-    /// Reports whether Connect is reachable, and the changes to its connectors.
-    pub(super) fn report_connect(&mut self, changes: Vec<(bool, String)>, at: i64) {
+    /// Reports whether a Connect cluster is reachable, and the changes to its connectors.
+    pub(super) fn report_connect(&mut self, name: Option<&str>, changes: Vec<(bool, String)>, at: i64) {
         self.report(at, |tracker, cluster, batch| {
-            if let Some(state) = cluster.connectors().filter(|state| state.polled_at.is_some()) {
-                tracker.connect.update("Kafka Connect", state.failing.as_ref().map(|since| since.why.clone()), batch);
+            let mut states = cluster.connectors().into_iter().flat_map(|state| state.by_cluster());
+            if let Some((_, state)) = states.find(|(each, state)| *each == name && state.polled_at.is_some()) {
+                let service = name.map_or("Kafka Connect".to_owned(), |name| format!("Connect cluster {name}"));
+                let name = name.map(str::to_owned);
+                let outage =
+                    state.failing.clone().map(|since| Outage { connect_cluster: name.clone(), why: since.why }.text());
+                tracker.connect.entry(name).or_default().update(&service, outage, batch);
             }
             batch.events.extend(changes);
         });

@@ -62,6 +62,12 @@ pub trait Source: Send + Sync + 'static {
     fn connect_client(&self) -> Option<ConnectClient> {
         None
     }
+
+    /// Returns a client for each of the cluster's Connect clusters.
+    #[doc(hidden)]
+    fn connect_clients(&self) -> Vec<ConnectClient> {
+        Vec::from_iter(self.connect_client())
+    }
 }
 
 /// Returns the current time in milliseconds since the epoch.

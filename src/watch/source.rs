@@ -113,7 +113,7 @@ pub struct ClusterSource {
     /// The topics that left the metadata since the last inventory.
     vanished_topics: Mutex<BTreeSet<String>>,
     disk_trends: Mutex<DiskTrends>,
-    connect: Option<ConnectClient>,
+    connect: Vec<ConnectClient>,
     decoder: Arc<Decoder>,
 }
 
@@ -148,7 +148,7 @@ impl ClusterSource {
             inventory: tokio::sync::Mutex::default(),
             vanished_topics: Mutex::default(),
             disk_trends: Mutex::default(),
-            connect: None,
+            connect: Vec::new(),
             decoder: Arc::default(),
         }
     }
@@ -156,6 +156,13 @@ impl ClusterSource {
     /// Sets the client for the cluster's Kafka Connect workers.
     #[must_use]
     pub fn with_connect(self, connect: Option<ConnectClient>) -> ClusterSource {
+        self.with_connect_clients(Vec::from_iter(connect))
+    }
+
+    /// Sets a client for each of the cluster's Connect clusters.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_connect_clients(self, connect: Vec<ConnectClient>) -> ClusterSource {
         ClusterSource { connect, ..self }
     }
 
@@ -412,6 +419,10 @@ impl Source for ClusterSource {
     }
 
     fn connect_client(&self) -> Option<ConnectClient> {
+        self.connect.first().cloned()
+    }
+
+    fn connect_clients(&self) -> Vec<ConnectClient> {
         self.connect.clone()
     }
 

@@ -518,7 +518,7 @@ describe("an incident", () => {
     await go("");
     const verdict = page.locator(".verdict");
     await Promise.all(
-      [/Broker 3 is fenced/, /click-analytics.*stalled/, /orders-to-warehouse.*Connection refused/].map((text) =>
+      [/Broker 3 is fenced/, /click-analytics.*stalled/, /orders-to-warehouse.*ConnectException/].map((text) =>
         see(text, verdict),
       ),
     );

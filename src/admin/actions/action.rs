@@ -14,7 +14,7 @@ use crate::access::Role;
 /// Maximum length of a name, in bytes. Names appear in titles, messages and the audit log.
 const MAX_NAME_BYTES: usize = 1_024;
 /// Maximum number of configs, quotas or headers in one action.
-const MAX_ENTRIES: usize = 500;
+pub(super) const MAX_ENTRIES: usize = 500;
 
 /// A change to a cluster. It has no `Debug`, because it may hold secrets and records.
 #[derive(Clone, Serialize, Deserialize)]

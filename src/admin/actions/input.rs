@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use super::undo_files::{Subject, UndoFiles};
 use super::{AclBinding, Action, ConfigResource, ConnectorOperation, NewRecord, ResetTarget, Scalar};
+use crate::clusters::CONNECT_TIMEOUT;
 use logbus_actions::acls::{AclChange, ChangeAcls, parse_principal};
 use logbus_actions::configs::{AlterConfigs, without_unit};
 use logbus_actions::connectors::{ChangeConnector, ConnectorChange};
@@ -28,8 +28,6 @@ use logbus_ops::quotas::{EntityType, Part};
 use logbus_ops::times::parse_time;
 use logbus_ops::topics::NewTopic;
 
-/// Timeout of each request to Connect, and of the wait for the workers to apply a change.
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The default replication throttle of a reassignment, as in `top`.
 const DEFAULT_THROTTLE: &str = "50MB";
 
@@ -94,17 +92,12 @@ pub(super) fn parse(
             let headers = headers.into_iter().map(|header| (header.name, header.value)).collect();
             Box::new(ProduceRecord { topic, partition, key, value, headers })
         }
-        Action::Connector { name, operation } => {
-            let change = match operation {
-                ConnectorOperation::Pause => ConnectorChange::Transition(Transition::Pause),
-                ConnectorOperation::Resume => ConnectorChange::Transition(Transition::Resume),
-                ConnectorOperation::Stop => ConnectorChange::Transition(Transition::Stop),
-                ConnectorOperation::Restart => ConnectorChange::Restart(Restart::All),
-                ConnectorOperation::RestartFailed => ConnectorChange::Restart(Restart::Failed),
-                ConnectorOperation::Delete => ConnectorChange::Delete,
-            };
-            Box::new(ChangeConnector { name, change, timeout: CONNECT_TIMEOUT })
-        }
+        Action::Connector { name, operation } => Box::new(ChangeConnector {
+            name,
+            connect_cluster: None,
+            change: connector_change(operation),
+            timeout: CONNECT_TIMEOUT,
+        }),
     })
 }
 
@@ -129,15 +122,30 @@ pub(super) fn undo(mut request: Action, undo: Undo, files: &UndoFiles) -> Option
         (Action::CreateAcl(binding), Undo::Acls) => request = Action::DeleteAcl(binding.clone()),
         (Action::DeleteAcl(binding), Undo::Acls) => request = Action::CreateAcl(binding.clone()),
         (Action::Connector { operation, .. }, Undo::Connector(transition)) => {
-            *operation = match transition {
-                Transition::Pause => ConnectorOperation::Pause,
-                Transition::Resume => ConnectorOperation::Resume,
-                Transition::Stop => ConnectorOperation::Stop,
-            };
+            *operation = connector_operation(transition);
         }
         _ => return None,
     }
     Some(request)
+}
+
+pub(super) const fn connector_operation(transition: Transition) -> ConnectorOperation {
+    match transition {
+        Transition::Pause => ConnectorOperation::Pause,
+        Transition::Resume => ConnectorOperation::Resume,
+        Transition::Stop => ConnectorOperation::Stop,
+    }
+}
+
+pub(super) const fn connector_change(operation: ConnectorOperation) -> ConnectorChange {
+    match operation {
+        ConnectorOperation::Pause => ConnectorChange::Transition(Transition::Pause),
+        ConnectorOperation::Resume => ConnectorChange::Transition(Transition::Resume),
+        ConnectorOperation::Stop => ConnectorChange::Transition(Transition::Stop),
+        ConnectorOperation::Restart => ConnectorChange::Restart(Restart::All),
+        ConnectorOperation::RestartFailed => ConnectorChange::Restart(Restart::Failed),
+        ConnectorOperation::Delete => ConnectorChange::Delete,
+    }
 }
 
 fn select(topic: Option<String>, partition: Option<i32>) -> Result<Partitions> {

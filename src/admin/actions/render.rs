@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::request::{Request, Run, RunResponse};
 use super::undo_files::{self, ON_DAEMON_HOST};
-use super::{Action, ActionContext, Column, NewRecord, Preview, Table, input, users};
+use super::{Action, ActionContext, Column, NewRecord, Preview, Table, editors, users};
 use crate::ApiResult;
 use crate::clusters::ClusterContext;
 use crate::error::one_line;
@@ -21,12 +21,16 @@ pub(crate) async fn preview(caller: &ClusterContext, request: &Request) -> ApiRe
         if let Some(Action::Produce(record)) = request.public() { Some(record_arguments(record)) } else { None };
     let dialog = action.dialog(&context).await?;
     // An active group's details are its members, which the group's page already shows.
-    let brief = |error: &ActionError| one_line(&ActionError { details: Vec::new(), ..error.clone() });
+    let brief = |error: &ActionError| match request {
+        Request::Editor(_) => one_line(error),
+        _ => one_line(&ActionError { details: Vec::new(), ..error.clone() }),
+    };
     let (mut warnings, note) = match request {
         Request::Maintenance(request) => (users::lockout_warnings(caller, request), request.command_note()),
         Request::Public(Action::RestoreOffsets { .. } | Action::RestoreReplicas { .. }) => {
             (Vec::new(), Some(undo_files::command_note()))
         }
+        Request::Editor(request) => (Vec::new(), request.command_note()),
         Request::Public(_) => (Vec::new(), None),
     };
     warnings.extend(dialog.report.warnings.iter().cloned().chain(dialog.obstacles().map(brief)));
@@ -66,16 +70,8 @@ fn context(caller: &ClusterContext, request: &Request) -> ApiResult<Context> {
             context.registry = caller.registry()?;
             context.command_options += &config.registry_options;
         }
-        Request::Public(Action::Connector { .. }) => {
-            let client = config.connect_client().map_err(ActionError::from)?;
-            // The `connect` commands do not talk to brokers, so they have no `-b`.
-            let options = &config.command_options;
-            let start =
-                [" -C ", " --command-config "].iter().find_map(|name| options.find(name)).unwrap_or(options.len());
-            let url = client.iter().map(|client| format!(" --connect-url {}", shell_word(&client.url())));
-            context.command_options = url.collect::<String>() + &options[start..];
-            context.connect = client.map(|client| client.with_timeout(input::CONNECT_TIMEOUT));
-        }
+        Request::Public(Action::Connector { .. }) => context = editors::connect_context(caller, None)?,
+        Request::Editor(request) => context = request.context(caller)?,
         _ => {}
     }
     Ok(context)

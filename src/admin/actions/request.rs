@@ -6,6 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::action::check_names;
+use super::editors::EditorAction;
 use super::maintenance::Maintenance;
 use super::undo_files::UndoFiles;
 use super::{Action, ActionContext, Outcome, Plan, input};
@@ -21,6 +22,7 @@ pub(crate) enum Request {
     /// An action that an [`ActionRunner`](super::ActionRunner) can also take.
     Public(Action),
     Maintenance(Maintenance),
+    Editor(EditorAction),
 }
 
 impl<'de> Deserialize<'de> for Request {
@@ -29,6 +31,7 @@ impl<'de> Deserialize<'de> for Request {
         let json = Value::deserialize(deserializer)?;
         let request = match json["type"].as_str() {
             Some(kind) if Maintenance::TYPES.contains(&kind) => serde_json::from_value(json).map(Request::Maintenance),
+            _ if EditorAction::is_in(&json) => serde_json::from_value(json).map(Request::Editor),
             _ => serde_json::from_value(json).map(Request::Public),
         };
         request.map_err(D::Error::custom)
@@ -46,6 +49,10 @@ impl Request {
         match self {
             Request::Public(action) => (action.title(), action.required_role()),
             Request::Maintenance(request) => request.title_and_role(),
+            Request::Editor(request) => {
+                let (title, role) = request.action().title_and_role();
+                (super::render::capitalize(&title), role)
+            }
         }
     }
 
@@ -54,6 +61,7 @@ impl Request {
         match self {
             Request::Public(action) => action.check_limits(),
             Request::Maintenance(request) => check_names(request.names()),
+            Request::Editor(request) => request.check(),
         }
     }
 
@@ -61,6 +69,7 @@ impl Request {
         match self {
             Request::Public(action) => input::parse(action, &|id, subject| files.find(id, subject)),
             Request::Maintenance(request) => request.parse(&|id, subject| files.find(id, subject)),
+            Request::Editor(request) => Ok(request.action()),
         }
     }
 
@@ -69,6 +78,7 @@ impl Request {
         match self {
             Request::Public(action) => input::undo(action, undo, files).map(Request::Public),
             Request::Maintenance(request) => request.undo(undo, files),
+            Request::Editor(request) => request.undo(undo).map(Request::Editor),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::access::{Identity, KafkaUser};
 use crate::{ApiResult, Problem};
 use logbus_actions::{Context, authorized_operations};
 use logbus_client::{ClientError, Cluster};
-use logbus_connect::ConnectClient;
+use logbus_connect::ConnectClusters;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 
@@ -33,7 +33,7 @@ pub(crate) struct CachedData {
 }
 
 impl CachedData {
-    pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClient, String>>) -> CachedData {
+    pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClusters, String>>) -> CachedData {
         CachedData { monitor: Monitor::new(client.clone(), connect), client, evidence: EvidenceCache::default() }
     }
 }

@@ -1,14 +1,18 @@
 //! A caller's view of Kafka Connect. Only the daemon polls it, and callers with a Kafka principal get a copy.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::ClusterContext;
-use crate::ApiResult;
-use logbus_connect::ConnectClient;
+use crate::{ApiResult, Problem};
+use logbus_actions::ActionError;
+use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_model::acl::Operation;
 
 /// Maximum time for which the authorization check delays a verdict.
 const AUTHORIZATION_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout of each request to Connect, and of the wait for the workers to apply a change.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ClusterContext {
     /// Kafka's ACLs do not cover Connect, so this requires the permission that covers the configs of brokers.
@@ -16,10 +20,28 @@ impl ClusterContext {
         self.authorize_cluster(Operation::DescribeConfigs).await
     }
 
-    /// Returns the client for Connect if the cluster has one, or the reason why the caller cannot use it.
-    pub(crate) async fn connect_client(&self) -> Result<Option<ConnectClient>, String> {
+    /// Returns the client of a Connect cluster, which must be named if there are several. It authorizes nothing.
+    pub(crate) fn connect_client(&self, name: Option<&str>) -> ApiResult<ConnectClient> {
+        let clusters = self.managed.own.monitor.connect.clone();
+        let clusters =
+            clusters.ok_or_else(|| Problem::bad_request("no Kafka Connect URL is configured for this cluster"))?;
+        let clusters = clusters.map_err(Problem::bad_request)?.with_timeout(CONNECT_TIMEOUT);
+        Ok(clusters.get(name).map_err(ActionError::from)?.clone())
+    }
+
+    /// Returns the options that select each Connect cluster in a suggested command. The only one has an empty name.
+    pub(crate) fn connect_options(&self) -> BTreeMap<&str, String> {
+        let clusters = self.managed.own.monitor.connect.iter().flatten().filter(|_| !self.hides_connectors());
+        let clients = clusters.flat_map(ConnectClusters::clients);
+        clients
+            .map(|client| (client.cluster().unwrap_or_default(), self.managed.config.connect_options(client)))
+            .collect()
+    }
+
+    /// Returns the clients for Connect if the cluster has any, or the reason why the caller cannot use them.
+    pub(crate) async fn connect_clusters(&self) -> Result<Option<ConnectClusters>, String> {
         let Some(client) = self.managed.own.monitor.connect.clone() else { return Ok(None) };
-        self.authorize_connectors().await.map_err(crate::Problem::into_message)?;
+        self.authorize_connectors().await.map_err(Problem::into_message)?;
         client.map(Some)
     }
 

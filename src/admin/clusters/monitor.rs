@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::Polling;
 use super::health::{HealthChecks, LARGE_CLUSTER};
 use logbus_client::Cluster;
-use logbus_connect::ConnectClient;
+use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source as _, now_ms, poll};
 use logbus_watch::samples::BrokerStatus;
@@ -48,8 +48,8 @@ fn poll_interval(polling: Polling, is_watched: bool, size: usize) -> Option<Dura
 /// The poller of one cluster.
 pub(crate) struct Monitor {
     client: Cluster,
-    /// The client for Kafka Connect, or the reason why its config is invalid.
-    pub(super) connect: Option<Result<ConnectClient, String>>,
+    /// The clients for Kafka Connect, or the reason why their config is invalid.
+    pub(super) connect: Option<Result<ConnectClusters, String>>,
     snapshot: watch::Sender<ClusterSnapshot>,
     pub(crate) health: HealthChecks,
     state: Mutex<PollState>,
@@ -80,9 +80,11 @@ impl PollState {
 }
 
 impl Monitor {
-    pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClient, String>>) -> Arc<Monitor> {
+    pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClusters, String>>) -> Arc<Monitor> {
         let mut snapshot = ClusterSnapshot::default();
-        connect.iter().for_each(|_| snapshot.expect_connectors());
+        for client in connect.iter().flat_map(connect_clients) {
+            snapshot.expect_connect_cluster(client.as_ref().ok().and_then(ConnectClient::cluster));
+        }
         let state = PollState {
             polling: Polling::OnDemand,
             last_request: None,
@@ -221,7 +223,7 @@ impl Monitor {
             state.tasks.spawn(poll_part(Schedule::new(self, part), Arc::clone(&source)));
         }
         state.tasks.spawn(poll_inventory(Schedule::new(self, Part::Settings), Arc::clone(&source)));
-        if let Some(connect) = self.connect.clone() {
+        for connect in self.connect.iter().flat_map(connect_clients) {
             state.tasks.spawn(poll_connect(Schedule::new(self, Part::Groups), connect));
         }
         source
@@ -307,6 +309,14 @@ async fn poll_inventory(mut schedule: Schedule, source: Arc<ClusterSource>) {
     }
 }
 
+/// Returns the client of each Connect cluster, or one error.
+fn connect_clients(connect: &Result<ConnectClusters, String>) -> Vec<Result<ConnectClient, String>> {
+    match connect {
+        Ok(clusters) => clusters.clients().iter().cloned().map(Ok).collect(),
+        Err(invalid) => vec![Err(invalid.clone())],
+    }
+}
+
 async fn poll_connect(mut schedule: Schedule, connect: Result<ConnectClient, String>) {
     while schedule.next().await.is_some() {
         let result = match &connect {
@@ -314,7 +324,8 @@ async fn poll_connect(mut schedule: Schedule, connect: Result<ConnectClient, Str
             Err(invalid) => Err(invalid.clone()),
         };
         let Some(monitor) = schedule.monitor.upgrade() else { return };
-        monitor.snapshot.send_modify(|snapshot| snapshot.take_connectors(result, now_ms()));
+        let cluster = connect.as_ref().ok().and_then(ConnectClient::cluster);
+        monitor.snapshot.send_modify(|snapshot| snapshot.take_connectors_of(cluster, result, now_ms()));
         drop(monitor);
         tokio::time::sleep(MIN_CONNECT_PAUSE).await;
     }

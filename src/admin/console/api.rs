@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
-use axum::routing::get;
+use axum::routing::{get, post};
 
 use crate::clusters::ClusterContext;
 use crate::{Daemon, Problem};
@@ -58,9 +58,15 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{name}/reassignments", get(operations::list_reassignments))
         .route("/clusters/{name}/transactions", get(operations::list_transactions))
         .route("/clusters/{name}/connectors", get(connectors::list_connectors))
+        .route("/clusters/{name}/connector/traces", get(connectors::get_traces))
+        .route("/clusters/{name}/connector/validate", post(connectors::validate))
+        .route("/clusters/{name}/connector-plugins", get(connectors::list_plugins))
+        .route("/clusters/{name}/connector-plugin", get(connectors::list_plugin_keys))
         .route("/clusters/{name}/subjects", get(schemas::list_subjects))
         .route("/clusters/{name}/subject-names", get(schemas::list_subject_names))
         .route("/clusters/{name}/subject", get(schemas::get_subject))
+        .route("/clusters/{name}/subject/check", post(schemas::check_schema))
+        .route("/clusters/{name}/deleted-subjects", get(schemas::list_deleted_subjects))
         .route("/clusters/{name}/history", get(history::get_history))
         .route("/clusters/{name}/events", get(history::list_events))
         .merge(actions::router())

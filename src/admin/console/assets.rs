@@ -24,7 +24,7 @@ macro_rules! files {
 /// The files below `/web/`, with their content.
 const FILES: &[(&str, &str)] = files!(
     "icon.svg" "page.css" "page.js"
-    "styles/content.css" "styles/controls.css" "styles/data.css" "styles/query.css"
+    "styles/content.css" "styles/controls.css" "styles/data.css" "styles/editors.css" "styles/query.css"
     "lib/api.js" "lib/context.js" "lib/dom.js" "lib/export.js" "lib/format.js" "lib/reader.js"
     "lib/query.js" "lib/sql.js"
     "ui/chart.js" "ui/dialog.js" "ui/forms.js" "ui/icons.js" "ui/json.js" "ui/parts.js" "ui/polled.js" "ui/search.js"
@@ -35,6 +35,7 @@ const FILES: &[(&str, &str)] = files!(
     "ui/load.js" "views/clients.js"
     "views/explanation.js" "views/topic-access.js"
     "views/sign-in.js" "views/topics.js" "views/transactions.js"
+    "ui/draft.js" "ui/diff.js" "views/connector-editor.js" "views/connector-config.js" "views/schema-editor.js"
     "views/query.js" "views/query-result.js" "views/query-tables.js"
 );
 

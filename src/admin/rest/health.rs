@@ -163,7 +163,7 @@ pub(crate) async fn check_health(
     let limits = limits.limits()?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let options = Options { sampling: Sampling { sample: SAMPLE_DURATION, network: None }, limits, groups: true };
-    let connect = state.connect_client().await;
+    let connect = state.connect_clusters().await;
     let client = connect.clone().unwrap_or_default().map(|client| client.with_timeout(CONNECT_TIMEOUT));
     let mut report = logbus_findings::inspect(&state.cluster.for_polling(), client.as_ref(), &options).await?;
     if let Err(reason) = connect {

@@ -11,7 +11,7 @@ use crate::note;
 use logbus_admin::metrics::ProbeConfig;
 use logbus_admin::{ClusterConfig, Polling};
 use logbus_client::{ClientConfig, Cluster, Properties};
-use logbus_connect::{ConnectClient, URL_CONFIG, is_credential};
+use logbus_connect::{ConnectClusters, DEFAULT_NAME};
 use logbus_machine::profiles::{Profiles, is_secret};
 use logbus_registry::{self as registry, RegistryClient};
 
@@ -91,7 +91,7 @@ impl ClusterArgs {
     fn cluster(&self, profile: Option<&String>) -> Result<ClusterConfig, CliError> {
         let connect = Connect::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone());
         let (client, mut properties) = connect.settings()?;
-        set_connect_url(&mut properties, self.connect_url.as_deref())?;
+        set_connect_urls(&mut properties, self.connect_url.clone(), [])?;
         let from_env = std::env::var(registry::URL_VARIABLE)
             .ok()
             .filter(|_| self.profile.len() <= 1 && properties.get(registry::URL_CONFIG).is_none());
@@ -129,7 +129,8 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
             properties = properties.over(&Profiles::of_user()?.load(name)?);
         }
         let mut properties = properties.resolved()?;
-        set_connect_url(&mut properties, section.connect_url.as_deref())?;
+        let named = section.connect_clusters.into_iter().map(|(name, urls)| (name, urls.0.join(",")));
+        set_connect_urls(&mut properties, section.connect_url, named)?;
         set_registry_url(&mut properties, section.schema_registry.as_deref(), section.serve_schema_registry)?;
         let listed = section.bootstrap_servers.map(|servers| servers.0.join(","));
         let bootstrap = listed.as_deref().or(properties.get("bootstrap.servers")).ok_or_else(|| {
@@ -149,18 +150,29 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
     build().map_err(|error: CliError| error.about(&subject))
 }
 
-/// Checks the Connect configs, and replaces their URL. Credentials for one Connect cluster are not sent to another.
-fn set_connect_url(properties: &mut Properties, url: Option<&str>) -> Result<(), CliError> {
-    let has_credentials = properties.iter().any(|(key, _)| is_credential(key));
-    if let (Some(url), Some(previous)) = (url, properties.get(URL_CONFIG))
-        && has_credentials
-        && url.trim_end_matches('/') != previous.trim_end_matches('/')
-    {
-        return Err(CliError::usage(format!("the Connect URL differs from {URL_CONFIG}, which has credentials"))
-            .with_hint(format!("change {URL_CONFIG} instead, if the credentials are also meant for the new URL")));
+/// Checks the Connect configs, and replaces their URLs. Credentials for one Connect cluster are not sent to another.
+fn set_connect_urls(
+    properties: &mut Properties,
+    default: Option<String>,
+    named: impl IntoIterator<Item = (String, String)>,
+) -> Result<(), CliError> {
+    let mut urls = std::collections::BTreeMap::from_iter(named);
+    if default.is_some_and(|url| urls.insert(DEFAULT_NAME.to_owned(), url).is_some()) {
+        return Err(CliError::usage(format!("two Connect clusters are named {DEFAULT_NAME}"))
+            .with_hint("remove connect_url, which has that name, or rename the entry in connect_clusters"));
     }
-    url.into_iter().for_each(|url| properties.set(URL_CONFIG, url));
-    ConnectClient::from_properties(None, properties).map(drop).map_err(|error| CliError::usage(error.to_string()))
+    for (name, url) in urls {
+        logbus_connect::check_name(&name)?;
+        let config = logbus_connect::url_config(&name);
+        let has_credentials = properties.iter().any(|(key, _)| logbus_connect::is_credential_of(&name, key));
+        let differs = |previous: &str| url.trim_end_matches('/') != previous.trim_end_matches('/');
+        if has_credentials && properties.get(&config).is_some_and(differs) {
+            return Err(CliError::usage(format!("the Connect URL differs from {config}, which has credentials"))
+                .with_hint(format!("change {config} instead, if the credentials are also meant for the new URL")));
+        }
+        properties.set(config, url);
+    }
+    ConnectClusters::from_properties(properties).map(drop).map_err(|error| CliError::usage(error.to_string()))
 }
 
 /// Checks the registry configs, and replaces their URL. A daemon that serves the registry does not call itself.

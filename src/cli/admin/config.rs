@@ -69,6 +69,9 @@ pub(super) struct ClusterSection {
     #[serde(default)]
     pub(super) properties: BTreeMap<String, Secret>,
     pub(super) connect_url: Option<String>,
+    /// The URLs of further Connect clusters, by name.
+    #[serde(default)]
+    pub(super) connect_clusters: BTreeMap<String, List>,
     pub(super) schema_registry: Option<String>,
     #[serde(default)]
     pub(super) serve_schema_registry: bool,

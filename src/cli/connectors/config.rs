@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::options::{Workers, read_input, wait_for};
-use crate::actions::Actions;
+use crate::actions::{Actions, ensure};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_connect::{Change, Config, ConnectError, Definition, InvalidKey, NAME_KEY};
-use logbus_model::plural;
+use logbus_actions::connectors::{CreateConnector, UpdateConnector, UpdateResult};
+use logbus_actions::preview_or_run;
+use logbus_connect::{Change, ConnectError, Definition, InvalidKey, NAME_KEY};
 
 /// The sources of a connector config.
 #[derive(Debug, clap::Args)]
@@ -112,25 +113,14 @@ impl Input {
 impl CreateArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut actions = Actions::new(&self.output, "create", "connector", self.dry_run)?;
-        let mut definition = self.input.new_definition()?;
+        let definition = self.input.new_definition()?;
         let name = self.input.name(&definition)?;
-        definition.config.insert(NAME_KEY.to_owned(), Some(name.clone()));
-        let client = self.workers.client()?;
-        match wait_for(async { Ok::<_, CliError>(client.connector(&name).await) })? {
-            Err(ConnectError::UnknownConnector(_)) => {}
-            Err(error) => return Err(error.into()),
-            Ok(_) => {
-                let update = self.workers.suggest("connect update", &name).flag("-f FILE");
-                let error = CliError::failed(format!("connector {name} already exists"));
-                return Err(error.with_hint(format!("`{update}` changes its config")));
-            }
-        }
-        if self.dry_run {
-            require_valid(&name, wait_for(client.validate(&definition.config))?)?;
-            actions.succeeded(&name, &format!("would create connector {name}; its config is valid"))?;
-        } else {
-            wait_for(client.create(&definition))?;
-            actions.succeeded(&name, &format!("created connector {name}"))?;
+        let (context, connect_cluster) = self.workers.context()?;
+        let action = CreateConnector { name: name.clone(), connect_cluster, definition };
+        let (report, ()) = wait_for(preview_or_run(&context, action, self.dry_run))?;
+        actions.report(&report)?;
+        actions.all_succeeded("connector", [name.clone()]);
+        if !self.dry_run {
             actions.print(&format!("next: {}", self.workers.suggest("connect describe", &name)))?;
         }
         actions.finish("remove --dry-run to create it")
@@ -151,29 +141,16 @@ impl UpdateArgs {
                 error.with_hint("a connector cannot be renamed; to use this config anyway, add --set name=NAME")
             );
         }
-        let client = self.workers.client()?;
-        let mut unknown = Vec::new();
-        let edit = |config: &mut Config| {
-            if self.input.file.is_some() {
-                config.clear();
-            }
-            config.extend(definition.config);
-            unknown.extend(self.unset.iter().filter(|key| config.remove(*key).is_none()));
-        };
-        let update = wait_for(client.plan_update(&name, edit))?;
-        unknown.iter().for_each(|key| note!("warning: {key} is not set"));
-        if update.changes.is_empty() {
-            actions.succeeded(&name, &format!("connector {name} already has this config"))?;
-        } else {
-            if self.yes {
-                wait_for(client.update(&update))?;
-            }
-            update.changes.iter().flat_map(diff_lines).try_for_each(|line| actions.print(&line))?;
-            let (verb, keys) = (if self.yes { "changed" } else { "would change" }, plural(update.changes.len(), "key"));
-            actions.succeeded(&name, &format!("{verb} {keys} of connector {name}"))?;
-        }
-        actions.detail("changes", json!(update.changes));
-        actions.finish(if update.changes.is_empty() { "there is no difference" } else { "add --yes to apply" })
+        let (context, connect_cluster) = self.workers.context()?;
+        let (set, replaces_all) = (definition.config, self.input.file.is_some());
+        let action = UpdateConnector { name: name.clone(), connect_cluster, set, unset: self.unset, replaces_all };
+        let (report, UpdateResult { changes, unknown_keys }) = wait_for(ensure(&context, action, !self.yes))?;
+        unknown_keys.iter().for_each(|key| note!("warning: {key} is not set"));
+        changes.iter().flat_map(diff_lines).try_for_each(|line| actions.print(&line))?;
+        actions.report(&report)?;
+        actions.all_succeeded("connector", [name]);
+        actions.detail("changes", json!(changes));
+        actions.finish(if changes.is_empty() { "there is no difference" } else { "add --yes to apply" })
     }
 }
 

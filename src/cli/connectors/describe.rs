@@ -7,7 +7,8 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::{cell, for_out};
-use logbus_connect::{Connector, State, health};
+use logbus_connect::{Connector, ConnectorRef, State, health};
+use logbus_records::MASK_CONFIG;
 
 /// Show a connector's tasks and config, with secrets hidden
 #[derive(Debug, clap::Args)]
@@ -26,34 +27,43 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let connector = wait_for(self.workers.client()?.connector(&self.name))?;
+        let (client, has_masks) = (self.workers.client()?, self.workers.has_masks()?);
+        let connector = match has_masks {
+            true => wait_for(client.connector(&self.name))?,
+            false => wait_for(client.connector_with_traces(&self.name))?,
+        };
+        if has_masks && connector.has_failed() {
+            note!(
+                "warning: messages and stack traces are withheld, because they can quote the fields in {MASK_CONFIG}"
+            );
+        }
+        let connector = connector.in_cluster(client.cluster());
         let names = || vec![connector.name.clone()];
-        let page = |wide| self.page(&connector, wide);
+        let page = |wide| self.page(connector, wide);
         self.output.show_pages("connector", &connector, names, page, |wide, _| tasks(&connector, wide))?;
         Ok(Exit::Done)
     }
 
-    fn page(&self, connector: &Connector, wide: bool) -> String {
-        let mut heading =
-            vec![connector.name.clone(), connector.kind.clone(), short_class(&connector.class).to_owned()];
-        heading.push(overall_state(connector));
+    fn page(&self, connector: ConnectorRef<'_>, wide: bool) -> String {
+        let mut heading = vec![connector.id(), connector.kind.clone(), short_class(&connector.class).to_owned()];
+        heading.push(overall_state(&connector));
         heading.extend(connector.worker.as_ref().map(|worker| format!("on {worker}")));
         let mut sections = vec![format!("{}\n", cell(&heading.join("   ")))];
         sections.push(if connector.tasks.is_empty() {
             "no tasks\n".to_owned()
         } else {
-            tasks(connector, wide).render()
+            tasks(&connector, wide).render()
         });
-        sections.push(config(connector));
+        sections.push(config(&connector));
         if self.trace {
-            sections.extend(traces(connector));
+            sections.extend(traces(&connector));
         }
         sections.extend(self.advice(connector));
         sections.join("\n")
     }
 
     /// Returns the connector's problem and the commands that help.
-    fn advice(&self, connector: &Connector) -> Option<String> {
+    fn advice(&self, connector: ConnectorRef<'_>) -> Option<String> {
         let mut text = format!("{}\n", cell(&health::problem(connector)?.text));
         for task in connector.tasks_in(State::Failed).filter(|task| task.cause != connector.cause) {
             text.extend(task.cause.as_ref().map(|cause| format!("task {} failed: {}\n", task.id, cell(cause))));
@@ -65,7 +75,7 @@ impl Args {
             );
             return Some(text);
         }
-        if !self.trace {
+        if !self.trace && (connector.trace.is_some() || connector.tasks.iter().any(|task| task.trace.is_some())) {
             text.push_str(&format!("next: {}\n", suggest("connect describe").flag("--trace")));
         }
         Some(text + &format!("after a fix: {}\n", suggest("connect restart").flag("--failed")))

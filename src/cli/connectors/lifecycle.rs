@@ -63,9 +63,10 @@ impl Targets {
     /// Makes a change to each connector.
     fn change(&self, change: ConnectorChange, dry_run: bool, apply_hint: &str) -> Result<Exit, CliError> {
         let mut actions = Actions::new(&self.output, change.words()[0], "connector", dry_run)?;
-        let context = self.workers.context()?;
+        let (context, connect_cluster) = self.workers.context()?;
         for (index, name) in self.names.iter().enumerate() {
-            let action = ChangeConnector { name: name.clone(), change, timeout: self.workers.timeout };
+            let (connect_cluster, timeout) = (connect_cluster.clone(), self.workers.timeout);
+            let action = ChangeConnector { name: name.clone(), connect_cluster, change, timeout };
             let result = wait_for(preview_or_run(&context, action, dry_run)).and_then(|(mut report, ())| {
                 let denied = report.denied.take_if(|_| matches!(change, ConnectorChange::Delete));
                 denied.or(report.problems.pop()).map_or(Ok(report), |error| Err(error.into()))

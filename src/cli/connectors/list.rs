@@ -7,7 +7,7 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::cell;
-use logbus_connect::{Connector, State, health};
+use logbus_connect::{ConnectorRef, State, health};
 
 /// List connectors with their state, and the cause of each failure
 #[derive(Debug, clap::Args)]
@@ -23,31 +23,53 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mut connectors = wait_for(self.workers.client()?.connectors())?;
+        let (clusters, has_masks) = (self.workers.clusters()?, self.workers.has_masks()?);
+        let (mut all, mut errors) = (Vec::new(), Vec::new());
+        for client in clusters.clients() {
+            let listed =
+                if has_masks { wait_for(client.connectors()) } else { wait_for(client.connectors_with_traces()) };
+            match (listed, client.cluster()) {
+                (Ok(listed), cluster) => all.extend(listed.into_iter().map(|connector| (connector, cluster))),
+                (Err(error), Some(name)) => errors.push(error.about(&format!("Connect cluster {name}"))),
+                (Err(error), None) => errors.push(error),
+            }
+        }
+        let fatal = if errors.len() == clusters.clients().len() { errors.pop() } else { None };
+        errors.iter().for_each(CliError::print);
+        if let Some(error) = fatal {
+            return Err(error);
+        }
+        let mut connectors = Vec::from_iter(all.iter().map(|(connector, cluster)| connector.in_cluster(*cluster)));
         connectors.retain(|connector| !self.failed || connector.has_failed());
-        let names = || connectors.iter().map(|connector| connector.name.clone()).collect();
+        // Names from several Connect clusters must not be mistaken for those of one.
+        let is_several = clusters.clients().len() > 1;
+        let names = || connectors.iter().map(|each| if is_several { each.id() } else { each.name.clone() }).collect();
         let page = |wide| self.page(&connectors, wide);
         self.output.show_pages("connectors", &connectors, names, page, |wide, _| table(&connectors, wide))?;
-        Ok(Exit::Done)
+        Ok(if errors.is_empty() { Exit::Done } else { Exit::Partly })
     }
 
-    fn page(&self, connectors: &[Connector], wide: bool) -> String {
+    fn page(&self, connectors: &[ConnectorRef<'_>], wide: bool) -> String {
         if connectors.is_empty() {
             return if self.failed { "no failed connectors\n" } else { "no connectors\n" }.to_owned();
         }
         let mut text = table(connectors, wide).render();
-        let problems = health::problems(connectors);
+        let problems = health::problems(connectors.iter().copied());
         if let Some(worst) = problems.first() {
             text.push('\n');
             problems.iter().for_each(|problem| text.push_str(&format!("{}\n", cell(&problem.text))));
-            text.push_str(&format!("next: {}\n", self.workers.suggest("connect describe", &worst.connector)));
+            let next = self.workers.suggest_in(worst.connect_cluster.as_deref(), "connect describe", &worst.connector);
+            text.push_str(&format!("next: {next}\n"));
         }
         text
     }
 }
 
-fn table(connectors: &[Connector], wide: bool) -> Table {
+fn table(connectors: &[ConnectorRef<'_>], wide: bool) -> Table {
     let mut columns = vec!["CONNECTOR", "TYPE", "CLASS", ">TASKS", ">RUNNING", "STATE"];
+    if connectors.iter().any(|connector| connector.connect_cluster.is_some()) {
+        columns.insert(0, "CONNECT");
+    }
     if wide {
         columns.extend(["WORKER", "CAUSE"]);
     }
@@ -61,6 +83,7 @@ fn table(connectors: &[Connector], wide: bool) -> Table {
             connector.tasks_in(State::Running).count().to_string(),
             overall_state(connector),
         ];
+        row.splice(..0, connector.connect_cluster.map(str::to_owned));
         if wide {
             row.extend([&connector.worker, &connector.cause].map(|text| text.clone().unwrap_or_default()));
         }

@@ -10,25 +10,43 @@ use crate::connect::{Connect, block_on};
 use crate::error::CliError;
 use crate::{display, progress};
 use logbus_actions::Context;
-use logbus_connect::ConnectClient;
+use logbus_connect::{ConnectClient, ConnectClusters, health};
 use logbus_model::{SuggestedCommand, shell_word};
+use logbus_records::Mask;
 
 /// Far more than Connect can store: a config is one Kafka record.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
-/// The `--connect-url` option.
+/// The options `--connect-url` and `--connect-cluster`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ConnectUrl {
     /// URLs of Kafka Connect workers, separated by commas [env: LOGBUS_CONNECT_URL] [default: from the profile]
     #[arg(long, value_name = "URL,…", help_heading = "Cluster", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     connect_url: Option<String>,
+    /// Connect cluster to use, if the profile has several
+    #[arg(long, value_name = "NAME", help_heading = "Cluster")]
+    connect_cluster: Option<String>,
 }
 
 impl ConnectUrl {
-    /// Returns a client, or `None` if no URL is configured.
-    pub fn client(&self, connection: &Connect) -> Result<Option<ConnectClient>, CliError> {
-        connection.connect_client(self.connect_url.as_deref())
+    /// Returns the selected Connect cluster or else all of them, or `None` if no URL is configured.
+    pub fn clusters(&self, connection: &Connect) -> Result<Option<ConnectClusters>, CliError> {
+        connection.connect_clusters(self.connect_cluster.as_deref(), self.connect_url.as_deref())
     }
+}
+
+/// Returns the clusters, or the error for a missing URL.
+pub fn require_url(clusters: Option<ConnectClusters>) -> Result<ConnectClusters, CliError> {
+    clusters.ok_or_else(|| {
+        CliError::usage("no Kafka Connect URL is configured").with_hint(
+            "pass --connect-url http://HOST:8083, set LOGBUS_CONNECT_URL, or set logbus.connect.url in the profile",
+        )
+    })
+}
+
+/// Returns the client for a command that works on one Connect cluster.
+pub fn one_client(clusters: &ConnectClusters) -> Result<ConnectClient, CliError> {
+    clusters.only_or_default().cloned().map_err(|error| CliError::from(error).with_hint("add --connect-cluster NAME"))
 }
 
 /// The options of every `connect` command.
@@ -48,34 +66,46 @@ pub struct Workers {
 }
 
 impl Workers {
-    /// Returns a client, or an error if no URL is configured.
-    pub fn client(&self) -> Result<ConnectClient, CliError> {
-        let connection = Connect::new(None, self.profile.clone(), self.command_config.clone());
-        let client = self.url.client(&connection)?.ok_or_else(|| {
-            CliError::usage("no Kafka Connect URL is configured").with_hint(
-                "pass --connect-url http://HOST:8083, set LOGBUS_CONNECT_URL, or set logbus.connect.url in the profile",
-            )
-        })?;
-        Ok(client.with_timeout(self.timeout))
+    fn connection(&self) -> Connect {
+        Connect::new(None, self.profile.clone(), self.command_config.clone())
     }
 
-    /// Returns the context for actions on connectors.
-    pub fn context(&self) -> Result<Context, CliError> {
-        let context =
-            Connect::new(None, self.profile.clone(), self.command_config.clone()).context_without_brokers()?;
+    /// Returns the selected Connect cluster or else all of them, or an error if no URL is configured.
+    pub fn clusters(&self) -> Result<ConnectClusters, CliError> {
+        Ok(require_url(self.url.clusters(&self.connection())?)?.with_timeout(self.timeout))
+    }
+
+    /// Returns the client for one Connect cluster.
+    pub fn client(&self) -> Result<ConnectClient, CliError> {
+        one_client(&self.clusters()?)
+    }
+
+    /// Returns whether the profile hides fields of records, which a stack trace could quote.
+    pub fn has_masks(&self) -> Result<bool, CliError> {
+        Ok(!Mask::from_properties(&self.connection().properties()?).is_empty())
+    }
+
+    /// Returns the context for actions on connectors, and the name of its Connect cluster if there are several.
+    pub fn context(&self) -> Result<(Context, Option<String>), CliError> {
+        let (context, client) = (self.connection().context_without_brokers()?, self.client()?);
         let url: String =
             self.url.connect_url.iter().map(|url| format!(" --connect-url {}", shell_word(url))).collect();
-        Ok(Context { connect: Some(self.client()?), command_options: url + &context.command_options, ..context })
+        let cluster = client.cluster().map(str::to_owned);
+        Ok((Context { connect: Some(client), command_options: url + &context.command_options, ..context }, cluster))
     }
 
     /// Starts a suggested command that selects the same cluster.
     pub fn suggest(&self, subcommand: &'static str, connector: &str) -> SuggestedCommand {
+        self.suggest_in(None, subcommand, connector)
+    }
+
+    /// Like [`Workers::suggest`], for a connector in this Connect cluster.
+    pub fn suggest_in(&self, cluster: Option<&str>, subcommand: &'static str, connector: &str) -> SuggestedCommand {
         let file = self.command_config.as_ref().map(|path| path.display().to_string());
         let options = [("--connect-url", &self.url.connect_url), ("-C", &self.profile), ("--command-config", &file)];
         let given = options.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
-        given.fold(SuggestedCommand::new(subcommand).arg(connector), |command, (name, value)| {
-            command.option(name, value)
-        })
+        let command = health::command(subcommand, cluster.or(self.url.connect_cluster.as_deref())).arg(connector);
+        given.fold(command, |command, (name, value)| command.option(name, value))
     }
 }
 

@@ -6,12 +6,17 @@ use serde_json::json;
 use super::CopyArgs;
 use crate::actions::Actions;
 use crate::connect::block_on;
+use crate::connectors::{one_client, require_url};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
 use crate::{note, progress};
+use logbus_actions::connectors::{CreateConnector, UpdateConnector};
+use logbus_actions::{Context, Preview, Report, preview};
 use logbus_client::{Cluster, Guard, Properties};
-use logbus_connect::{CLASS_KEY, Config, ConnectClient, ConnectError, Definition, MASK, NAME_KEY, URL_CONFIG, Update};
+use logbus_connect::{
+    CLASS_KEY, Config, ConnectClient, ConnectClusters, ConnectError, Definition, MASK, NAME_KEY, health,
+};
 use logbus_mirror::{ConnectorConfig, Connectors, Endpoint, MirrorMaker, Plan};
 
 const HEADING: &str = "MirrorMaker 2";
@@ -31,6 +36,9 @@ pub(super) struct MirrorMakerArgs {
     #[arg(long, value_name = "URL,…", requires = "mirror_maker", help_heading = HEADING)]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     connect_url: Option<String>,
+    /// Connect cluster to use, if the profile has several
+    #[arg(long, value_name = "NAME", requires = "mirror_maker", help_heading = HEADING)]
+    connect_cluster: Option<String>,
     /// Maximum number of Connect tasks that copy records
     #[arg(long, value_name = "N", default_value = "4", requires = "mirror_maker", help_heading = HEADING)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
@@ -99,7 +107,7 @@ pub(super) fn run(args: &CopyArgs, selection: Selection) -> Result<Exit, CliErro
     let connectors: Vec<Connector> = selected.into_iter().flatten().map(Connector::new).collect();
     let Some(client) = client else { return print(&connectors, &args.common.output) };
     let unused = plan.groups.is_none().then(|| mirror.connector_name("checkpoint"));
-    block_on(submit(&client, &connectors, unused, &args.common.output))?
+    block_on(submit(&client, &plan.template.destination, &connectors, unused, &args.common.output))?
 }
 
 fn refuse_unsupported(args: &CopyArgs, selection: Selection) -> Result<(), CliError> {
@@ -147,17 +155,12 @@ fn connect_client(args: &CopyArgs, plan: &Plan, destination: &Properties) -> Res
             "the destination's profile protects names, and MirrorMaker 2 could change their configs or offsets";
         return Err(CliError::failed(message).with_hint("remove --execute to print and review the connectors"));
     }
-    let url = args.mirror_maker.connect_url.as_deref();
-    let client = match destination.get(URL_CONFIG) {
-        Some(_) => ConnectClient::from_properties(url, destination)?,
-        None => args.common.connect.connect_client(url)?,
+    let (name, url) = (args.mirror_maker.connect_cluster.as_deref(), args.mirror_maker.connect_url.as_deref());
+    let clusters = match logbus_connect::is_configured(destination) {
+        true => ConnectClusters::select(name, url, destination)?,
+        false => args.common.connect.connect_clusters(name, url)?,
     };
-    let client = client.ok_or_else(|| {
-        CliError::usage("no Kafka Connect URL is configured").with_hint(
-            "pass --connect-url http://HOST:8083, set LOGBUS_CONNECT_URL, or set logbus.connect.url in a profile",
-        )
-    })?;
-    Ok(client.with_timeout(args.common.connect.timeout()))
+    Ok(one_client(&require_url(clusters)?)?.with_timeout(args.common.connect.timeout()))
 }
 
 fn has_secrets(connectors: &[Connector]) -> bool {
@@ -182,60 +185,75 @@ fn print(connectors: &[Connector], output: &Output) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-/// Validates a connector, and returns the update if it exists.
-async fn validate(client: &ConnectClient, Connector { name, config }: &Connector) -> Result<Option<Update>, CliError> {
-    match client.plan_update(name, |current| current.clone_from(config)).await {
-        Err(ConnectError::UnknownConnector(_)) => {
-            let keys = client.validate(config).await?;
-            if keys.is_empty() {
-                Ok(None)
-            } else {
-                Err(ConnectError::InvalidConfig { name: name.clone(), keys }.into())
+/// A validated change that has not been made yet.
+enum Submission {
+    Create(Preview<CreateConnector>),
+    Update(Preview<UpdateConnector>),
+}
+
+impl Submission {
+    async fn new(context: &Context, client: &ConnectClient, connector: &Connector) -> Result<Submission, CliError> {
+        let (name, config) = (connector.name.clone(), connector.config.clone());
+        let connect_cluster = client.cluster().map(str::to_owned);
+        Ok(match client.connector(&name).await {
+            Err(ConnectError::UnknownConnector(_)) => {
+                let definition = Definition { config, initial_state: None };
+                Submission::Create(preview(context, CreateConnector { name, connect_cluster, definition }).await?)
+            }
+            Err(error) => return Err(error.into()),
+            Ok(_) => {
+                let action = UpdateConnector { name, connect_cluster, set: config, unset: vec![], replaces_all: true };
+                Submission::Update(preview(context, action).await?)
+            }
+        })
+    }
+
+    async fn run(self, context: &Context) -> Result<Report, CliError> {
+        match self {
+            Submission::Create(preview) => Ok(preview.run(context).await?.0),
+            Submission::Update(preview) if !preview.report.has_changes => Ok(preview.report),
+            Submission::Update(preview) => {
+                let (mut report, result) = preview.run(context).await?;
+                let keys: Vec<&str> = result.changes.iter().map(|change| change.key.as_str()).collect();
+                report.lines[0] += &format!(": {}", keys.join(", "));
+                Ok(report)
             }
         }
-        update => Ok(Some(update?)),
     }
 }
 
 /// Validates all connectors, then creates or updates them. `unused` is a connector that an earlier run may have left.
 async fn submit(
     client: &ConnectClient,
+    destination: &Cluster,
     connectors: &[Connector],
     unused: Option<String>,
     output: &Output,
 ) -> Result<Exit, CliError> {
     let mut actions = Actions::new(output, "submit", "connector", false)?;
-    let mut updates = Vec::new();
+    let context = Context { connect: Some(client.clone()), ..Context::new(destination.clone()) };
+    let mut submissions = Vec::new();
     for connector in connectors {
-        updates.push(progress::with_spinner("waiting for Kafka Connect", validate(client, connector)).await?);
+        let submission = Box::pin(Submission::new(&context, client, connector));
+        submissions.push(progress::with_spinner("waiting for Kafka Connect", submission).await?);
     }
     if has_secrets(connectors) {
         note!("warning: Connect stores the secrets, and its API returns them; config providers avoid that");
     }
     let mut has_started = false;
-    for (Connector { name, config }, update) in connectors.iter().zip(updates) {
-        let result = match update {
-            None => {
-                let definition = Definition { config: config.clone(), initial_state: None };
-                client.create(&definition).await.map(|()| format!("created connector {name}"))
-            }
-            Some(update) if update.changes.is_empty() => Ok(format!("connector {name} already has this config")),
-            Some(update) => {
-                let keys: Vec<&str> = update.changes.iter().map(|change| change.key.as_str()).collect();
-                client.update(&update).await.map(|()| format!("changed connector {name}: {}", keys.join(", ")))
-            }
-        };
-        match result {
-            Ok(message) => actions.succeeded(name, &message)?,
-            Err(error) if has_started => actions.failed(name, &error.into()),
-            Err(error) => return Err(error.into()),
+    for (Connector { name, .. }, submission) in connectors.iter().zip(submissions) {
+        match Box::pin(submission.run(&context)).await {
+            Ok(report) => actions.report(&report).map(|()| actions.all_succeeded("connector", [name.clone()]))?,
+            Err(error) if has_started => actions.failed(name, &error),
+            Err(error) => return Err(error),
         }
         has_started = true;
     }
     if let Some(name) = unused
         && client.connector(&name).await.is_ok()
     {
-        note!("warning: connector {name} still translates offsets; `logbus connect delete {name}` removes it");
+        let delete = health::command("connect delete", client.cluster()).arg(&name);
+        note!("warning: connector {name} still translates offsets; `{delete}` removes it");
     }
     actions.finish("")
 }

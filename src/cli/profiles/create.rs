@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
 use logbus_client::{ClientConfig, Guard, Properties};
-use logbus_connect::{ConnectClient, URL_CONFIG};
+use logbus_connect::{ConnectClusters, URL_CONFIG};
 use logbus_machine::profiles::Profiles;
 use logbus_records::{FORMAT_CONFIGS, FormatRules};
 use logbus_registry::RegistryClient;
@@ -35,6 +35,9 @@ pub struct SaveOptions {
     /// URLs of Kafka Connect workers, separated by commas
     #[arg(long, value_name = "URL,…")]
     connect_url: Option<String>,
+    /// Add a named Connect cluster with the URLs of its workers; may be repeated
+    #[arg(long, value_name = "NAME=URL,…", value_parser = crate::configs::parse_pair)]
+    connect_cluster: Vec<(String, String)>,
     /// URLs of the Schema Registry, separated by commas
     #[arg(long, value_name = "URL,…")]
     schema_registry: Option<String>,
@@ -65,6 +68,15 @@ impl SaveOptions {
         if let Some(url) = &self.connect_url {
             properties.set(URL_CONFIG, url);
         }
+        let mut names = Vec::from_iter(self.connect_url.as_ref().map(|_| logbus_connect::DEFAULT_NAME));
+        for (name, url) in &self.connect_cluster {
+            logbus_connect::check_name(name)?;
+            if names.contains(&name.as_str()) {
+                return Err(CliError::usage(format!("two Connect clusters are named {name}")).with_hint("rename one"));
+            }
+            names.push(name);
+            properties.set(logbus_connect::url_config(name), url);
+        }
         if let Some(url) = &self.schema_registry {
             properties.set(logbus_registry::URL_CONFIG, url);
             RegistryClient::from_properties(None, &properties)?;
@@ -85,7 +97,7 @@ impl SaveOptions {
         }
         // Report an invalid configuration now, instead of when the profile is first used.
         ClientConfig::from_properties(None, &properties)?;
-        ConnectClient::from_properties(None, &properties)?;
+        ConnectClusters::from_properties(&properties)?;
         logbus_records::Mask::try_from_properties(&properties).map_err(CliError::usage)?;
         FormatRules::both_from_properties(&properties).map_err(CliError::usage)?;
         Profiles::of_user()?.save(name, &properties, self.force)?;

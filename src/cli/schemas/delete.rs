@@ -1,10 +1,11 @@
 //! `logbus schemas delete`.
 
-use super::options::{Registry, Version, unknown_subject, wait_for};
+use super::options::{Registry, Version, wait_for};
 use crate::actions::Actions;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_model::plural;
+use logbus_actions::preview_or_run;
+use logbus_actions::schemas::DeleteSchemas;
 
 /// Delete a subject or a version; shows it unless --yes is given
 #[derive(Debug, clap::Args)]
@@ -33,53 +34,11 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut actions = Actions::new(&self.output, "delete", "subject", !self.yes)?;
-        let (client, subject) = (self.registry.client()?, &self.subject);
-        client.check_may_delete(subject)?;
-        let live = wait_for(client.version_numbers(subject, false))?;
-        let known = wait_for(client.version_numbers(subject, self.permanent))?;
-        if known.is_empty() && !wait_for(client.version_numbers(subject, true))?.is_empty() {
-            let error = CliError::failed(format!("subject {subject} is already soft-deleted"));
-            return Err(error.with_hint("--permanent removes it"));
-        }
-        if known.is_empty() {
-            return Err(unknown_subject(subject, &self.registry));
-        }
-        let version = self.version.map(|version| wait_for(client.version(subject, version.0))).transpose()?;
-        let (number, what) = match version {
-            Some(found) if !known.contains(&found.version) => {
-                let message = format!("version {} of {subject} is already soft-deleted", found.version);
-                return Err(CliError::failed(message).with_hint("--permanent removes it"));
-            }
-            Some(found) => {
-                (Some(found.version), format!("version {} of {subject} (schema {})", found.version, found.id))
-            }
-            None => (None, format!("subject {subject} with {}", plural(known.len(), "version"))),
-        };
-        for version in live.iter().filter(|version| number.is_none_or(|number| number == **version)) {
-            if let Some(id) = wait_for(client.referenced_by(subject, *version))?.first() {
-                let error = CliError::failed(format!("version {version} of {subject} is referenced by schema {id}"));
-                return Err(
-                    error.with_hint("delete that one first; `logbus schemas list -o wide` shows the references")
-                );
-            }
-        }
-        if self.yes {
-            if number.map_or(!live.is_empty(), |number| live.contains(&number)) {
-                wait_for(client.delete(subject, number, false))?;
-            }
-            if self.permanent {
-                wait_for(client.delete(subject, number, true))?;
-            }
-        }
-        let message = match (self.yes, self.permanent) {
-            (false, false) => format!("would soft-delete {what}; existing records stay readable"),
-            (true, false) => format!("soft-deleted {what}; existing records stay readable"),
-            (false, true) => {
-                format!("would permanently delete {what}; records with these IDs can then no longer be read")
-            }
-            (true, true) => format!("permanently deleted {what}"),
-        };
-        actions.succeeded(subject, &message)?;
+        let version = self.version.map(|version| version.0);
+        let action = DeleteSchemas { subject: self.subject.clone(), version, permanent: self.permanent };
+        let (report, ()) = wait_for(preview_or_run(&self.registry.context()?, action, !self.yes))?;
+        actions.report(&report)?;
+        actions.all_succeeded("subject", [self.subject]);
         actions.finish("add --yes to delete")
     }
 }

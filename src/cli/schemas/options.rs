@@ -8,7 +8,8 @@ use crate::connect::{Connect, block_on};
 use crate::decoding::RegistryUrl;
 use crate::error::CliError;
 use crate::{display, progress};
-use logbus_model::SuggestedCommand;
+use logbus_actions::Context;
+use logbus_model::{SuggestedCommand, shell_word};
 use logbus_registry::{Definition, Reference, RegistryClient, SchemaFile};
 use logbus_schema::SchemaType;
 
@@ -46,9 +47,22 @@ impl Registry {
         })
     }
 
+    /// Returns the context for actions on schemas.
+    pub fn context(&self) -> Result<Context, CliError> {
+        let context =
+            Connect::new(None, self.profile.clone(), self.command_config.clone()).context_without_brokers()?;
+        let url: String =
+            self.public_url().iter().map(|url| format!(" --schema-registry {}", shell_word(url))).collect();
+        Ok(Context { registry: Some(self.client()?), command_options: url + &context.command_options, ..context })
+    }
+
+    fn public_url(&self) -> Option<String> {
+        self.url.schema_registry.clone().filter(|url| !url.contains('@'))
+    }
+
     /// Adds the options that select the same registry to a suggested command. A URL with credentials is left out.
     pub fn suggest(&self, command: SuggestedCommand) -> SuggestedCommand {
-        let url = self.url.schema_registry.clone().filter(|url| !url.contains('@'));
+        let url = self.public_url();
         let file = self.command_config.as_ref().map(|path| path.display().to_string());
         let options = [("--schema-registry", url), ("-C", self.profile.clone()), ("--command-config", file)];
         let given = options.into_iter().filter_map(|(name, value)| Some((name, value?)));
@@ -79,9 +93,14 @@ fn parse_reference(text: &str) -> Result<Reference, String> {
 }
 
 impl FileOptions {
+    /// Reads a schema. Its references may still select the latest version.
+    pub fn definition(&self, path: &Path) -> Result<Definition, CliError> {
+        Ok(SchemaFile::read(path, self.kind)?.into_definition(self.references.clone()))
+    }
+
     /// Reads a schema, and gives its references their version numbers.
     pub fn read(&self, path: &Path, registry: &RegistryClient) -> Result<Definition, CliError> {
-        let mut definition = SchemaFile::read(path, self.kind)?.into_definition(self.references.clone());
+        let mut definition = self.definition(path)?;
         wait_for(definition.pin_references(registry))?;
         Ok(definition)
     }
@@ -104,7 +123,10 @@ impl std::str::FromStr for Version {
 }
 
 /// Runs requests to completion on this thread, with a spinner if they are slow.
-pub fn wait_for<T>(requests: impl Future<Output = logbus_registry::Result<T>>) -> Result<T, CliError> {
+pub fn wait_for<T, E>(requests: impl Future<Output = Result<T, E>>) -> Result<T, CliError>
+where
+    CliError: From<E>,
+{
     Ok(block_on(progress::with_spinner("waiting for the Schema Registry", requests))??)
 }
 

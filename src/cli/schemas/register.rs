@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use super::options::{FileOptions, Registry, Version, wait_for};
-use crate::actions::Actions;
+use crate::actions::{Actions, ensure};
+use crate::connect::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
+use logbus_actions::schemas::{RegisterSchema, incompatible};
 use logbus_cli_common::terminal::cell;
-use logbus_model::SuggestedCommand;
-use logbus_registry::{Definition, RegisterOptions, RegistryClient, RegistryError, Setting};
+use logbus_registry::check::rejections;
 
 /// The options of both commands.
 #[derive(Debug, clap::Args)]
@@ -53,54 +54,18 @@ pub struct CheckArgs {
     candidate: Candidate,
 }
 
-/// Returns the reasons among a registry's messages. Confluent's format wraps them, and appends the whole old schema.
-pub(crate) fn reasons(messages: &[String]) -> Vec<String> {
-    let is_context = |message: &str| {
-        ["{oldSchema", "{validateFields", "{compatibility"].iter().any(|start| message.starts_with(start))
-    };
-    let reason = |message: &String| {
-        let description =
-            message.split_once("description:").map(|(_, rest)| rest.split(", additionalInfo:").next().unwrap_or(rest));
-        description
-            .map_or(message.as_str(), |text| text.trim_start_matches(['\'', '"']).trim_end_matches(['}', '\'', '"']))
-            .to_owned()
-    };
-    messages.iter().filter(|message| !is_context(message)).map(reason).collect()
-}
-
 impl Candidate {
-    /// Returns the reasons why the subject would reject the schema, or `None` if the subject does not exist.
-    fn check(
-        &self,
-        client: &RegistryClient,
-        definition: &Definition,
-        against: Option<i32>,
-    ) -> Result<Option<Vec<String>>, CliError> {
-        let verdict = wait_for(client.check(&self.subject, definition, against))?;
-        if verdict.is_none() {
-            wait_for(client.check_first_version(&self.subject, definition)).map_err(|error| {
-                let error = error.about(&self.file.display().to_string());
-                if error.has_hint() || !error.lines().iter().any(|line| line.contains("add a reference")) {
-                    error
-                } else {
-                    error.with_hint("for a type from another subject, add --reference NAME=SUBJECT")
-                }
-            })?;
+    /// Names the file in an error about its content, and suggests a reference for an unknown type.
+    fn explain(&self, error: CliError) -> CliError {
+        let message = error.to_string();
+        if error.has_hint() || !message.starts_with("invalid ") {
+            return error;
         }
-        Ok(verdict.map(|verdict| match reasons(&verdict.messages) {
-            _ if verdict.is_compatible => Vec::new(),
-            reasons if reasons.is_empty() => vec!["the registry gave no reason".to_owned()],
-            reasons => reasons,
-        }))
-    }
-
-    fn incompatible(&self, client: &RegistryClient, reasons: Vec<String>) -> CliError {
-        let level = wait_for(client.effective_setting(Setting::Compatibility, &self.subject));
-        let level = level.map(|level| format!(" ({level})")).unwrap_or_default();
-        let diff = SuggestedCommand::new("schemas diff").arg(&self.subject).option("-f", self.file.display());
-        CliError::failed(format!("{} is incompatible with subject {}{level}", self.file.display(), self.subject))
-            .with_details(reasons)
-            .with_hint(format!("`{}` shows the changes", self.registry.suggest(diff)))
+        let error = error.about(&self.file.display().to_string());
+        match message.contains("add a reference") {
+            true => error.with_hint("for a type from another subject, add --reference NAME=SUBJECT"),
+            false => error,
+        }
     }
 }
 
@@ -108,36 +73,14 @@ impl RegisterArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let Candidate { subject, file, options, registry, output } = &self.candidate;
         let mut actions = Actions::new(output, "register", "subject", self.dry_run)?;
-        let client = registry.client()?;
-        let definition = options.read(file, &client)?;
-        let lookup = || wait_for(client.lookup(subject, &definition, self.normalize));
-        let (found, verb) = match lookup()? {
-            Some(found) => (found, "already registered"),
-            None => {
-                if let Some(reasons) =
-                    self.candidate.check(&client, &definition, None)?.filter(|reasons| !reasons.is_empty())
-                {
-                    return Err(self.candidate.incompatible(&client, reasons));
-                }
-                if self.dry_run {
-                    actions.succeeded(subject, &format!("would register {} under {subject}", file.display()))?;
-                    return actions.finish("remove --dry-run to register");
-                }
-                let id = wait_for(client.register(
-                    subject,
-                    &definition,
-                    RegisterOptions { normalize: self.normalize, import_as: None },
-                ))?;
-                let gone =
-                    || RegistryError::Invalid(format!("schema {id} was registered, but {subject} no longer has it"));
-                (lookup()?.ok_or_else(gone)?, "registered")
-            }
-        };
-        let kind = found.definition.schema_type;
-        actions.succeeded(
-            subject,
-            &format!("{verb} as version {} of {subject} ({kind} schema {})", found.version, found.id),
-        )?;
+        let context = registry.context()?;
+        let (definition, file) = (options.definition(file)?, file.display().to_string());
+        let action = RegisterSchema { subject: subject.clone(), definition, file, normalize: self.normalize };
+        let (report, found) =
+            wait_for(ensure(&context, action, self.dry_run)).map_err(|error| self.candidate.explain(error))?;
+        actions.report(&report)?;
+        actions.all_succeeded("subject", [subject.clone()]);
+        let Some(found) = found else { return actions.finish("remove --dry-run to register") };
         actions.detail("version", found.version.into());
         actions.detail("id", found.id.into());
         actions.finish("the subject has this schema")
@@ -150,7 +93,8 @@ impl CheckArgs {
         let client = registry.client()?;
         let definition = options.read(file, &client)?;
         let against = self.version.map(|version| wait_for(client.version(subject, version.0))).transpose()?;
-        let checked = self.candidate.check(&client, &definition, against.map(|found| found.version))?;
+        let checked = wait_for(rejections(&client, subject, &definition, against.map(|found| found.version)))
+            .map_err(|error| self.candidate.explain(error))?;
         let (exists, reasons) = (checked.is_some(), checked.unwrap_or_default());
         let document =
             json!({"subject": subject, "exists": exists, "is_compatible": reasons.is_empty(), "messages": reasons});
@@ -168,6 +112,7 @@ impl CheckArgs {
         if reasons.is_empty() {
             return Ok(Exit::Done);
         }
-        Err(self.candidate.incompatible(&client, reasons).with_exit(Exit::ConditionFails))
+        let error = block_on(incompatible(&registry.context()?, subject, &file.display().to_string(), reasons))?;
+        Err(CliError::from(error).with_exit(Exit::ConditionFails))
     }
 }

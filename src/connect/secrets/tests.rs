@@ -46,6 +46,29 @@ fn credentials_inside_values_are_masked() {
         (r#"{"private_key": "a b", "id": "c"}"#, r##"{"private_key": "#", "id": "c"}"##),
         ("Accept:text/plain|Authorization: Bearer a.b", "Accept:text/plain|Authorization: Bearer #"),
         ("X-Api-Key: abc", "X-Api-Key: #"),
+        (r#"[{"name":"Authorization","value":"Bearer X"}]"#, r##"[{"name":"Authorization","value":"#"}]"##),
+        (
+            r#"[{"value": "a}b", "key": "X-Api-Key"}, {"key": "Accept", "value": "c"}]"#,
+            r##"[{"value": "#", "key": "X-Api-Key"}, {"key": "Accept", "value": "c"}]"##,
+        ),
+        ("[{name=apikey, value=X}]", "[{name=apikey, value=#}]"),
+        (r#"{"Authorization": ["Basic X", "Y"], "a": "b"}"#, r#"{"Authorization": [#], "a": "b"}"#),
+        (r#"[["X-Auth", "Bearer X"]]"#, r##"[["X-Auth", "Bearer #"]]"##),
+        ("Content-Type:application/json|apikey:X Y|a:b", "Content-Type:application/json|apikey:#|a:b"),
+        ("a:b, token:X, c:d", "a:b, token:#, c:d"),
+        ("Cookie: a=X; b=Y", "Cookie: #"),
+        ("user: ann\npassword: X Y\nhost: db", "user: ann\npassword: #\nhost: db"),
+        ("{'password': 'X', 'user': 'ann'}", "{'password': '#', 'user': 'ann'}"),
+        (r#"{"db": "{\"password\":\"X\"}"}"#, r##"{"db": "{\"password\":\"#\"}"}"##),
+        ("<user>ann</user><password>X</password>", "<user>ann</user><password>#</password>"),
+        ("https://TOKEN@host/a", "https://#@host/a"),
+        ("https://TOKEN:@host", "https://#:@host"),
+        ("https://host/a?key=X&b=c&code=Y", "https://host/a?key=#&b=c&code=#"),
+        ("https://hooks.slack.com/services/T0/B0/X", "https://hooks.slack.com/#"),
+        (
+            "-----BEGIN PRIVATE KEY-----\nX\n-----END PRIVATE KEY-----",
+            "-----BEGIN PRIVATE KEY-----#-----END PRIVATE KEY-----",
+        ),
     ] {
         assert_eq!(mask_inline(value), masked.replace('#', MASK));
     }
@@ -58,6 +81,12 @@ fn references_and_plain_urls_stay() {
         "mongodb://${file:/s:user}:${file:/s:pw}@db",
         "jdbc:mysql://db/x?password=${env:PW}&a=b",
         r#"Plain required password="${vault:kafka:pw}";"#,
+        "${file:/etc/kafka/db.secret:password}",
+        "Authorization: Bearer ${secret:api:token}",
+        "sftp://ann@host,http://secrets:8200",
+        "secrets.example.com:9092",
+        "a.TokenExpiredException: key=7 expired",
+        r#"{"name": "Accept", "value": "text/plain"}"#,
     ] {
         assert_eq!(mask_inline(value), value);
     }
@@ -77,7 +106,9 @@ fn a_mask_is_replaced_by_its_secret_or_refused() {
     let current = config(&[("password", "hunter2"), ("url", "x://a:pw@b")]);
     let secrets = Secrets::new(&[&current], BTreeSet::new());
     assert_eq!(secrets.unmask(secrets.mask_config(&current), &current).unwrap(), current);
-    for wanted in [("url", "x://a:(hidden)@other"), ("new.password", MASK), ("password", "********")] {
+    for wanted in
+        [("url", "x://a:(hidden)@other"), ("new.password", MASK), ("password", "********"), ("password", PLACEHOLDER)]
+    {
         assert!(secrets.unmask(config(&[wanted]), &current).is_err(), "{wanted:?}");
     }
 }

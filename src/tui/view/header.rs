@@ -106,8 +106,7 @@ fn status_line(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Segment>, Vec<S
     let help = vec![Segment(9, "? help  q quit".to_owned(), theme.dim())];
     let mut left: Vec<Segment> =
         unreachable_nodes(model).into_iter().map(|text| Segment(0, text, theme.health(Health::Broken))).collect();
-    let connectors = model.picture.connectors().into_iter().flat_map(|state| &state.connectors);
-    let failed = connectors.filter(|connector| connector.has_failed()).count();
+    let failed = model.picture.all_connectors().filter(|connector| connector.has_failed()).count();
     if failed > 0 {
         let text = format::plural(failed, "failed connector", "failed connectors");
         left.push(Segment(0, text, theme.health(Health::Broken)));

@@ -110,7 +110,18 @@ impl Recorder {
 
     /// Records the result of a Connect poll, without configs and traces.
     pub fn take_connectors(&mut self, result: ConnectorsResult, at: i64) -> io::Result<Vec<u8>> {
-        self.snapshot.take_connectors(result, at);
+        self.take_connectors_of(None, result, at)
+    }
+
+    /// Like [`Recorder::take_connectors`], for one of several Connect clusters.
+    #[doc(hidden)]
+    pub fn take_connectors_of(
+        &mut self,
+        cluster: Option<&str>,
+        result: ConnectorsResult,
+        at: i64,
+    ) -> io::Result<Vec<u8>> {
+        self.snapshot.take_connectors_of(cluster, result, at);
         self.write_line(None)
     }
 

@@ -1,5 +1,6 @@
 //! The console's actions.
 
+mod connector_editor;
 mod connectors;
 mod details;
 mod frontends;
@@ -8,6 +9,7 @@ mod partitions;
 mod reassignments;
 mod records;
 mod roles;
+mod schemas;
 mod security;
 mod topics;
 mod users;

@@ -179,7 +179,7 @@ fn logbus_connect_finds_and_repairs_a_failed_sink_on_a_real_worker() {
 
     let failure = "task 0 of connector out+1;a failed: NoSuchFileException: /nowhere/(hidden)";
     wait_for("connect list", failure);
-    run("health --sample 0 --disk 100", 5, failure);
+    assert!(!run("health --sample 0 --disk 100", 5, "NoSuchFileException").contains("/nowhere"));
     println!("{}", try_run("top --once", "").out);
     run("connect restart out+1;a --failed", 0, "restarting");
     let file = directory.path().join("out");

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::support::harness::{
     Broker, CommandResult, command_result, free_port, logbus, signal_term, wait_for_exit, wait_until,
 };
-use crate::support::mock_connect::{CAUSE, MockConnect, SINK_CLASS};
+use crate::support::mock_connect::{CAUSE, CLASSES, MockConnect, SINK_CLASS};
 use crate::support::terminal::Terminal;
 use crate::support::tls_proxy::{TlsProxy, fixture};
 
@@ -66,7 +66,7 @@ fn assert_contains(text: &str, part: &str) {
 }
 
 fn failure() -> String {
-    format!("task 0 of connector orders failed: {CAUSE}")
+    format!("task 0 of connector orders failed: {CLASSES}")
 }
 
 #[test]
@@ -78,13 +78,11 @@ fn list_and_describe_show_the_cause_and_the_next_command() {
 CONNECTOR  TYPE  CLASS                    TASKS  RUNNING  STATE
 a/b?c      sink  FileStreamSinkConnector      1        1  RUNNING
 orders     sink  FileStreamSinkConnector      1        0  1 task FAILED";
-    assert_eq!(
-        sandbox.out("connect list"),
-        format!("{table}\n\n{}\nnext: logbus connect describe orders\n", failure())
-    );
+    let failure = format!("task 0 of connector orders failed: {CAUSE}");
+    assert_eq!(sandbox.out("connect list"), format!("{table}\n\n{failure}\nnext: logbus connect describe orders\n"));
     assert_eq!(sandbox.out("connect list --failed -o name"), "orders\n");
     let described = sandbox.out("connect describe orders --trace");
-    for part in [&failure(), "\tat a.Task.start", "logbus connect restart orders --failed"] {
+    for part in [&failure, "\tat a.Task.start", "logbus connect restart orders --failed"] {
         assert_contains(&described, part);
     }
     assert_eq!(sandbox.json("connect describe a/b?c")["name"], "a/b?c");
@@ -112,6 +110,77 @@ fn no_output_format_shows_a_secret() {
     }
     let config = sandbox.json("connect describe orders")["config"].take();
     assert_eq!((&config["url"], &config["token"]), (&json!("db://ann:(hidden)@db"), &json!("${env:T}")));
+}
+
+#[test]
+fn the_password_keys_of_every_plugin_are_hidden_and_stay_hidden() {
+    let sandbox = Sandbox::new(&[
+        ("transforms.h.type", "Cipher"),
+        ("transforms.h.pin", "s3cret-1"),
+        ("transforms.h.field", "card"),
+        ("value.converter", "Cipher"),
+        ("value.converter.pin", "s3cret-2"),
+        ("predicates.p.type", "Missing"),
+        ("predicates.p.anything", "s3cret-3"),
+    ]);
+    let described = sandbox.out("connect describe orders");
+    assert!(!described.contains("s3cret") && described.contains("transforms.h.field=card"), "{described}");
+    for change in ["--unset transforms.h.type", "--set value.converter=Plain"] {
+        let refused = sandbox.exits(2, &format!("connect update orders {change} --yes")).err;
+        assert_contains(&refused, ".pin: the new plugin would not hide this secret");
+    }
+    assert_eq!(sandbox.mock.changes(), [""; 0]);
+    let diff = sandbox.out("connect update orders --unset transforms.h.type --unset transforms.h.pin --yes");
+    assert_contains(&diff, "- transforms.h.pin=(hidden)");
+}
+
+#[test]
+fn a_profile_with_masks_withholds_messages_and_traces() {
+    let sandbox = Sandbox::new(&[]);
+    sandbox.mock.fail_task_with("orders", "java.lang.NumberFormatException: For input string: \"4111-1111\"");
+    sandbox.write("masked.properties", "logbus.mask.fields=card_number");
+    for command in ["list -o wide", "list -o json", "describe orders --trace", "describe orders -o json"] {
+        assert_contains(&sandbox.out(&format!("connect {command}")), "4111-1111");
+        let ran = sandbox.exits(0, &format!("connect {command} --command-config masked.properties"));
+        assert!(ran.out.contains("NumberFormatException") && !ran.out.contains("4111"), "{}", ran.out);
+        assert_eq!(ran.err.contains("are withheld"), command.starts_with("describe"), "{}", ran.err);
+    }
+}
+
+#[test]
+fn a_profile_keeps_its_connect_clusters_apart() {
+    let (sandbox, etl, broker) = (Sandbox::new(&[]), MockConnect::start(), Broker::start());
+    etl.add_sink("orders", &[]);
+    etl.fail_task("orders");
+    etl.state().authorization = Some("Basic YW5uOnMzY3JldA==".to_owned());
+    let credentials = CREDENTIALS.replace("connect.", "connect.clusters.etl.");
+    let clusters = format!("--connect-cluster cdc={} --connect-cluster etl={}", sandbox.mock.url(), etl.url());
+    sandbox.out(&format!("profiles create prod -b {} {clusters} {credentials}", broker.bootstrap()));
+    let listed = sandbox.exits(0, "connect list -o name -C prod");
+    assert_eq!((listed.out.as_str(), listed.err.as_str()), ("cdc/orders\netl/orders\n", ""));
+    assert_contains(
+        &sandbox.out("connect list -C prod"),
+        "next: logbus connect describe --connect-cluster etl orders -C prod",
+    );
+    assert_contains(
+        &sandbox.exits(5, "health --sample 0 --disk 100 -o json -C prod").out,
+        "connector-failed:etl/orders",
+    );
+    let top = command_result(sandbox.command("top --once -i 100ms -o json -C prod").output().unwrap()).out;
+    let connectors = serde_json::from_str::<Value>(&top).unwrap()["data"]["connectors"].take();
+    assert_eq!([&connectors[0]["connect_cluster"], &connectors[1]["connect_cluster"]], ["cdc", "etl"]);
+
+    assert_contains(&sandbox.exits(2, "connect pause orders -C prod").err, "name one of cdc, etl");
+    assert_contains(&sandbox.exits(2, "connect pause orders -C prod --connect-cluster x").err, "is named x");
+    assert_eq!(sandbox.out("connect stop orders -C prod --connect-cluster etl"), "stopped connector etl/orders\n");
+    sandbox.out(&format!("connect delete orders --yes -C prod --connect-url {}", etl.url()));
+    assert_eq!((etl.changes().len(), sandbox.mock.changes().len()), (2, 0));
+    assert!(sandbox.mock.state().requests.iter().all(|(_, authorization)| authorization.is_none()));
+
+    etl.state().is_down = true;
+    let partial = sandbox.exits(4, "connect list -o name -C prod");
+    assert!(partial.out == "cdc/orders\n" && partial.err.contains("Connect cluster etl: "), "{}", partial.err);
+    sandbox.exits(4, "health --sample 0 --disk 100 -C prod");
 }
 
 #[test]
@@ -287,7 +356,7 @@ fn a_recording_keeps_failed_connectors_but_not_their_configs() {
     sandbox.mock.fail_task("orders");
     let mut record = sandbox.command(&format!("top --record night.top -b {}", broker.bootstrap()));
     let mut recorder = record.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    let replay = "top --replay night.top --once";
+    let replay = "top --replay night.top --once --size 120x30";
     let is_recorded = wait_until(|| command_result(sandbox.command(replay).output().unwrap()).out.contains(&failure()));
     signal_term(recorder.id());
     wait_for_exit(&mut recorder);

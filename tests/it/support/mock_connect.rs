@@ -1,6 +1,7 @@
 //! A mock of a Kafka Connect worker's REST API, on a free loopback port.
 //!
-//! It has one plugin, [`SINK_CLASS`], which requires `topics` and declares `licence` with the type PASSWORD.
+//! Its plugin [`SINK_CLASS`] requires `topics` and declares `licence` with the type PASSWORD. The transformation and
+//! converter `Cipher` declares `pin` with that type, and the class `Missing` is not installed.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -9,10 +10,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde_json::{Value, json};
 
-/// The class of the only plugin.
+/// The class of the only connector plugin.
 pub const SINK_CLASS: &str = "org.apache.kafka.connect.file.FileStreamSinkConnector";
-/// The cause that logbus reports after [`MockConnect::fail_task`].
+/// The root cause in the trace after [`MockConnect::fail_task`].
 pub const CAUSE: &str = "NoSuchFileException: /data/out.txt";
+/// The cause that findings report after it.
+pub const CLASSES: &str = "NoSuchFileException (in ConnectException)";
 
 /// A running mock. Dropping it stops the server.
 pub struct MockConnect {
@@ -195,6 +198,8 @@ impl MockState {
             ("GET", ["connector-plugins", class, "config"]) if SINK_CLASS.ends_with(class) => {
                 (200, json!([{"name": "file", "type": "STRING"}, {"name": "licence", "type": "PASSWORD"}]))
             }
+            ("GET", ["connector-plugins", "Cipher", "config"]) => (200, json!([{"name": "pin", "type": "PASSWORD"}])),
+            ("GET", ["connector-plugins", "Missing", "config"]) => error(404, "Unable to find plugin Missing"),
             ("PUT", ["connector-plugins", class, "config", "validate"]) if SINK_CLASS.ends_with(class) => {
                 let errors = Vec::from_iter(body["topics"].is_null().then_some("Must configure topics"));
                 (200, json!({"configs": [{"value": {"name": "topics", "errors": errors}}]}))

@@ -90,8 +90,11 @@ async fn preview(
         return Err(Problem::not_found("this admin daemon offers no actions"));
     }
     action.check_limits().map_err(Problem::bad_request)?;
-    let changes_connect = matches!(action.public(), Some(Action::Connector { .. }));
-    authorize_connect(caller, changes_connect).await?;
+    let client_change = match action {
+        Request::Editor(action) => Some(action.client_change()),
+        _ => action.public().and_then(client_change),
+    };
+    authorize_service(caller, client_change.as_ref()).await?;
     let (mut preview, run) = match (&daemon.config().actions, action.public()) {
         (Some(runner), Some(action)) => {
             let mut preview = runner.preview(&context(caller), action).await?;
@@ -116,9 +119,8 @@ async fn preview(
                     .map_or(title.clone(), |values| format!("{title} ({values})")),
                 plan,
                 role,
-                changes_connect,
                 confirm_with: preview.confirm_with.clone(),
-                client_change: action.public().and_then(client_change),
+                client_change,
                 description: shortened(description),
                 bytes: estimate_bytes(action, preview.table.as_ref()),
             };
@@ -174,7 +176,7 @@ async fn run(
     })?;
     // A task of its own continues if the client disconnects, so that no change stops halfway.
     let task = tokio::spawn(async move {
-        authorize_connect(&caller, pending.changes_connect).await?;
+        authorize_service(&caller, pending.client_change.as_ref()).await?;
         let outcome = (pending.plan)(context(&caller)).await?;
         let user = caller.identity.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
         caller.managed.recorder.note(format!("{}: run in the console{user}", pending.title));
@@ -215,9 +217,14 @@ fn client_change(action: &Action) -> Option<ClientChange> {
     }
 }
 
-/// Kafka's ACLs do not cover Connect, so a change to a connector requires Alter on the cluster.
-async fn authorize_connect(caller: &ClusterContext, changes_connect: bool) -> ApiResult<()> {
-    if changes_connect { caller.authorize_cluster(Operation::Alter).await } else { Ok(()) }
+/// Applies ACLs to the services that see only the daemon's credentials. A change to a connector requires Alter on the
+/// cluster.
+async fn authorize_service(caller: &ClusterContext, change: Option<&ClientChange>) -> ApiResult<()> {
+    match change {
+        Some(ClientChange::Connector(_)) => caller.authorize_cluster(Operation::Alter).await,
+        Some(ClientChange::Subject(_)) => caller.authorize_schema_change().await,
+        _ => Ok(()),
+    }
 }
 
 fn context(caller: &ClusterContext) -> ActionContext {

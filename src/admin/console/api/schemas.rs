@@ -1,17 +1,21 @@
 //! The subjects of a cluster's Schema Registry, with their versions and diffs.
 
-use axum::Json;
 use axum::extract::Query;
-use axum::extract::rejection::QueryRejection;
+use axum::extract::rejection::{JsonRejection, QueryRejection};
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::access::audit::AuditNote;
+use crate::actions::editors::NewSchema;
 use crate::clusters::{Caller, ClusterContext};
 use crate::schemas::routes::explain_denial;
 use crate::{ApiResult, Problem};
 use logbus_model::acl::ResourceType;
+use logbus_registry::check::rejections;
 use logbus_registry::compare::compare;
-use logbus_registry::{Registered, RegistryClient, Setting, pretty};
+use logbus_registry::{Definition, Registered, RegistryClient, Setting, pretty};
 
 async fn registry(state: &ClusterContext) -> ApiResult<RegistryClient> {
     state.authorize_describe(ResourceType::Topic, logbus_registry_server::TOPIC).await.map_err(explain_denial)?;
@@ -29,6 +33,49 @@ pub(super) async fn list_subjects(Caller(state): Caller) -> ApiResult<Json<Value
 /// Lists only the names, which takes one request to the registry instead of one for each subject.
 pub(super) async fn list_subject_names(Caller(state): Caller) -> ApiResult<Json<Vec<String>>> {
     Ok(Json(registry(&state).await?.subjects(false).await?))
+}
+
+/// Lists the subjects of which all versions are soft-deleted.
+pub(super) async fn list_deleted_subjects(Caller(state): Caller) -> ApiResult<Json<Vec<String>>> {
+    let registry = registry(&state).await?;
+    let (mut all, live) = (registry.subjects(true).await?, registry.subjects(false).await?);
+    all.retain(|subject| live.binary_search(subject).is_err());
+    Ok(Json(all))
+}
+
+/// Checks a schema as registering it would, and compares it with the subject's latest version.
+pub(super) async fn check_schema(caller: ApiResult<Caller>, body: Result<Json<NewSchema>, JsonRejection>) -> Response {
+    let checked = async { check(&registry(&caller?.0).await?, &body?.0).await };
+    (Extension(AuditNote::Preview), checked.await.map(Json)).into_response()
+}
+
+async fn check(registry: &RegistryClient, new: &NewSchema) -> ApiResult<Value> {
+    let (subject, mut definition) = (&new.subject, new.definition());
+    definition.pin_references(registry).await?;
+    let existing = registry.lookup(subject, &definition, new.normalize).await?;
+    let reasons = if existing.is_some() { None } else { rejections(registry, subject, &definition, None).await? };
+    let latest = registry.latest(subject).await?;
+    let (compatibility, comparison) = match &latest {
+        Some(latest) => (
+            Some(registry.effective_setting(Setting::Compatibility, subject).await?),
+            Some(comparison(registry, &latest.definition, &definition).await),
+        ),
+        None => (None, None),
+    };
+    Ok(json!({
+        "existing_version": existing.map(|found| found.version),
+        "reasons": reasons.unwrap_or_default(),
+        "latest_version": latest.map(|found| found.version),
+        "compatibility": compatibility,
+        "comparison": comparison,
+    }))
+}
+
+/// Compares two schemas. One that cannot be parsed can still be shown, so that is not an error.
+async fn comparison(registry: &RegistryClient, old: &Definition, new: &Definition) -> Value {
+    compare(registry, old, new)
+        .await
+        .map_or_else(|error| json!({"error": error.to_string()}), |compared| json!(compared))
 }
 
 #[derive(Deserialize)]
@@ -50,12 +97,12 @@ pub(super) async fn get_subject(
     let comparison = match against {
         Some(number) => {
             let old = registry.version(&name, Some(number)).await?;
-            // A schema that cannot be parsed can still be shown.
-            let compared = compare(&registry, &old.definition, &shown.definition).await;
-            Some(compared.map_or_else(|error| json!({"error": error.to_string()}), |comparison| json!(comparison)))
+            Some(comparison(&registry, &old.definition, &shown.definition).await)
         }
         None => None,
     };
+    let mut deleted_versions = registry.version_numbers(&name, true).await?;
+    deleted_versions.retain(|number| !versions.contains(number));
     Ok(Json(json!({
         "version": shown.version,
         "id": shown.id,
@@ -63,6 +110,7 @@ pub(super) async fn get_subject(
         "text": pretty(&shown.definition),
         "references": shown.definition.references,
         "versions": versions,
+        "deleted_versions": deleted_versions,
         "compatibility": registry.effective_setting(Setting::Compatibility, &name).await?,
         "against": against,
         "comparison": comparison,

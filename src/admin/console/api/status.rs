@@ -74,7 +74,6 @@ impl Status {
         missing.extend(ESSENTIAL_PARTS.into_iter().filter(is_late).map(|part| format!("waiting for {}", part.name())));
         let base = if missing.is_empty() { Level::Ok } else { Level::NotKnown };
         let levels = problems.iter().map(|problem| problem.level).chain(topics.iter().map(|t| t.health().into()));
-        let connectors = snapshot.connectors().map_or(&[][..], |connect| &connect.connectors);
         Status {
             level: levels.fold(base, Level::max),
             problems,
@@ -88,7 +87,7 @@ impl Status {
             topics: topics.len(),
             groups: groups.len(),
             groups_not_known: totals.groups_not_known,
-            connectors_failed: connectors.iter().filter(|connector| connector.has_failed()).count(),
+            connectors_failed: snapshot.all_connectors().filter(|connector| connector.has_failed()).count(),
             totals: totals.into(),
         }
     }
@@ -162,6 +161,7 @@ pub(super) async fn list_clusters(
             "command_options": managed.config.command_options,
             "registry_options": managed.config.registry_options,
             "is_read_only": !daemon.config().offers_actions || managed.config.is_read_only(),
+            "connect_options": state.connect_options(),
             "has_connect": managed.own.monitor.read(|snapshot| snapshot.connectors().is_some()),
             "has_registry": managed.registry.is_some() || !matches!(managed.external_registry, Ok(None)),
             "status": (!is_brief).then(|| Status::of(&state)),

@@ -1,5 +1,7 @@
 //! The checks of `logbus health` and the findings as metrics.
 
+use std::collections::BTreeSet;
+
 use super::Source::{Cluster, Total};
 use super::view::View;
 use super::{Family, gauge};
@@ -63,10 +65,11 @@ fn forecasts(view: &View<'_>, out: &mut Samples<'_>) {
 
 fn findings(view: &View<'_>, out: &mut Samples<'_>) {
     let groups = if view.is_current(Part::Groups) { rows::groups(view.cluster) } else { Vec::new() };
+    let current_connectors: BTreeSet<String> = view.cluster.current_connectors().map(|each| each.id()).collect();
     for Finding { id, severity, .. } in health::findings(view.cluster, &groups, view.health.as_deref()) {
         // The last known state is not a measurement.
-        let is_current = match id.subject {
-            Subject::Connector(_) => view.cluster.connectors_missing().is_none(),
+        let is_current = match &id.subject {
+            Subject::Connector(id) => current_connectors.contains(id),
             _ => view.is_up || id.kind == Kind::ClusterUnreachable,
         };
         if is_current {

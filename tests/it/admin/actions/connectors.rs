@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Console, HOSTILE, assert_says, paste};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::Broker;
-use crate::support::mock_connect::{CAUSE, MockConnect};
+use crate::support::mock_connect::{CLASSES, MockConnect};
 
 fn action(operation: &str) -> Value {
     json!({"type": "connector", "name": HOSTILE, "operation": operation})
@@ -39,7 +39,7 @@ fn changes_the_state_of_a_connector_and_deletes_it() {
 
     connect.fail_task(HOSTILE);
     let preview = console.preview(&action("restart_failed"));
-    assert_eq!(preview["table"]["rows"][0][3], CAUSE);
+    assert_eq!(preview["table"]["rows"][0][3], CLASSES);
     assert_says(&console.run(&preview), "lines", "Restarting 1 failed task");
     assert!(connect.state().connectors[HOSTILE].trace.is_none());
 

@@ -38,7 +38,6 @@ pub(super) struct Pending {
     pub(super) title: String,
     pub(super) plan: Run,
     pub(super) role: Role,
-    pub(super) changes_connect: bool,
     pub(super) confirm_with: Option<String>,
     /// The title and the command, for the audit log.
     pub(super) description: String,
@@ -128,7 +127,6 @@ mod tests {
             title: String::new(),
             plan: Box::new(|_| Box::pin(async { Ok(RunResponse::default()) })),
             role: Role::Operator,
-            changes_connect: false,
             confirm_with: None,
             description: String::new(),
             client_change: None,

@@ -112,7 +112,10 @@ export class Context {
    */
   command(command) {
     const registry = /^logbus (sql|consume|produce)\b/.test(command) ? this.cluster.registry_options : "";
-    const [options, end] = [(this.cluster.command_options ?? "") + (registry ?? ""), command.indexOf(" -- ")];
+    // The `connect` commands take the options of their Connect cluster instead of the brokers.
+    const connect = /^logbus connect \w+(?: --connect-cluster[ =]([\w-]+))?/.exec(command);
+    const base = connect ? this.cluster.connect_options?.[connect[1] ?? ""] : this.cluster.command_options;
+    const [options, end] = [(base ?? "") + (registry ?? ""), command.indexOf(" -- ")];
     const hasNames = end >= 0 && !command.slice(0, end).includes("'");
     return hasNames ? command.slice(0, end) + options + command.slice(end) : command + options;
   }

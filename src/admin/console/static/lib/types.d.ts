@@ -69,6 +69,8 @@ export interface Cluster {
   registry_options?: string;
   is_read_only?: boolean;
   has_connect?: boolean;
+  /** The options that select each Connect cluster in a command. The only one has an empty name. */
+  connect_options?: Record<string, string>;
   has_registry?: boolean;
   status?: Status;
   history?: History["series"] | null;
@@ -383,20 +385,42 @@ export interface Transaction {
 export interface Task {
   state: string;
   worker: string | null;
+  /** The exception classes of a failure. */
   cause: string | null;
-  trace: string | null;
 }
 
 export interface Connector {
   connector: Task & {
     name: string;
+    /** Absent unless there are several. */
+    connect_cluster?: string;
     type: string;
     class: string;
     tasks: (Task & { id: number })[];
-    config: Record<string, string | null>;
+    config: ConnectorConfig;
   };
   group: string | null;
   problem: { level: Level; text: string } | null;
+}
+
+export interface Connectors extends Polled<Connector> {
+  /** Empty unless there are several. */
+  connect_clusters: { name: string; is_known: boolean }[];
+}
+
+export type ConnectorConfig = Record<string, string | null>;
+
+export interface PluginKey {
+  name: string;
+  required: boolean;
+  default_value: string | null;
+  importance: string | null;
+  documentation: string | null;
+}
+
+export interface InvalidKey {
+  key: string;
+  errors: string[];
 }
 
 export interface Content {
@@ -448,7 +472,23 @@ export interface Subject {
   versions: number[];
   compatibility: string;
   against: number | null;
-  comparison: { diff: string; backward: string[]; forward: string[] } | { error: string } | null;
+  deleted_versions: number[];
+  comparison: Comparison | { error: string } | null;
+}
+
+export interface Comparison {
+  diff: string;
+  backward: string[];
+  forward: string[];
+}
+
+export interface SchemaCheck {
+  existing_version: number | null;
+  latest_version: number | null;
+  compatibility: string | null;
+  /** The reasons why the subject rejects the schema. */
+  reasons: string[];
+  comparison: Subject["comparison"];
 }
 
 export interface Config {

@@ -263,7 +263,7 @@ function effects({ columns, rows, omitted_rows: omitted }) {
  * @param {Action | Form} what
  * @param {string} [afterwards]
  */
-function openDialog(context, title, what, afterwards) {
+export function openDialog(context, title, what, afterwards) {
   const dialog = new ActionDialog(context, afterwards);
   if ("type" in what) return dialog.preview(what, title);
   return dialog.edit(

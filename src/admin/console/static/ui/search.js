@@ -102,7 +102,9 @@ export function openSearch(context) {
   load("brokers", (/** @type {Broker[]} */ brokers) => brokers.map((broker) => broker.broker_id));
   if (context.cluster.has_registry) load("schemas", (/** @type {string[]} */ subjects) => subjects, "subject-names");
   if (context.cluster.has_connect)
-    load("connectors", (/** @type {Polled<Connector>} */ { rows }) => rows.map((row) => row.connector.name));
+    load("connectors", (/** @type {Polled<Connector>} */ { rows }) => [
+      ...new Set(rows.map((row) => row.connector.name)),
+    ]);
 
   dialog.addEventListener("keydown", (event) => {
     const hits = matches(all, text);

@@ -2,16 +2,19 @@
 
 import { h, onValue } from "../lib/dom.js";
 import { capitalized, exact, plural, words } from "../lib/format.js";
-import { card, copyButton, empty, muted, name, notice, pageHeader, stats, status, when } from "../ui/parts.js";
+import { actionButton } from "../ui/dialog.js";
+import { schemaDiff } from "../ui/diff.js";
+import { card, copyButton, empty, muted, name, notice, pageHeader, stats, tabs, when } from "../ui/parts.js";
 import { numbers, plainTable, table } from "../ui/table.js";
+import { schemaEditor, TYPES } from "./schema-editor.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
 /** @import { Subject, SubjectRow } from "../lib/types" */
+/** @import { Form } from "../ui/dialog.js" */
 
 /** Each refresh queries the registry, and schemas rarely change. */
 const REFRESH_MS = 15_000;
-const TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
 
 /** @param {keyof typeof TYPES} type */
 export const typeName = (type) => TYPES[type];
@@ -34,6 +37,8 @@ export function schemasView(context) {
       h("div.card", null, empty("No Schema Registry is configured", how, "schemas")),
     ];
   }
+  if (context.query.has("edit") && context.canChange) return schemaEditor(context);
+  const [link, showsDeleted] = [context.link("schemas"), context.query.has("deleted")];
   /** @type {Resource<{rows: SubjectRow[], compatibility: string | null}>} */
   const source = context.get("subjects", undefined, REFRESH_MS);
   const level = source.data?.compatibility;
@@ -63,8 +68,13 @@ export function schemasView(context) {
     pageHeader({
       title: "Schemas",
       note: level && `The default compatibility level is ${words(level).toLowerCase()}.`,
+      actions: context.canChange && h("a.button.primary", { href: `${link}?edit` }, "Register schema"),
     }),
-    h("div.card", null, when(source, list)),
+    tabs("Subjects", [
+      { label: "Active", href: link, isCurrent: !showsDeleted },
+      { label: "Soft-deleted", href: `${link}?deleted`, isCurrent: showsDeleted },
+    ]),
+    h("div.card", null, showsDeleted ? deletedSubjects(context) : when(source, list)),
   ];
 }
 
@@ -80,17 +90,6 @@ function versionPicker(label, versions, current, choose) {
   return h("select", { "aria-label": label, onchange: onValue(choose) }, versions.toReversed().map(option));
 }
 
-/** @param {string} diff */
-function diffLines(diff) {
-  const line = (/** @type {string} */ text) => {
-    if (text.startsWith("@@")) return h("span.muted", null, "…\n");
-    return h(text.startsWith("+") ? "ins" : text.startsWith("-") ? "del" : "span", null, `${text}\n`);
-  };
-  const lines = diff.trimEnd().split("\n");
-  // A diff that starts at the first line omits nothing before it.
-  return lines.slice(/^@@ -1\b/.test(diff) ? 1 : 0).map(line);
-}
-
 /**
  * @param {Context} context
  * @param {Subject} subject
@@ -102,30 +101,65 @@ function changes(context, { comparison, against, versions, version }) {
     context.setQuery({ against: value }),
   );
   if ("error" in comparison) return card("Changes from", notice("warn", capitalized(comparison.error)), picker);
-  const verdict = (
-    /** @type {string[]} */ reasons,
-    /** @type {string} */ direction,
-    /** @type {string} */ reader,
-    /** @type {string} */ writer,
-  ) =>
-    h(
-      "li",
-      null,
-      status(
-        reasons.length ? "warn" : "ok",
-        reasons.length ? `Not ${direction} compatible` : `${capitalized(direction)} compatible`,
-      ),
-      muted(`Version ${reader} ${reasons.length ? "cannot" : "can"} read the records of version ${writer}.`),
-      reasons.map((reason) => h("p", null, capitalized(reason))),
+  const diff = schemaDiff(comparison, `version ${against}`, `version ${version}`);
+  return card("Changes", diff, h("label.aside", null, muted("since"), picker));
+}
+
+/**
+ * Returns the form that deletes a subject or one of its versions.
+ * @param {string} subject
+ * @param {Subject} shown
+ * @returns {Form}
+ */
+function deletion(subject, { version, versions, deleted_versions: deleted }) {
+  const others = [...versions, ...deleted].filter((number) => number !== version).sort((a, b) => b - a);
+  /** @type {(number: number) => [string, string]} */
+  const option = (number) => [String(number), `Version ${number}${deleted.includes(number) ? " (soft-deleted)" : ""}`];
+  return {
+    title: `Delete from ${subject}`,
+    fields: [
+      { name: "version", label: "Delete", options: [...[version, ...others].map(option), ["", "The whole subject"]] },
+      {
+        name: "mode",
+        label: "Mode",
+        options: [
+          ["", "Soft: existing records stay readable"],
+          ["permanent", "Permanent: records with these schemas become unreadable"],
+        ],
+      },
+    ],
+    toAction: (values) => ({
+      type: "delete_schemas",
+      subject,
+      version: values.version ? Number(values.version) : undefined,
+      permanent: values.mode === "permanent",
+    }),
+  };
+}
+
+/** @param {Context} context */
+function deletedSubjects(context) {
+  /** @type {Resource<string[]>} */
+  const source = context.get("deleted-subjects", undefined, REFRESH_MS);
+  const remove = (/** @type {string} */ subject) =>
+    actionButton(
+      context,
+      "Delete permanently…",
+      { type: "delete_schemas", subject, permanent: true },
+      { kind: "small", description: `Delete permanently: ${subject}` },
     );
-  const verdicts = [
-    verdict(comparison.backward, "backward", String(version), String(against)),
-    verdict(comparison.forward, "forward", String(against), String(version)),
-  ];
-  const diff = comparison.diff
-    ? h("pre.schema", { tabindex: 0 }, diffLines(comparison.diff))
-    : empty("The schemas are the same");
-  return card("Changes", [diff, h("ul.verdicts", null, verdicts)], h("label.aside", null, muted("since"), picker));
+  const list = (/** @type {string[]} */ subjects) =>
+    subjects.length
+      ? plainTable(
+          "soft-deleted subjects",
+          [
+            { title: "Subject", cell: (subject) => name(subject) },
+            { title: "Actions", cell: remove, kind: "actions" },
+          ],
+          subjects,
+        )
+      : empty("No soft-deleted subjects");
+  return when(source, list);
 }
 
 /**
@@ -136,6 +170,8 @@ export function subjectView(context, id) {
   const [version, against] = ["version", "against"].map((key) => context.query.get(key) ?? undefined);
   /** @type {Resource<Subject>} */
   const source = context.get("subject", { name: id, version, against }, REFRESH_MS);
+  if (context.query.has("edit") && context.canChange)
+    return when(source, (subject) => schemaEditor(context, { ...subject, subject: id }));
   const body = (/** @type {Subject} */ subject) => [
     stats([
       { label: "Version", value: subject.version, note: `of ${plural(subject.versions.length, "version")}` },
@@ -167,7 +203,19 @@ export function subjectView(context, id) {
     pageHeader({
       title: id,
       parent: ["Schemas", context.link("schemas")],
-      actions: source.data && versionPicker("Version", source.data.versions, source.data.version, choose),
+      actions: source.data && [
+        versionPicker("Version", source.data.versions, source.data.version, choose),
+        context.canChange &&
+          h(
+            "a.button.primary",
+            { href: `${context.link("schemas", id)}?edit${version ? `&version=${source.data.version}` : ""}` },
+            "New version",
+          ),
+        actionButton(context, "Delete…", deletion(id, source.data), {
+          kind: "danger",
+          afterwards: context.link("schemas"),
+        }),
+      ],
     }),
     when(source, body),
   ];
