@@ -29,7 +29,7 @@ pub(crate) struct Problem {
 impl Problem {
     pub(crate) fn of(finding: &Finding) -> Problem {
         let (cause, effects) = match &finding.evidence {
-            // The finding quotes the connector's exception, which can contain records.
+            // The number of failed tasks says more in a message than the class of their exception.
             Evidence::Connector { tasks, failed_tasks } if finding.id.kind == Kind::ConnectorFailed => {
                 let failed = format!("{} of {} failed", failed_tasks.len(), plural(*tasks, "task"));
                 let effects = (!failed_tasks.is_empty()).then_some(failed);
@@ -117,7 +117,7 @@ mod tests {
         let tasks = vec![Task::default(), Task { id: 1, state: State::Failed, ..Task::default() }];
         let cause = Some("NumberFormatException: 4111-1111".to_owned());
         let connector = Connector { name: "sink".into(), state: State::Running, tasks, cause, ..Connector::default() };
-        let problem = Problem::of(&logbus_findings::connectors::finding(&connector).unwrap());
+        let problem = Problem::of(&logbus_findings::connectors::finding(connector.in_cluster(None)).unwrap());
         assert_eq!(problem.cause, "connector sink has failed");
         assert_eq!(problem.effects, ["1 of 2 tasks failed"]);
     }
