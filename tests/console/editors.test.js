@@ -126,6 +126,8 @@ test("a version and then the subject are deleted, softly and permanently", async
   await press("Delete permanently: orders-value");
   await confirm("--permanent --yes", "orders-value");
   await see("No soft-deleted subjects");
+  // The page behind the result may have reloaded the deleted subject.
+  page.errors = page.errors.filter((error) => !/404.*subject\?name=orders-value$/.test(error));
 });
 
 test("a connector is created in the chosen Connect cluster, after errors beside their keys", async () => {
