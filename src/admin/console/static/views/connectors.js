@@ -83,12 +83,12 @@ export function connectorsView(context) {
           cell: ({ connector }) => name(connector.name, connectorLink(context, connector)),
           sort: (row) => row.connector.name,
         },
-        ...(clusters.length ? [{ title: "Connect cluster", cell: cluster, sort: cluster }] : []),
         {
           title: "State",
           cell: (row) => overallState(row, isCurrent(source.data, row)),
           sort: (row) => -SEVERITY[row.problem?.level ?? "ok"],
         },
+        ...(clusters.length ? [{ title: "Connect cluster", cell: cluster, sort: cluster }] : []),
         { title: "Type", cell: (row) => capitalized(row.connector.type), sort: (row) => row.connector.type },
         { title: "Class", cell: (row) => name(row.connector.class.replace(/.*\./, "")), isOptional: true },
         { title: "Tasks running", cell: running, kind: "number" },
