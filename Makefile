@@ -68,6 +68,7 @@ test-console: ## Drive every view and action of the web console in Chromium, aft
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/console.test.js
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/alerts.test.js
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/manage.test.js
+	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/grants.test.js
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) tests/console/editors.test.js
 
 test-schemas: setup release ## Test the Schema Registry with real clients, under failover, and against Apache Avro

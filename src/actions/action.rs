@@ -3,13 +3,12 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use crate::partitions::ThrottleWatcher;
-use crate::{ActionError, Report, Resources, Result};
+use crate::{Report, Resources, Result};
 use logbus_client::Cluster;
 use logbus_connect::ConnectClient;
-use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_grants::{Privilege, Resource, Role};
+use logbus_model::SuggestedCommand;
 use logbus_registry::RegistryClient;
 
 /// A change to a cluster. The type that implements it holds the user's input. Only the runner calls the async methods.
@@ -25,6 +24,16 @@ pub trait Action: Send + Sync + 'static {
     /// Returns the role that the action requires.
     fn role(&self) -> Role {
         Role::Admin
+    }
+
+    /// Returns the privilege that the action requires on each of its targets.
+    fn privilege(&self) -> Privilege {
+        Privilege::Change(self.role())
+    }
+
+    /// Returns the resources that a caller's grants must cover. The runner asks before and after it has a plan.
+    fn targets<'a>(&'a self, _plan: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Cluster]
     }
 
     /// Returns the equivalent commands. There is no plan if the cluster's state blocks the action.
@@ -69,47 +78,12 @@ pub trait Action: Send + Sync + 'static {
     ) -> impl Future<Output = Result<bool>> + Send;
 }
 
-/// What a caller may change. Each role includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// May change nothing.
-    Viewer,
-    /// May run the cluster from day to day.
-    Operator,
-    /// May also delete data and change security settings.
-    Admin,
-}
-
-impl Role {
-    /// Fails unless this role includes the required one.
-    #[doc(hidden)]
-    pub fn check(self, required: Role) -> Result<()> {
-        let message = format!("you cannot run this action: it requires the {required} role, and your role is {self}");
-        if self < required {
-            Err(ActionError::failed(message).with_code(ErrorCode::ClusterAuthorizationFailed))
-        } else {
-            Ok(())
-        }
-    }
-}
-
-impl std::fmt::Display for Role {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Role::Viewer => "viewer",
-            Role::Operator => "operator",
-            Role::Admin => "admin",
-        })
-    }
-}
-
 /// A caller's access to a cluster.
 #[derive(Clone)]
 pub struct Context {
     /// The caller's own client, so that their ACLs and their profile apply.
     pub cluster: Cluster,
-    /// The caller's role.
+    /// The caller's role, which applies unless the client has grants.
     pub role: Role,
     /// Options that select the cluster in a command, such as ` -C prod`.
     pub command_options: String,

@@ -9,6 +9,7 @@ use crate::command::set_and_unset;
 use crate::error::or_hint;
 use crate::{Action, Context, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::Cluster;
+use logbus_grants as grants;
 use logbus_model::SuggestedCommand;
 use logbus_ops::configs::impact::{Impact, preview};
 use logbus_ops::configs::{self, Change, Resource, ResourceType, Source};
@@ -45,6 +46,14 @@ impl Action for AlterConfigs {
 
     fn role(&self) -> Role {
         if self.resource.kind == ResourceType::Topic { Role::Operator } else { Role::Admin }
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<grants::Resource<'a>> {
+        vec![match self.resource.kind {
+            ResourceType::Topic => grants::Resource::Topic(&self.resource.name),
+            ResourceType::Group => grants::Resource::Group(&self.resource.name),
+            _ => grants::Resource::Cluster,
+        }]
     }
 
     fn commands(&self, plan: Option<&Plan>) -> Vec<SuggestedCommand> {

@@ -15,6 +15,7 @@ use crate::{
 use logbus_connect::{
     ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id, health,
 };
+use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_text::{display, table::Table};
 
@@ -72,6 +73,10 @@ impl Action for ChangeConnector {
 
     fn role(&self) -> Role {
         if self.deletes() { Role::Admin } else { Role::Operator }
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Connector(self.connect_cluster.as_deref(), &self.name)]
     }
 
     fn commands(&self, _: Option<&Connector>) -> Vec<SuggestedCommand> {

@@ -23,10 +23,11 @@ pub mod schemas;
 pub mod topics;
 pub mod transactions;
 
-pub use action::{Action, Context, Role};
+pub use action::{Action, Context};
 pub use command::with_connection_options;
 pub use dialog::{AnyAction, Confirm, Dialog};
 pub use error::{ActionError, Failure, Result};
+pub use logbus_grants::Role;
 pub use report::{Item, Report, Risk, Undo, list};
 pub use resources::{Resources, authorized_operations};
 pub use runner::{Preview, preview, preview_or_run, run};

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, Role, topics};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
+use logbus_grants::{Privilege, Resource};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_records::{Encoder, Part};
 use logbus_registry::Registered;
@@ -44,6 +45,14 @@ impl Action for ProduceRecord {
 
     fn role(&self) -> Role {
         Role::Operator
+    }
+
+    fn privilege(&self) -> Privilege {
+        Privilege::Produce
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Topic(&self.topic)]
     }
 
     fn commands(&self, plan: Option<&Plan>) -> Vec<SuggestedCommand> {

@@ -5,8 +5,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::resources::TopicIds;
-use crate::{Action, ActionError, Context, Report, Result, Role};
-use logbus_client::{BoxFuture, ErrorKind};
+use crate::{Action, ActionError, Context, Report, Result, Risk, Role};
+use logbus_client::{BoxFuture, ErrorKind, check_grant};
+use logbus_grants::{Grant, Grants, Privilege, Resource};
 
 /// Time that a broker may take to report a change that the cluster has accepted.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,26 +23,32 @@ pub struct Preview<A: Action> {
     pub(crate) action: A,
     pub(crate) plan: A::Plan,
     topic_ids: TopicIds,
+    privilege: Privilege,
 }
 
 /// Previews an action without changing anything. A caller who may not run it still gets the preview, with the reason.
 pub async fn preview<A: Action>(context: &Context, action: A) -> Result<Preview<A>> {
+    check_grants(context, Privilege::See, &action.targets(None))?;
     let plan = action.plan(context, true).await?;
+    check_grants(context, Privilege::See, &action.targets(Some(&plan)))?;
     let resources = action.resources(&plan);
     let topic_ids = TopicIds::read(&context.cluster, &resources.topics).await?;
     let (mut report, output) = action.preview(context, &plan).await?;
-    report.denied = match authorize(context, action.role()) {
+    // Only a preview counts the records that a config change deletes, and so only it can require more for them.
+    let privilege =
+        if report.risk == Risk::DeletesRecords { Privilege::Change(Role::Admin) } else { action.privilege() };
+    report.denied = match authorize(context, privilege, &action.targets(Some(&plan))) {
         Ok(()) => resources.authorize(&context.cluster).await.err(),
         denied => denied.err(),
     };
-    Ok(Preview { report, output, action, plan, topic_ids })
+    Ok(Preview { report, output, action, plan, topic_ids, privilege })
 }
 
 impl<A: Action> Preview<A> {
     /// Makes exactly the change that was previewed. Fails without a change if the preview no longer holds.
     pub async fn run(self, context: &Context) -> Result<(Report, A::Output)> {
         (context.audit)(self.action.title());
-        authorize(context, self.action.role())?;
+        authorize(context, self.privilege, &self.action.targets(Some(&self.plan)))?;
         let difference = match self.topic_ids.difference(&context.cluster).await? {
             None => self.action.difference(&self.plan, &self.action.plan(context, true).await?),
             recreated => recreated,
@@ -57,8 +64,10 @@ impl<A: Action> Preview<A> {
 /// Runs an action that needs no confirmation.
 pub async fn run<A: Action>(context: &Context, action: A) -> Result<(Report, A::Output)> {
     (context.audit)(action.title());
-    authorize(context, action.role())?;
-    execute(context, &action, &action.plan(context, false).await?).await
+    authorize(context, action.privilege(), &action.targets(None))?;
+    let plan = action.plan(context, false).await?;
+    check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
+    execute(context, &action, &plan).await
 }
 
 /// Calls [`preview`] in a dry run, and [`run`] otherwise.
@@ -73,8 +82,14 @@ pub fn preview_or_run<A: Action>(
     }
 }
 
-fn authorize(context: &Context, required: Role) -> Result<()> {
-    context.role.check(required)?;
+pub(crate) fn check_grants(context: &Context, privilege: Privilege, targets: &[Resource<'_>]) -> Result<()> {
+    let of_role = Grants::from_iter([Grant::of(context.role)]);
+    let grants = context.cluster.config().guard.grants().unwrap_or(&of_role);
+    Ok(targets.iter().try_for_each(|target| check_grant(grants, (privilege, *target), "you cannot run this action"))?)
+}
+
+fn authorize(context: &Context, privilege: Privilege, targets: &[Resource<'_>]) -> Result<()> {
+    check_grants(context, privilege, targets)?;
     Ok(context.cluster.config().guard.check_change("this action")?)
 }
 

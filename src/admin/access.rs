@@ -14,12 +14,14 @@ mod oidc;
 mod password_file;
 mod permissions;
 mod policy;
+mod revocation;
 mod sessions;
 pub(crate) mod sign_in;
 
 use std::sync::Arc;
 
-use axum::extract::{ConnectInfo, MatchedPath, Request, State};
+use axum::RequestPartsExt as _;
+use axum::extract::{ConnectInfo, MatchedPath, RawPathParams, Request, State};
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -28,26 +30,33 @@ use axum::response::{IntoResponse as _, Response};
 
 pub use audit::{AuditEvent, AuditFile, AuditSink, ClientChange, EventKind, Outcome};
 pub use credentials::Credentials;
-pub use grants::{Grant, Grants};
-pub use identity::{ANONYMOUS, Identity, KafkaUser, Role};
+pub use grants::{ClusterGrant, GrantTable};
+pub use identity::{ANONYMOUS, Identity, KafkaUser};
 pub use kafka_login::KafkaLogin;
+pub use logbus_grants::Role;
 pub use oidc::{Oidc, OidcConfig};
 pub use password_file::PasswordFile;
 #[cfg(test)]
 pub(crate) use permissions::is_query;
-pub(crate) use permissions::is_query_request;
+pub use permissions::protected_routes;
+pub(crate) use permissions::{Permission, is_query_request};
 pub use policy::AccessPolicy;
+pub(crate) use revocation::Revocation;
 pub(crate) use sessions::Sessions;
 
 use self::audit::Audit;
-use self::permissions::Permission;
 use self::sessions::Proof;
-use crate::{ApiResult, ConnectionInfo, Daemon, Problem, schemas};
+use crate::{ApiResult, ConnectionInfo, Daemon, Problem, clusters, schemas};
 use logbus_client::BoxFuture;
+use logbus_grants::Privilege;
 use logbus_registry_server::Access;
 
 /// The header that the console sends with every request. Another site cannot make a browser send it.
 const REQUESTED_WITH: &str = "x-requested-with";
+
+/// A cause for state that this process does not have.
+pub(crate) const OTHER_PROCESS: &str =
+    "the daemon may have restarted, or another replica has it: replicas need sticky sessions";
 
 /// Identifies callers.
 pub trait Authenticator: Send + Sync {
@@ -62,6 +71,11 @@ pub trait Authenticator: Send + Sync {
 
     /// Returns the OpenID Connect client, if [`SignInMethod::Oidc`] is among the methods.
     fn oidc(&self) -> Option<&Oidc> {
+        None
+    }
+
+    /// Returns the grants of all callers, if they are known in advance.
+    fn grant_table(&self) -> Option<&GrantTable> {
         None
     }
 }
@@ -108,7 +122,7 @@ pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: 
         !parts.method.is_safe() && registry_access != Some(Access::Read) && !is_query_request(&parts.extensions);
     let route = parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str);
     let permission = registry_access.map_or_else(|| permissions::required(&parts.method, route), Permission::from);
-    let is_audited = is_change || permission == Permission::ReadRecords;
+    let is_audited = is_change || permission.privilege == Privilege::ReadRecords;
     let Identified { identity, has_session } = match identify(&daemon, &parts).await {
         Ok(identified) => identified,
         Err(problem) => {
@@ -119,12 +133,21 @@ pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: 
         }
     };
     let csrf = if has_session && !parts.method.is_safe() { check_requested_with(&parts.headers) } else { Ok(()) };
-    if let Err(problem) = csrf.and_then(|()| permission.check(&identity)) {
+    let cluster = match registry_access {
+        Some(_) => schemas::routes::serving_cluster(&daemon).cloned(),
+        None => clusters::select_visible(&daemon, &identity, &mut parts.extensions),
+    };
+    let grants = cluster.map_or_else(|| identity.all_grants(), |cluster| identity.grants_in(&cluster.config.name));
+    let path = parts.extract::<RawPathParams>().await.ok();
+    if let Err(problem) = csrf.and_then(|()| permission.check(&grants, identity.user.as_deref(), path.as_ref())) {
         Audit::of_request(&daemon, &parts, Some(&identity)).deny(&problem);
         return problem.into_response();
     }
     let audit = is_audited.then(|| Audit::of_request(&daemon, &parts, Some(&identity)));
     let is_anonymous = identity.user.as_deref() == Some(ANONYMOUS) && !daemon.requires_credentials();
+    let revocation = Revocation::new(&daemon, &parts, &identity);
+    parts.extensions.insert(revocation.clone());
+    parts.extensions.insert(permission);
     parts.extensions.insert(Arc::new(identity));
     let request = Request::from_parts(parts, body);
     let mut response = match audit {
@@ -136,7 +159,7 @@ pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: 
         // Lists omit what the ACLs hide, so clients need to know whose view they have.
         response.headers_mut().insert("logbus-principal", HeaderValue::from_static(ANONYMOUS));
     }
-    response
+    revocation.limit(response)
 }
 
 /// Identifies a caller by the `Authorization` header, or else by the session cookie.
@@ -144,7 +167,14 @@ async fn identify(daemon: &Daemon, request: &Parts) -> ApiResult<Identified> {
     let from_header = Credentials::from_headers(&request.headers);
     let session = daemon.sessions().find(&request.headers).filter(|_| from_header.is_none());
     let Some(session) = session else {
-        let identity = authenticate(daemon, request, from_header.as_ref()).await?;
+        let identity = authenticate(daemon, request, from_header.as_ref()).await.map_err(|problem| {
+            let is_foreign = from_header.is_none() && daemon.sessions().has_only_foreign_cookie(&request.headers);
+            if is_foreign {
+                problem.with_hint(format!("the session is unknown here; {OTHER_PROCESS}"))
+            } else {
+                problem
+            }
+        })?;
         return Ok(Identified { identity, has_session: false });
     };
     let mut identity = match &session.proof {

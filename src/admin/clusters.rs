@@ -6,20 +6,25 @@ mod connectors;
 mod evidence;
 pub(crate) mod health;
 pub(crate) mod monitor;
+mod renewal;
+mod scoped;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, Uri};
+use axum::http::{Extensions, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::Response;
+use parking_lot::RwLock;
 
 pub(crate) use caller::{Caller, ClusterContext};
 pub(crate) use connectors::CONNECT_TIMEOUT;
+pub use renewal::ReadProperties;
 
 use self::caller::{CachedData, Callers};
+use crate::access::{GrantTable, Identity};
 use crate::actions::undo_files::UndoFiles;
 use crate::history::recorder::Recorder;
 use crate::metrics::ProbeConfig;
@@ -30,6 +35,7 @@ use logbus_actions::partitions::ThrottleWatcher;
 use logbus_alerts::Alerter;
 use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClusters, ConnectError};
+use logbus_grants::Grants;
 use logbus_http_client::parse_url;
 use logbus_model::shell_word;
 use logbus_registry::{RegistryClient, check_may_delete};
@@ -47,6 +53,8 @@ pub struct ClusterConfig {
     pub client: Cluster,
     /// The properties that the client was created from.
     pub properties: Properties,
+    /// Reads them again, so that changed credentials are used. The client's SASL credentials must then be renewable.
+    pub read_properties: Option<ReadProperties>,
     /// Options that select this cluster in a suggested command, such as ` -C prod`.
     pub command_options: String,
     /// Further options for a suggested command that encodes or decodes records, such as ` --schema-registry URL`. Empty
@@ -71,6 +79,7 @@ impl ClusterConfig {
             name: name.into(),
             client,
             properties: Properties::default(),
+            read_properties: None,
             command_options: String::new(),
             registry_options: String::new(),
             polling: Polling::OnDemand,
@@ -131,6 +140,8 @@ pub enum Polling {
 /// A cluster, and the data that the daemon keeps about it.
 pub(crate) struct ManagedCluster {
     pub(crate) config: ClusterConfig,
+    /// The properties of `config`, with the latest credentials.
+    properties: RwLock<Properties>,
     /// The data that was fetched with the daemon's own client.
     pub(crate) own: Arc<CachedData>,
     callers: Callers,
@@ -144,7 +155,7 @@ pub(crate) struct ManagedCluster {
     /// The built-in Schema Registry.
     pub(crate) registry: Option<Registry>,
     /// The client for the registry that the properties name.
-    pub(crate) external_registry: ApiResult<Option<RegistryClient>>,
+    pub(crate) external_registry: RwLock<ApiResult<Option<RegistryClient>>>,
 }
 
 impl ManagedCluster {
@@ -154,9 +165,8 @@ impl ManagedCluster {
         let recorder = Recorder::new(Arc::clone(&own.monitor), config.history_file.clone());
         Arc::new(ManagedCluster {
             registry: config.serves_registry.then(|| Registry::new(config.client.clone(), check_may_delete)),
-            external_registry: RegistryClient::from_properties(None, &config.properties)
-                .map(|client| client.map(|client| client.with_timeout(REGISTRY_TIMEOUT)))
-                .map_err(Problem::from),
+            external_registry: RwLock::new(registry_client(&config.properties)),
+            properties: RwLock::new(config.properties.clone()),
             alerter: config.alerts.clone().map(Alerter::new),
             config,
             own,
@@ -173,6 +183,9 @@ impl ManagedCluster {
     pub(crate) fn start(self: &Arc<Self>) {
         self.own.monitor.start(self.config.polling);
         self.recorder.start();
+        if let Some(read) = self.config.read_properties.clone() {
+            tokio::spawn(renewal::follow(Arc::downgrade(self), read));
+        }
         self.probe.start(&self.config);
         if let Some(alerter) = &self.alerter {
             alerter.start();
@@ -180,6 +193,17 @@ impl ManagedCluster {
         }
         if self.config.polling == Polling::Continuous {
             self.recorder.note("the admin daemon started".to_owned());
+        }
+    }
+
+    /// Starts the snapshot of each entry of the grants, so that its users find the events from before their first visit.
+    pub(crate) fn prepare_views(&self, table: &GrantTable) {
+        for entry in table.entries() {
+            let grants =
+                Identity::new(None, entry.iter().chain(&table.anonymous).cloned()).grants_in(&self.config.name);
+            if !grants.is_empty() {
+                self.own.visible_to(&grants);
+            }
         }
     }
 
@@ -194,13 +218,35 @@ impl ManagedCluster {
         }
     }
 
+    pub(crate) fn properties(&self) -> Properties {
+        self.properties.read().clone()
+    }
+
+    /// Returns the monitor with the part of the daemon's own data that these grants show.
+    pub(crate) fn monitor_for(&self, grants: &Grants) -> Arc<monitor::Monitor> {
+        Arc::clone(&self.own.visible_to(grants).monitor)
+    }
+
     /// Returns the cluster ID, once the cluster has reported it to any caller.
     pub(crate) fn id(&self) -> Option<String> {
         self.own.monitor.cluster_id().or_else(|| self.callers.cluster_id())
     }
 }
 
-/// The cluster that the path of a request names.
+fn registry_client(properties: &Properties) -> ApiResult<Option<RegistryClient>> {
+    Ok(RegistryClient::from_properties(None, properties)?.map(|client| client.with_timeout(REGISTRY_TIMEOUT)))
+}
+
+/// The name or the ID of a cluster in the path of a request.
+#[derive(Clone)]
+struct Segment {
+    text: String,
+    is_rest: bool,
+    /// Whether it is a name in a REST path that could not be replaced, because the cluster's ID is unknown.
+    lacks_id: bool,
+}
+
+/// The cluster that the path of a request names, among those that the caller may know.
 #[derive(Clone)]
 struct Selected(ApiResult<Arc<ManagedCluster>>);
 
@@ -213,49 +259,69 @@ pub(crate) struct SelectedEntry {
     pub(crate) is_linked_by_name: bool,
 }
 
-/// Attaches the cluster that the path names, by its name or its ID. The REST API's handlers know only IDs, so a name
-/// in their paths is replaced. An error is reported only after authentication.
+/// Notes the cluster that the path names, by its name or its ID. The REST API's handlers know only IDs, so a name in
+/// their paths is replaced.
 pub(crate) async fn select(State(daemon): State<Daemon>, mut request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let rest = path.strip_prefix("/v3/clusters/");
-    let Some(segment) = rest.or_else(|| path.strip_prefix("/api/clusters/")).and_then(|rest| rest.split('/').next())
+    let Some(text) = rest.or_else(|| path.strip_prefix("/api/clusters/")).and_then(|rest| rest.split('/').next())
     else {
         return next.run(request).await;
     };
-    let mut selected = find(daemon.clusters(), segment, rest.is_some());
-    let entry = selected.as_ref().ok().map(|cluster| {
-        let (name, id) = (cluster.config.name.clone(), cluster.id());
-        let mut earlier =
-            daemon.clusters().iter().take_while(|other| other.config.name != name).map(|other| other.id());
-        let is_linked_by_name = name == segment && earlier.any(|other| other.is_none() || other == id);
-        SelectedEntry { name, is_linked_by_name }
-    });
-    if let (Some(rest), Ok(cluster)) = (rest, &selected)
-        && cluster.config.name == segment
-    {
-        match cluster.id().and_then(|id| with_path(request.uri(), &format!("{id}{}", &rest[segment.len()..]))) {
+    let mut segment = Segment { text: text.to_owned(), is_rest: rest.is_some(), lacks_id: false };
+    if let Some((rest, cluster)) = rest.zip(daemon.clusters().iter().find(|cluster| cluster.config.name == text)) {
+        match cluster.id().and_then(|id| with_path(request.uri(), &format!("{id}{}", &rest[text.len()..]))) {
             Some(uri) => *request.uri_mut() = uri,
-            None => selected = Err(not_reached(segment)),
+            None => segment.lacks_id = true,
         }
     }
-    if let Some(entry) = entry {
-        request.extensions_mut().insert(entry);
+    // The audit log also names the cluster of a caller who fails to authenticate.
+    let all: Vec<_> = daemon.clusters().iter().collect();
+    if let Ok(cluster) = find(&daemon, &all, &segment) {
+        request.extensions_mut().insert(entry(&all, cluster, &segment));
     }
-    request.extensions_mut().insert(Selected(selected));
+    request.extensions_mut().insert(segment);
     next.run(request).await
 }
 
-fn find(clusters: &[Arc<ManagedCluster>], name_or_id: &str, is_rest: bool) -> ApiResult<Arc<ManagedCluster>> {
-    let by_name = clusters.iter().find(|cluster| cluster.config.name == name_or_id);
-    let by_id = || clusters.iter().find(|cluster| cluster.id().as_deref() == Some(name_or_id));
+/// Attaches and returns the cluster that the path names. To a caller without a grant for it, it does not exist.
+pub(crate) fn select_visible(
+    daemon: &Daemon,
+    identity: &Identity,
+    extensions: &mut Extensions,
+) -> Option<Arc<ManagedCluster>> {
+    let (segment, visible) = (extensions.remove::<Segment>()?, daemon.clusters_of(identity));
+    let found = find(daemon, &visible, &segment).map(Arc::clone);
+    if let Ok(cluster) = &found {
+        extensions.insert(entry(&visible, cluster, &segment));
+    }
+    let reached = |cluster| if segment.lacks_id { Err(not_reached(&segment.text)) } else { Ok(cluster) };
+    extensions.insert(Selected(found.clone().and_then(reached)));
+    found.ok()
+}
+
+fn entry(clusters: &[&Arc<ManagedCluster>], cluster: &ManagedCluster, segment: &Segment) -> SelectedEntry {
+    let (name, id) = (cluster.config.name.clone(), cluster.id());
+    let mut earlier = clusters.iter().take_while(|other| other.config.name != name).map(|other| other.id());
+    let is_linked_by_name = name == segment.text && earlier.any(|other| other.is_none() || other == id);
+    SelectedEntry { name, is_linked_by_name }
+}
+
+fn find<'a>(
+    daemon: &Daemon,
+    clusters: &[&'a Arc<ManagedCluster>],
+    Segment { text, is_rest, .. }: &Segment,
+) -> ApiResult<&'a Arc<ManagedCluster>> {
+    let by_name = clusters.iter().find(|cluster| cluster.config.name == *text);
+    let by_id = || clusters.iter().find(|cluster| cluster.id().as_ref() == Some(text));
     match (by_name.or_else(by_id), clusters) {
-        (Some(cluster), _) => Ok(Arc::clone(cluster)),
+        (Some(cluster), _) => Ok(cluster),
         // The handler compares the ID with the one that the cluster reports.
-        (None, [only]) if is_rest => Ok(Arc::clone(only)),
-        (None, _) => Err(match clusters.iter().find(|cluster| is_rest && cluster.id().is_none()) {
+        (None, [only]) if *is_rest && daemon.clusters().len() == 1 => Ok(only),
+        (None, _) => Err(match clusters.iter().find(|cluster| *is_rest && cluster.id().is_none()) {
             // The ID may be that of a cluster that is down, so "not found" could be wrong.
             Some(unknown) => not_reached(&unknown.config.name),
-            None => Problem::not_found(format!("Cluster {name_or_id} cannot be found.")),
+            None => Problem::not_found(format!("Cluster {text} cannot be found.")),
         }),
     }
 }

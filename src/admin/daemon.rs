@@ -10,7 +10,7 @@ use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 
 use crate::access::audit::{DenialLimiter, RecentReads};
-use crate::access::{AuditSink, Authenticator, Sessions};
+use crate::access::{AuditSink, Authenticator, Identity, Sessions};
 use crate::actions::ActionRunner;
 use crate::clusters::ManagedCluster;
 use crate::http::server::{self, Limits};
@@ -97,6 +97,11 @@ impl Daemon {
         &self.0.clusters
     }
 
+    /// Returns the clusters for which a caller has a grant.
+    pub(crate) fn clusters_of(&self, identity: &Identity) -> Vec<&Arc<ManagedCluster>> {
+        self.clusters().iter().filter(|cluster| identity.knows(&cluster.config.name)).collect()
+    }
+
     pub(crate) fn sessions(&self) -> &Sessions {
         &self.0.sessions
     }
@@ -141,6 +146,10 @@ impl Daemon {
         registry_listener: Option<TcpListener>,
         shutdown: impl Future<Output = ()>,
     ) -> io::Result<()> {
+        if let Some(table) = self.config().authenticator.as_ref().and_then(|authenticator| authenticator.grant_table())
+        {
+            self.clusters().iter().for_each(|cluster| cluster.prepare_views(table));
+        }
         self.clusters().iter().for_each(ManagedCluster::start);
         let (stop_registry, registry_stopped) = tokio::sync::oneshot::channel::<()>();
         let shutdown = async {

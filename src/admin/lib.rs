@@ -20,7 +20,7 @@ mod rest;
 mod router;
 mod schemas;
 
-pub use clusters::{ClusterConfig, Polling};
+pub use clusters::{ClusterConfig, Polling, ReadProperties};
 pub use daemon::{Daemon, DaemonConfig};
 pub use error::{ApiResult, Problem};
 pub use http::allowed_hosts::AllowedHosts;

@@ -15,13 +15,22 @@ use crate::{Daemon, Problem, access, clusters, console, metrics, schemas};
 
 /// Builds the router. A request passes through the layers from last to first.
 pub(crate) fn build(daemon: &Daemon) -> Router {
+    // These layers rewrite the path, so they must run before the route is chosen.
+    Router::new()
+        .fallback_service(guarded(routes(daemon), daemon))
+        .layer(from_fn_with_state(daemon.clone(), clusters::select))
+        .layer(from_fn(action_paths::rewrite))
+        .layer(from_fn_with_state(daemon.clone(), public_url::strip_prefix))
+}
+
+/// Returns the routes without access control.
+pub(crate) fn routes(daemon: &Daemon) -> Router<Daemon> {
     let api = Router::new()
         .nest("/v3", rest::routes::router())
         .nest("/api", console::api::router())
         .layer(from_fn_with_state(Arc::<IdempotencyCache>::default(), idempotency::deduplicate))
         .layer(from_fn(middleware::enforce_timeout));
-    let routes = api
-        .merge(access::sign_in::router())
+    api.merge(access::sign_in::router())
         .merge(console::assets::router())
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(health::readyz))
@@ -31,13 +40,7 @@ pub(crate) fn build(daemon: &Daemon) -> Router {
         .method_not_allowed_fallback(|| async {
             Problem::new(StatusCode::METHOD_NOT_ALLOWED, 405, "HTTP 405 Method Not Allowed")
         })
-        .layer(DefaultBodyLimit::max(BODY_LIMIT));
-    // These layers rewrite the path, so they must run before the route is chosen.
-    Router::new()
-        .fallback_service(guarded(routes, daemon))
-        .layer(from_fn_with_state(daemon.clone(), clusters::select))
-        .layer(from_fn(action_paths::rewrite))
-        .layer(from_fn_with_state(daemon.clone(), public_url::strip_prefix))
+        .layer(DefaultBodyLimit::max(BODY_LIMIT))
 }
 
 /// Builds the router for the listener that serves only the Schema Registry.

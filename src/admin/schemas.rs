@@ -1,12 +1,14 @@
 //! The Schema Registry of a cluster: the built-in one, or a client for another.
 
 pub(crate) mod routes;
+mod scoped;
 
 use std::sync::Arc;
 
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 
+use self::scoped::Scoped;
 use crate::clusters::ClusterContext;
 use crate::{ApiResult, Problem};
 use axum::http::StatusCode;
@@ -58,15 +60,25 @@ impl Exchange for InProcess {
 impl ClusterContext {
     /// Returns a client for the configured registry, or else for the built-in one if the daemon serves it.
     pub(crate) fn registry(&self) -> ApiResult<Option<RegistryClient>> {
-        if let Some(external) = self.managed.external_registry.clone()? {
+        Ok(self.unscoped_registry()?.map(|client| client.map_exchange(|exchange| self.scoped(exchange))))
+    }
+
+    /// Applies the caller's grants to a registry.
+    fn scoped(&self, registry: Arc<dyn Exchange>) -> Arc<dyn Exchange> {
+        if self.grants.is_uniform() { registry } else { Arc::new(Scoped { registry, grants: self.grants.clone() }) }
+    }
+
+    fn in_process(&self, registry: &Registry) -> Arc<dyn Exchange> {
+        let writer = self.unscoped_client().clone();
+        Arc::new(InProcess { registry: registry.clone(), writer, runtime: Handle::current() })
+    }
+
+    fn unscoped_registry(&self) -> ApiResult<Option<RegistryClient>> {
+        if let Some(external) = self.managed.external_registry.read().clone()? {
             return Ok(Some(external));
         }
-        let built_in = |registry: &Registry| {
-            let exchange =
-                InProcess { registry: registry.clone(), writer: self.cluster.clone(), runtime: Handle::current() };
-            // The writer enforces the profile's restrictions.
-            RegistryClient::new(Arc::new(exchange), Guard::default())
-        };
+        // The writer enforces the profile's restrictions.
+        let built_in = |registry| RegistryClient::new(self.in_process(registry), Guard::default());
         Ok(self.managed.registry.as_ref().map(built_in))
     }
 
@@ -75,7 +87,7 @@ impl ClusterContext {
     pub(crate) async fn authorize_schema_change(&self) -> ApiResult<()> {
         self.authorize_describe(ResourceType::Topic, server::TOPIC).await.map_err(routes::explain_denial)?;
         // The built-in registry writes with the caller's client.
-        if self.identity.kafka_user.is_none() || matches!(self.managed.external_registry, Ok(None)) {
+        if self.identity.kafka_user.is_none() || matches!(*self.managed.external_registry.read(), Ok(None)) {
             return Ok(());
         }
         let denial = format!("changing schemas needs an ACL that allows Write on the topic {}", server::TOPIC);
@@ -96,7 +108,8 @@ impl ClusterContext {
             name.filter(|name| !name.is_empty()).map(str::parse::<Format>).transpose().map_err(Problem::bad_request)
         };
         let properties = &self.managed.config.properties;
-        let decoder = Decoder::new(self.registry()?)
+        // Whoever may read a record may use its schema, under whichever subject that is registered.
+        let decoder = Decoder::new(self.unscoped_registry()?)
             .with_mask(Mask::try_from_properties(properties).map_err(Problem::internal)?)
             .with_formats(FormatRules::both_from_properties(properties).map_err(Problem::internal)?)
             .with_chosen_formats([parse(key)?, parse(value)?])

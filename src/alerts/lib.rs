@@ -30,6 +30,6 @@ pub use alerter::{Alerter, Config};
 pub use format::Format;
 pub use mute::Mute;
 pub use outbox::Counts;
-pub use receiver::{Receiver, Secret};
+pub use receiver::Receiver;
 pub use report::{AlertRow, DeliveryRow, Phase, ReceiverRow, Report};
 pub use route::{FindingPattern, Route};

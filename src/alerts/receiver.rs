@@ -10,31 +10,16 @@ use serde_json::Value;
 
 use crate::outbox::Failure;
 use crate::{Format, Route};
-use logbus_client::{Properties, read_text};
+use logbus_client::{Properties, Secret};
 use logbus_http_client::{Reply, StatusCode, Url, Webhook};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ALERTMANAGER_PATH: &str = "/api/v2/alerts";
 
-/// A secret value.
-pub enum Secret {
-    /// A fixed value.
-    Text(String),
-    /// A file, which is read for each request so that it can be rotated.
-    File(PathBuf),
-}
-
-impl Secret {
-    fn read(&self, what: &str) -> Result<String, String> {
-        let text = match self {
-            Secret::Text(text) => text.clone(),
-            // The path is left out, because a URL may have been given in its place.
-            Secret::File(path) => {
-                read_text(path).map_err(|error| format!("cannot read the file with {what}: {error}"))?
-            }
-        };
-        Some(text.trim().to_owned()).filter(|text| !text.is_empty()).ok_or_else(|| format!("{what} is empty"))
-    }
+/// Returns a URL or the value of a header, around which spaces mean nothing.
+fn read(secret: &Secret, what: &str) -> Result<String, String> {
+    let text = secret.read(what)?;
+    Some(text.trim().to_owned()).filter(|text| !text.is_empty()).ok_or_else(|| format!("{what} is empty"))
 }
 
 /// A destination of alerts.
@@ -63,7 +48,7 @@ impl Receiver {
     }
 
     fn open(&self) -> Result<(Webhook, Format), String> {
-        let url = Url::parse(&self.url.read("the URL")?).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = Url::parse(&read(&self.url, "the URL")?).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let mut url = url.ok_or("the URL is invalid: write it as https://HOST/PATH or http://HOST/PATH")?;
         if self.format == Format::Alertmanager {
             let base = url.path().trim_end_matches('/').trim_end_matches(ALERTMANAGER_PATH);
@@ -78,7 +63,7 @@ impl Receiver {
         let format = self.format.for_url(&url);
         let mut webhook = Webhook::new(url, &tls).map_err(|error| error.to_string())?;
         for (name, value) in &self.headers {
-            webhook.add_header(name, &value.read("a header's value")?)?;
+            webhook.add_header(name, &read(value, "a header's value")?)?;
         }
         Ok((webhook, format))
     }

@@ -4,6 +4,8 @@ mod access;
 mod alerts;
 mod clusters;
 mod config;
+mod explain;
+mod grants;
 mod queries;
 mod secret;
 
@@ -31,13 +33,18 @@ const DEFAULT_LISTEN: &str = "127.0.0.1:8082";
 
 /// Serve the web console, REST API and metrics for any cluster
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "\
 Examples:
   logbus admin                        serve http://127.0.0.1:8082 for the current cluster
   logbus admin -C main -C backup      one daemon for two profiles
   logbus admin --config admin.yaml    with OIDC and roles; see docs/admin-access.md
-  logbus admin --listen :8082 --password-file users.htpasswd   read-only for a team")]
+  logbus admin --listen :8082 --password-file users.htpasswd   read-only for a team"
+)]
 pub struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
     /// YAML file with clusters, authentication and roles; options override it
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -84,9 +91,17 @@ pub struct Args {
     queries: QueryArgs,
 }
 
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    Explain(explain::Args),
+}
+
 impl Args {
     /// Runs the daemon until it receives SIGTERM or SIGINT.
     pub fn run(self) -> Result<Exit, CliError> {
+        if let Some(Command::Explain(args)) = self.command {
+            return args.run();
+        }
         log::start(self.log_format);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
@@ -189,7 +204,7 @@ fn tls_provider(section: TlsSection) -> Result<Arc<dyn TlsProvider>, CliError> {
         (None, None, Some(keystore)) => KeySource::Keystore(keystore),
         _ => return Err(CliError::usage("`tls` needs either `certificate` and `key`, or `keystore`")),
     };
-    let password = section.password.map(|secret| secret.read("tls.password")).transpose()?;
+    let password = section.password.map(|secret| secret.follow("tls.password")).transpose()?;
     Ok(Arc::new(TlsFiles::open(source, password).map_err(CliError::failed)?))
 }
 

@@ -147,6 +147,9 @@ impl Connection {
         let step_timeout =
             config.patience.map_or(config.connect_timeout, |timeout| timeout.min(config.connect_timeout));
         let own = config.in_process.as_ref().filter(|own| own.address == address);
+        if let Some(sasl) = config.security.sasl.as_ref().filter(|_| own.is_none()) {
+            sasl.check_not_rejected(address)?;
+        }
         let connector = config.in_process.as_ref().and_then(|own| own.reach.as_ref());
         let stream = match (own, connector) {
             (Some(own), _) => Stream::InProcess((own.connect)()),
@@ -354,6 +357,7 @@ impl Connection {
     pub(super) fn response_to<R: Request>(&self, request: &R, frame: Bytes, version: i16) -> Result<R::Response> {
         let mut response = self.decode::<R>(frame, version)?;
         super::old_formats::convert(request, &mut response);
+        self.shared.guard.redact(request, &mut response);
         Ok(response)
     }
 

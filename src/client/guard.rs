@@ -1,11 +1,17 @@
-//! Profile restrictions. Every client request is checked here, so individual commands do not have to.
+//! The restrictions of a profile, and the grants of a daemon's caller. Every client request is checked here, so
+//! individual commands and routes do not have to.
 
 mod data_loss;
+mod redaction;
+mod requirements;
 
 use std::any::Any;
+use std::sync::Arc;
 
 use self::data_loss::possible_losses;
 use super::{ClientError, Properties, Result};
+use logbus_grants::{Grants, Privilege, Resource, glob_matches};
+use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages as m;
 use logbus_wire::schema::Request;
@@ -49,6 +55,7 @@ pub struct Guard {
     profile: String,
     read_only: bool,
     protected: Vec<String>,
+    grants: Option<Arc<Grants>>,
 }
 
 impl Guard {
@@ -68,7 +75,34 @@ impl Guard {
             profile: properties.get(Guard::PROFILE).unwrap_or_default().to_owned(),
             read_only: properties.flag(Guard::READ_ONLY)?.unwrap_or(false),
             protected: protected_globs(properties.get(Guard::PROTECT).unwrap_or_default()),
+            grants: None,
         })
+    }
+
+    /// Adds a caller's grants. The client then denies and hides what they do not allow, as a broker does for ACLs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_grants(self, grants: Grants) -> Guard {
+        Guard { grants: Some(Arc::new(grants)), ..self }
+    }
+
+    /// Returns the caller's grants, if they restrict this client.
+    #[doc(hidden)]
+    pub fn grants(&self) -> Option<&Grants> {
+        self.grants.as_deref()
+    }
+
+    /// Removes from a response what the caller's grants hide.
+    pub(crate) fn redact(&self, request: &dyn Any, response: &mut dyn Any) {
+        if let Some(grants) = self.grants().filter(|grants| grants.is_partial()) {
+            redaction::apply(grants, request, response);
+        }
+    }
+
+    fn check_grants(&self, key: ApiKey, request: &dyn Any) -> Result<()> {
+        let Some(grants) = self.grants() else { return Ok(()) };
+        let subject = format!("the admin daemon denied {key}");
+        requirements::of(key, request).into_iter().try_for_each(|need| check_grant(grants, need, &subject))
     }
 
     /// Returns whether requests with this API key are read-only.
@@ -79,6 +113,7 @@ impl Guard {
     /// Returns an error if the profile forbids the request.
     pub fn check<R: Request>(&self, request: &R) -> Result<()> {
         let request: &dyn Any = request;
+        self.check_grants(R::KEY, request)?;
         if self.read_only && !READ_ONLY_APIS.contains(&R::KEY) && !is_validate_only(request) {
             return Err(self.read_only_error(R::KEY));
         }
@@ -145,6 +180,22 @@ impl Guard {
     }
 }
 
+/// Checks a privilege, and reports a denial as a broker would. `subject` says what cannot be done.
+#[doc(hidden)]
+pub fn check_grant(grants: &Grants, (privilege, resource): (Privilege, Resource<'_>), subject: &str) -> Result<()> {
+    grants
+        .check(privilege, resource)
+        .map_err(|reason| ClientError::refused(subject, denial_code(resource), Some(reason)))
+}
+
+const fn denial_code(resource: Resource<'_>) -> ErrorCode {
+    match resource {
+        Resource::Topic(_) => ErrorCode::TopicAuthorizationFailed,
+        Resource::Group(_) => ErrorCode::GroupAuthorizationFailed,
+        Resource::Cluster | Resource::Subject(_) | Resource::Connector(..) => ErrorCode::ClusterAuthorizationFailed,
+    }
+}
+
 /// Splits the value of `logbus.protect` into globs.
 ///
 /// A properties file keeps quotes, brackets and trailing comments as part of the value, and a glob that silently matches
@@ -180,30 +231,6 @@ fn is_validate_only(request: &dyn Any) -> bool {
     )
 }
 
-/// Returns whether a glob matches the whole name. `*` matches any characters, and `?` matches one.
-pub fn glob_matches(glob: &str, name: &str) -> bool {
-    let (glob, name): (Vec<char>, Vec<char>) = (glob.chars().collect(), name.chars().collect());
-    let (mut g, mut n, mut star) = (0, 0, None);
-    while n < name.len() {
-        match glob.get(g) {
-            Some('*') => {
-                star = Some((g, n));
-                g += 1;
-            }
-            Some(c) if *c == '?' || *c == name[n] => (g, n) = (g + 1, n + 1),
-            _ => match star {
-                // Backtrack: the last star consumes one more character.
-                Some((at, taken)) => {
-                    star = Some((at, taken + 1));
-                    (g, n) = (at + 1, taken + 1);
-                }
-                None => return false,
-            },
-        }
-    }
-    glob[g..].iter().all(|c| *c == '*')
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -212,18 +239,6 @@ mod tests {
         let mut properties = Properties::default();
         pairs.iter().for_each(|(key, value)| properties.set(key, value));
         Guard::from_properties(&properties).unwrap()
-    }
-
-    #[test]
-    fn globs_match_whole_names() {
-        for (glob, name) in
-            [("prod-*", "prod-a"), ("*", ""), ("a*b*c", "a-b-b-c"), ("?x", "ax"), ("a", "a"), ("*-*", "-")]
-        {
-            assert!(glob_matches(glob, name), "{glob} {name}");
-        }
-        for (glob, name) in [("prod-*", "my-prod-a"), ("a*b", "a-b-c"), ("?", ""), ("", "a")] {
-            assert!(!glob_matches(glob, name), "{glob} {name}");
-        }
     }
 
     #[test]

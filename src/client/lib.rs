@@ -33,6 +33,7 @@ mod properties;
 mod records;
 mod routing;
 pub mod scripted;
+mod secret;
 pub mod security;
 mod share;
 pub mod text_file;
@@ -48,7 +49,8 @@ pub use config::{
 pub use connection::{BrokerVersions, Connection, api_versions_request};
 pub use consumer::{Consumer, ConsumerConfig, GroupProtocol, PartitionRecords, Rebalance, StartAt};
 pub use error::{ClientError, Result};
-pub use guard::{Guard, glob_matches};
+pub use guard::Guard;
+pub use logbus_grants::glob_matches;
 #[doc(hidden)]
 pub use metadata::is_internal_topic;
 pub use metadata::{Broker, Metadata, Partition, Topic, Topics};
@@ -71,6 +73,8 @@ pub use {
     capabilities::Capability,
     denials::Permission,
     error_kind::{ErrorKind, error_text},
+    guard::check_grant,
+    secret::Secret,
     visibility::Visibility,
 };
 

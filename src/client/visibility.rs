@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use crate::denials::is_recent;
 use crate::{BoxFuture, ClientError, Cluster, ErrorKind, Permission, Result, Target, Topics};
+use logbus_grants::Grants;
 use logbus_model::acl::{self, Operation, PatternType, ResourceType};
 use logbus_model::{ErrorCode, TopicName};
 use logbus_wire::messages::describe_acls::DescribeAclsRequest;
@@ -73,6 +74,9 @@ impl Cluster {
     #[doc(hidden)]
     pub fn visibility(&self) -> BoxFuture<'_, Result<Visibility>> {
         Box::pin(async move {
+            if self.config().guard.grants().is_some_and(Grants::is_partial) {
+                return Ok(Visibility { cluster: false, all_topics: false, all_groups: false });
+            }
             let Some(denials) = self.denials() else { return self.probe_visibility().await };
             let mut known = denials.visibility.lock().await;
             if let Some((_, visibility)) = known.filter(|(at, _)| is_recent(*at)) {

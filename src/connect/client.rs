@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use logbus_client::{Guard, Properties};
+use logbus_grants::{Grants, Resource};
 use logbus_http_client::{Method, Request, Servers};
 use logbus_model::SortRows as _;
 use parking_lot::Mutex;
@@ -102,6 +103,8 @@ pub struct ConnectClient {
     shared: Arc<Shared>,
     timeout: Duration,
     cluster: Option<Arc<str>>,
+    /// The grants of a daemon's caller, which hide connectors from lists.
+    grants: Option<Arc<Grants>>,
 }
 
 struct Shared {
@@ -134,11 +137,20 @@ impl ConnectClient {
         }
         let guard = Guard::from_properties(&properties)?;
         let shared = Shared { workers: Servers::new(workers), guard, password_keys: Mutex::default() };
-        Ok(Some(ConnectClient { shared: Arc::new(shared), timeout: DEFAULT_TIMEOUT, cluster: None }))
+        Ok(Some(ConnectClient { shared: Arc::new(shared), timeout: DEFAULT_TIMEOUT, cluster: None, grants: None }))
     }
 
     pub(crate) fn named(self, cluster: &str) -> ConnectClient {
         ConnectClient { cluster: Some(cluster.into()), ..self }
+    }
+
+    pub(crate) fn visible_to(self, grants: &Grants) -> ConnectClient {
+        ConnectClient { grants: Some(Arc::new(grants.clone())), ..self }
+    }
+
+    /// Makes all clones use the credentials of another client for the same workers.
+    pub(crate) fn renew(&self, other: &ConnectClient) {
+        self.shared.workers.renew(&other.shared.workers);
     }
 
     /// Returns the name of the Connect cluster, if it is one of several.
@@ -191,6 +203,9 @@ impl ConnectClient {
         let mut statuses: BTreeMap<String, WithStatus> = self.get("/connectors?expand=status".into()).await?.json()?;
         let mut connectors = Vec::new();
         for (name, WithInfo { info }) in all {
+            if self.grants.as_ref().is_some_and(|grants| !grants.show(Resource::Connector(self.cluster(), &name))) {
+                continue;
+            }
             let status = statuses.remove(&name).and_then(|entry| entry.status);
             connectors.push(self.masked(name, &info, status.unwrap_or_default(), traces).await?);
         }

@@ -91,6 +91,22 @@ impl ConnectClusters {
         }
     }
 
+    /// Returns clients whose lists have only the connectors that the grants show.
+    #[must_use]
+    pub fn visible_to(self, grants: &logbus_grants::Grants) -> ConnectClusters {
+        ConnectClusters(self.0.into_iter().map(|client| client.visible_to(grants)).collect())
+    }
+
+    /// Makes all clones use the credentials in the properties, for the workers that they already have.
+    ///
+    /// # Errors
+    /// See [`ConnectClusters::from_properties`].
+    pub fn renew(&self, properties: &Properties) -> Result<()> {
+        let renewed = ConnectClusters::from_properties(properties)?;
+        self.0.iter().zip(renewed.iter().flat_map(ConnectClusters::clients)).for_each(|(old, new)| old.renew(new));
+        Ok(())
+    }
+
     /// Sets the timeout of every client.
     #[must_use]
     pub fn with_timeout(self, timeout: std::time::Duration) -> ConnectClusters {

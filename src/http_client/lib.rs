@@ -6,11 +6,13 @@ mod webhook;
 
 use std::error::Error;
 use std::fmt::Write as _;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use logbus_client::security::TlsFailure;
 use logbus_model::format;
+use parking_lot::RwLock;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use tokio::time::Instant;
 
@@ -96,28 +98,40 @@ pub enum ServerError {
 
 /// The servers of one service.
 pub struct Servers {
-    servers: Vec<Server>,
+    servers: RwLock<Arc<[Server]>>,
     /// The index of the server to try first.
     preferred: AtomicUsize,
 }
 
 impl Servers {
     /// Creates the set. The first server is tried first.
-    pub const fn new(servers: Vec<Server>) -> Servers {
-        Servers { servers, preferred: AtomicUsize::new(0) }
+    pub fn new(servers: Vec<Server>) -> Servers {
+        Servers { servers: RwLock::new(servers.into()), preferred: AtomicUsize::new(0) }
+    }
+
+    fn current(&self) -> Arc<[Server]> {
+        Arc::clone(&self.servers.read())
+    }
+
+    /// Takes the credentials and the TLS config of another set, if it has the same URLs.
+    pub fn renew(&self, other: &Servers) {
+        if self.urls() == other.urls() {
+            *self.servers.write() = other.current();
+        }
     }
 
     /// Returns the URLs, separated by commas. They contain no credentials.
     pub fn urls(&self) -> String {
-        self.servers.iter().map(|server| server.url.as_str()).collect::<Vec<_>>().join(",")
+        self.current().iter().map(|server| server.url.as_str()).collect::<Vec<_>>().join(",")
     }
 
     /// Sends a request to the servers in turn, until one responds.
     pub async fn send(&self, request: &Request, deadline: Instant) -> Result<Response, Failure> {
-        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.servers.len());
+        let servers = self.current();
+        let (first, count) = (self.preferred.load(Ordering::Relaxed), servers.len());
         let mut tried = Vec::new();
         for index in (first..count).chain(0..first) {
-            let server = &self.servers[index];
+            let server = &servers[index];
             // A hung server must leave time for the others.
             let shares = if request.is_repeatable { count - tried.len() } else { 1 };
             let timeout = deadline.saturating_duration_since(Instant::now()) / u32::try_from(shares).unwrap_or(1);

@@ -105,6 +105,13 @@ impl RegistryClient {
         RegistryClient { exchange, guard, timeout: DEFAULT_TIMEOUT }
     }
 
+    /// Wraps the way in which requests reach the registry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn map_exchange(self, wrap: impl FnOnce(Arc<dyn Exchange>) -> Arc<dyn Exchange>) -> RegistryClient {
+        RegistryClient { exchange: wrap(self.exchange), ..self }
+    }
+
     /// Sets the timeout of each request.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> RegistryClient {

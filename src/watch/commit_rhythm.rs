@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use super::samples::GroupSample;
+use logbus_grants::{Grants, Resource};
 use logbus_model::SortRows as _;
 use logbus_ops::lag::Activity;
 
@@ -44,6 +45,14 @@ struct Position {
 }
 
 impl CommitRhythms {
+    pub(super) fn visible_to(&self, grants: &Grants) -> CommitRhythms {
+        let visible = self.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
+        // A position is a sum over topics that may be hidden.
+        let restart =
+            |(id, rhythm): (&String, &CommitRhythm)| (id.clone(), CommitRhythm { position: None, ..rhythm.clone() });
+        CommitRhythms(visible.map(restart).collect())
+    }
+
     /// Adds the result of a poll.
     pub(super) fn push(&mut self, groups: &[GroupSample], at: i64) {
         for group in groups {

@@ -157,11 +157,10 @@ impl ConnectState {
         named.chain(self.clusters.is_empty().then_some((None, self)))
     }
 
-    /// Removes connectors from every Connect cluster.
-    #[doc(hidden)]
-    pub fn retain(&mut self, is_kept: &dyn Fn(&Connector) -> bool) {
-        self.connectors.retain(is_kept);
-        self.clusters.values_mut().for_each(|state| state.retain(is_kept));
+    /// Keeps the connectors that `is_kept` selects by Connect cluster and name. `cluster` is the name of this state.
+    pub(crate) fn retain(&mut self, cluster: Option<&str>, is_kept: &dyn Fn(Option<&str>, &str) -> bool) {
+        self.connectors.retain(|connector| is_kept(cluster, &connector.name));
+        self.clusters.iter_mut().for_each(|(name, state)| state.retain(Some(name), is_kept));
     }
 
     /// Applies a result and returns the events, each with whether it is for the worse.
@@ -328,7 +327,7 @@ mod tests {
         assert_eq!((finding.id.to_string(), finding.effects.len()), ("connector-failed:etl/sink".to_owned(), 0));
         assert_eq!(Vec::from_iter(snapshot.current_connectors().map(|each| each.id())), ["etl/sink"]);
         let mut state = snapshot.connectors().unwrap().clone();
-        state.retain(&|connector| connector.name != "sink");
+        state.retain(None, &|_, name| name != "sink");
         assert!(state.by_cluster().all(|(_, state)| state.connectors.is_empty()));
     }
 

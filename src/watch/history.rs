@@ -13,7 +13,9 @@ use super::events::EventTracker;
 use super::forecasts::{BacklogHistory, Forecasts};
 use super::inventory::Inventory;
 use super::load::LoadState;
+use super::redaction;
 use super::samples::{GroupSample, PartitionSample, TopicSample};
+use logbus_grants::{Grants, Resource};
 use logbus_model::Uuid;
 use logbus_ops::reassign::progress::Progress;
 
@@ -181,6 +183,22 @@ pub(super) struct ObservedProgress {
 }
 
 impl History {
+    /// Returns the history of what is visible. Everything that holds text starts empty.
+    pub(super) fn visible_to(&self, grants: &Grants) -> History {
+        let of_topics = |all: &HashMap<String, Growth>| redaction::of_topics(all, grants);
+        // The totals of a group cannot be split by topic.
+        let is_whole = |(id, series): &(&String, &GroupSeries)| {
+            grants.show(Resource::Group(id)) && series.partitions.0.iter().all(|(t, _)| grants.show(Resource::Topic(t)))
+        };
+        History {
+            records: of_topics(&self.records),
+            bytes: of_topics(&self.bytes),
+            groups: self.groups.iter().filter(is_whole).map(|(id, series)| (id.clone(), series.clone())).collect(),
+            commit_rhythms: self.commit_rhythms.visible_to(grants),
+            ..History::default()
+        }
+    }
+
     /// Records the growth of topics from their end offsets.
     pub fn push_ends(&mut self, topics: &[TopicSample], at: i64) {
         // Offsets are comparable across leader changes.

@@ -28,6 +28,8 @@ pub mod partition;
 pub mod parts;
 pub mod poller;
 pub mod recording;
+#[doc(hidden)]
+pub mod redaction;
 pub mod rows;
 pub mod samples;
 pub mod search;

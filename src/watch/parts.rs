@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::caveat::Caveat;
+use super::redaction;
 use super::samples::{BrokerStatus, GroupSample, Since, TopicSample, Waiting};
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
@@ -244,6 +245,17 @@ struct PartStatus {
 }
 
 impl PollStatus {
+    /// Returns the status for a caller from whom a part of the cluster is hidden.
+    pub(crate) fn redacted(&self) -> PollStatus {
+        let mut parts = self.0.clone();
+        parts.remove(&Part::Transactions);
+        for (part, status) in &mut parts {
+            status.failing.iter_mut().for_each(|since| since.why = redaction::failure(*part, &since.why));
+        }
+        parts.entry(Part::Groups).or_default().caveats.push(Caveat::PartialView);
+        PollStatus(parts)
+    }
+
     pub(crate) fn has(&self, caveat: Caveat) -> bool {
         self.0.get(&Part::Groups).is_some_and(|known| known.caveats.contains(&caveat))
     }

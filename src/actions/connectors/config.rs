@@ -5,6 +5,7 @@
 
 use super::{client, suggest};
 use crate::command::Optional as _;
+use crate::runner::check_grants;
 use crate::{Action, ActionError, Context, Report, Resources, Result};
 use logbus_connect::{
     Change, Config, ConnectClient, ConnectError, Creation, Definition, NAME_KEY, Update, as_placeholder, connector_id,
@@ -69,7 +70,7 @@ impl Action for CreateConnector {
     }
 
     async fn plan(&self, context: &Context, _: bool) -> Result<Creation> {
-        context.role.check(self.role())?;
+        check_grants(context, self.privilege(), &self.targets(None))?;
         let client = client(context, self.connect_cluster.as_deref())?;
         if self.exists(client).await? {
             let update = suggest(context, self.command("connect update").flag("-f FILE"));
@@ -172,7 +173,7 @@ impl Action for UpdateConnector {
     }
 
     async fn plan(&self, context: &Context, _: bool) -> Result<Update> {
-        context.role.check(self.role())?;
+        check_grants(context, self.privilege(), &self.targets(None))?;
         Ok(self.validate(client(context, self.connect_cluster.as_deref())?).await?)
     }
 

@@ -4,6 +4,7 @@ use super::backup::{Backup, no_undo};
 use super::{hidden_offsets, members_hint};
 use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, Undo};
 use logbus_client::{Cluster, ErrorKind};
+use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::Refusal;
 use logbus_ops::groups::{self, undo_file};
@@ -24,6 +25,10 @@ impl Action for DeleteGroup {
 
     fn title(&self) -> String {
         format!("delete group {}", self.0)
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Group(&self.0)]
     }
 
     fn commands(&self, _: Option<&Plan>) -> Vec<SuggestedCommand> {

@@ -6,6 +6,7 @@ use super::backup::{Backup, no_undo};
 use super::{Selection, members_hint, offsets_hint, with_topics};
 use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Risk, Undo, list};
 use logbus_client::At;
+use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::groups::saved::{self, SavedOffset};
 use logbus_ops::groups::{self, undo_file};
@@ -33,6 +34,10 @@ impl Action for DeleteOffsets {
 
     fn title(&self) -> String {
         format!("delete offsets of group {}", self.group)
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Group(&self.group)]
     }
 
     fn commands(&self, _: Option<&Plan>) -> Vec<SuggestedCommand> {

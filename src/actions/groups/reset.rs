@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use super::{OffsetChanges, hidden_offsets, with_topics};
 use crate::{Action, Context, Report, Resources, Result, Role, Undo};
+use logbus_grants::Resource;
 use logbus_model::SuggestedCommand;
 use logbus_ops::groups::reset::{ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{self, saved::Restored};
@@ -52,6 +53,10 @@ impl Action for ResetOffsets {
 
     fn role(&self) -> Role {
         Role::Operator
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Group(&self.group)]
     }
 
     fn commands(&self, _: Option<&Reset>) -> Vec<SuggestedCommand> {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use super::{OffsetChanges, Selection, hidden_offsets, offsets_hint, with_topics};
 use crate::{Action, ActionError, Context, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
+use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::saved::{self, SavedOffset, SavedOffsets};
@@ -44,6 +45,14 @@ impl Action for RestoreOffsets {
 
     fn role(&self) -> Role {
         Role::Operator
+    }
+
+    fn targets<'a>(&'a self, plan: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        let group = match &self.source {
+            OffsetsSource::File(_) => plan.map(|(saved, _)| &saved.group),
+            OffsetsSource::LastUndoFile(group) | OffsetsSource::Clone(_, group, _) => Some(group),
+        };
+        group.into_iter().map(|group| Resource::Group(group)).collect()
     }
 
     fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {

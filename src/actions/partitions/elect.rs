@@ -4,6 +4,7 @@ use super::{Partitions, describe};
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Risk, Role, list};
 use logbus_client::{At, Partition};
+use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural};
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 use logbus_text::table::Table;
@@ -24,6 +25,11 @@ impl Action for ElectLeaders {
 
     fn role(&self) -> Role {
         Role::Operator
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        let Some(topics) = &self.1.0 else { return vec![Resource::Cluster] };
+        topics.iter().map(|(topic, _)| Resource::Topic(topic)).collect()
     }
 
     fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {

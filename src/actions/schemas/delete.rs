@@ -3,6 +3,7 @@
 use super::client;
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Report, Result, Risk, with_connection_options};
+use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_registry::check_may_delete;
 use logbus_text::table::Table;
@@ -53,6 +54,10 @@ impl Action for DeleteSchemas {
             Some(None) => format!("{verb} the latest version of subject {}", self.subject),
             None => format!("{verb} subject {}", self.subject),
         }
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Subject(&self.subject)]
     }
 
     fn commands(&self, plan: Option<&Self::Plan>) -> Vec<SuggestedCommand> {

@@ -3,6 +3,7 @@
 use super::client;
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Report, Result, Role, with_connection_options};
+use logbus_grants::Resource;
 use logbus_model::SuggestedCommand;
 use logbus_registry::check::rejections;
 use logbus_registry::{Definition, RegisterOptions, Registered, RegistryError, Setting};
@@ -50,6 +51,10 @@ impl Action for RegisterSchema {
 
     fn role(&self) -> Role {
         Role::Operator
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Subject(&self.subject)]
     }
 
     fn commands(&self, plan: Option<&Plan>) -> Vec<SuggestedCommand> {

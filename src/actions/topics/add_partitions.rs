@@ -3,6 +3,7 @@
 use super::{fetch, refused};
 use crate::{Action, Context, Report, Resources, Result, Role};
 use logbus_client::Cluster;
+use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::topics::{self, NewPartitions};
 
@@ -25,6 +26,10 @@ impl Action for AddPartitions {
 
     fn role(&self) -> Role {
         Role::Operator
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Topic(&self.topic)]
     }
 
     fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {

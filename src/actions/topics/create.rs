@@ -4,6 +4,7 @@ use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
 use crate::{Action, Context, Report, Result, Role, list};
 use logbus_client::{Cluster, Topics};
+use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::Outcome;
 use logbus_ops::configs::no_effect;
@@ -28,6 +29,10 @@ impl Action for CreateTopics {
 
     fn role(&self) -> Role {
         Role::Operator
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        self.topics.iter().map(|topic| Resource::Topic(&topic.name)).collect()
     }
 
     fn commands(&self, _: Option<&()>) -> Vec<SuggestedCommand> {

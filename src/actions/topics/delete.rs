@@ -8,6 +8,7 @@ use super::{find, readers, refused};
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Metadata, Topic, Topics};
+use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
 use logbus_ops::topics::log_size::{self, Logs};
@@ -44,6 +45,10 @@ impl Action for DeleteTopics {
         format!("delete topic {}", list(self.names.clone()))
     }
 
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        self.names.iter().map(|name| Resource::Topic(name)).collect()
+    }
+
     fn commands(&self, _: Option<&Plan>) -> Vec<SuggestedCommand> {
         let command = self.names.iter().fold(SuggestedCommand::new("topics delete"), SuggestedCommand::arg);
         vec![command.flag_if(self.if_exists, "--if-exists").flag("--yes")]
@@ -71,14 +76,12 @@ impl Action for DeleteTopics {
         }
         if report.has_changes {
             report.warnings.push("the records are deleted permanently".to_owned());
-            report.warnings.extend(match readers::find(&context.cluster, &self.names).await {
-                Some(groups) if groups.is_empty() => None,
-                Some(groups) => {
-                    let groups = list(groups.into_iter().map(|(group, _)| group));
-                    Some(format!("these groups read the records, and lose their offsets: {groups}"))
-                }
-                None => Some(readers::UNKNOWN.to_owned()),
-            });
+            let (readers, is_complete) = readers::find(&context.cluster, &self.names).await;
+            if !readers.is_empty() {
+                let groups = list(readers.into_iter().map(|(group, _)| group));
+                report.warnings.push(format!("these groups read the records, and lose their offsets: {groups}"));
+            }
+            report.warnings.extend((!is_complete).then(|| readers::UNKNOWN.to_owned()));
         }
         Ok((report, Vec::new()))
     }

@@ -11,15 +11,16 @@ use logbus_ops::groups::{self, saved::SavedOffset};
 /// Time to look for the groups. A slow broker must not prevent the deletion.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The warning for a search that failed.
-pub(super) const UNKNOWN: &str = "the groups that read the records are unknown, because not all could be checked";
+/// The warning for a search that was incomplete.
+pub(super) const UNKNOWN: &str = "other groups may read the records too, because not all groups could be checked";
 
 /// A group, and its committed offsets for the topics.
 pub(super) type Reader = (String, Vec<SavedOffset>);
 
-/// Returns the groups that have committed offsets for the topics, or `None` if not all could be checked.
-pub(super) async fn find(cluster: &Cluster, topics: &[String]) -> Option<Vec<Reader>> {
-    timeout(TIMEOUT, search(cluster, topics)).await.ok()?.ok()
+/// Returns the groups that have committed offsets for the topics, and whether all groups could be checked.
+pub(super) async fn find(cluster: &Cluster, topics: &[String]) -> (Vec<Reader>, bool) {
+    let found = async { Result::<_>::Ok((search(cluster, topics).await?, cluster.visibility().await?.all_groups)) };
+    timeout(TIMEOUT, found).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 async fn search(cluster: &Cluster, topics: &[String]) -> Result<Vec<Reader>> {

@@ -4,6 +4,7 @@ use super::readers::{self, Reader};
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Risk, list};
 use logbus_client::Cluster;
+use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::groups::saved::SavedOffset;
 use logbus_ops::records::{self, Trim, TrimTo};
@@ -28,6 +29,10 @@ impl Action for TrimTopic {
 
     fn title(&self) -> String {
         format!("delete records of topic {}", self.topic)
+    }
+
+    fn targets<'a>(&'a self, _: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
+        vec![Resource::Topic(&self.topic)]
     }
 
     fn commands(&self, _: Option<&Vec<Trim>>) -> Vec<SuggestedCommand> {
@@ -85,12 +90,12 @@ impl TrimTopic {
             }
             Err(error) => warnings.push(format!("it is unknown whether the topic is compacted: {}", error.message)),
         }
-        let readers = readers::find(cluster, std::slice::from_ref(topic)).await;
-        let losses: Vec<String> = readers.iter().flatten().filter_map(|reader| loss(reader, plan)).collect();
+        let (readers, is_complete) = readers::find(cluster, std::slice::from_ref(topic)).await;
+        let losses: Vec<String> = readers.iter().filter_map(|reader| loss(reader, plan)).collect();
         if !losses.is_empty() {
             warnings.push(format!("these groups have not consumed all of the records: {}", list(losses)));
         }
-        if readers.is_none() || !cluster.visibility().await?.all_groups {
+        if !is_complete {
             warnings.push(readers::UNKNOWN.to_owned());
         }
         Ok(warnings)

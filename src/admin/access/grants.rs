@@ -1,82 +1,117 @@
-//! The mapping from users and their groups to roles.
+//! The mapping from users and their groups to grants.
 
 use std::collections::BTreeMap;
 
-use super::{Identity, Role};
+use super::Identity;
 use crate::{ApiResult, Problem};
+use logbus_grants::{Grant, glob_matches};
 
-/// A role, and the separate right to read records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Grant {
-    /// The role.
-    pub role: Role,
-    /// Whether the daemon returns the content of records.
-    pub can_read_records: bool,
+/// A grant, and the clusters that it applies to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterGrant {
+    /// Globs of cluster names, or `None` for all clusters.
+    pub clusters: Option<Vec<String>>,
+    /// The grant in each of them.
+    pub grant: Grant,
 }
 
-impl Grant {
-    /// Read-only access without records.
-    pub const VIEWER: Grant = Grant { role: Role::Viewer, can_read_records: false };
-
-    fn union(self, other: Grant) -> Grant {
-        Grant { role: self.role.max(other.role), can_read_records: self.can_read_records || other.can_read_records }
+impl ClusterGrant {
+    /// Applies a grant to all clusters.
+    pub const fn everywhere(grant: Grant) -> ClusterGrant {
+        ClusterGrant { clusters: None, grant }
     }
 
-    pub(super) fn identity(self, user: Option<String>) -> Identity {
-        Identity { user, role: self.role, can_read_records: self.can_read_records, expires_at: None, kafka_user: None }
+    /// Returns whether the grant applies to a cluster.
+    pub fn applies_to(&self, cluster: &str) -> bool {
+        self.clusters.as_ref().is_none_or(|globs| globs.iter().any(|glob| glob_matches(glob, cluster)))
+    }
+
+    /// Returns whether the grant names clusters or resources.
+    pub const fn is_scoped(&self) -> bool {
+        self.clusters.is_some() || self.grant.resources.is_some()
     }
 }
 
 /// The grants of all callers.
 #[derive(Clone, Debug, Default)]
-pub struct Grants {
-    /// The grant of callers without credentials. Signing in never gives less.
-    pub anonymous: Option<Grant>,
-    /// The grant of authenticated users who match no entry of `users` or `groups`.
-    pub default: Option<Grant>,
+pub struct GrantTable {
+    /// The grants of callers without credentials. Signing in never gives less.
+    pub anonymous: Vec<ClusterGrant>,
+    /// The grants of authenticated users who match no entry of `users` or `groups`.
+    pub default: Vec<ClusterGrant>,
     /// The grants by user name.
-    pub users: BTreeMap<String, Grant>,
+    pub users: BTreeMap<String, Vec<ClusterGrant>>,
     /// The grants by the name of a group at the identity provider.
-    pub groups: BTreeMap<String, Grant>,
+    pub groups: BTreeMap<String, Vec<ClusterGrant>>,
 }
 
-impl Grants {
+impl GrantTable {
+    /// Returns the entries that apply to a user, or to an anonymous caller, each with its key below `access`.
+    pub fn entries_of(&self, user: Option<&str>, groups: &[String]) -> Vec<(String, &[ClusterGrant])> {
+        let of_user = user.and_then(|name| Some((format!("users.{name}"), self.users.get(name)?)));
+        let of_groups = groups.iter().filter_map(|name| Some((format!("groups.{name}"), self.groups.get(name)?)));
+        let mut entries: Vec<_> = of_user.into_iter().chain(of_groups).collect();
+        if entries.is_empty() && user.is_some() {
+            entries.push(("default".to_owned(), &self.default));
+        }
+        entries.push(("anonymous".to_owned(), &self.anonymous));
+        entries.into_iter().filter(|(_, grants)| !grants.is_empty()).map(|(key, grants)| (key, &grants[..])).collect()
+    }
+
+    /// Returns the grants of each entry.
+    pub fn entries(&self) -> impl Iterator<Item = &Vec<ClusterGrant>> {
+        [&self.anonymous, &self.default].into_iter().chain(self.users.values()).chain(self.groups.values())
+    }
+
     /// Returns the identity of an authenticated user, who gets everything that their name and their groups grant.
     pub(super) fn identity(&self, user: &str, groups: &[String]) -> ApiResult<Identity> {
-        let listed = self.users.get(user).into_iter().chain(groups.iter().filter_map(|group| self.groups.get(group)));
-        let own = listed.copied().reduce(Grant::union).or(self.default);
-        let grant = own.into_iter().chain(self.anonymous).reduce(Grant::union).ok_or_else(|| {
-            Problem::forbidden(format!(
+        let entries = self.entries_of(Some(user), groups);
+        if entries.is_empty() {
+            return Err(Problem::forbidden(format!(
                 "user {user} has no role; add the user or one of their groups to `access` in the configuration of \
                  logbus admin"
-            ))
-        })?;
-        Ok(grant.identity(Some(user.to_owned())))
+            )));
+        }
+        Ok(Identity::new(Some(user.to_owned()), entries.into_iter().flat_map(|(_, grants)| grants).cloned()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use logbus_grants::{Privilege, Role};
 
     #[test]
     fn entries_add_up_and_replace_the_default() {
-        let grant = |role, can_read_records| Grant { role, can_read_records };
-        let mut grants = Grants {
-            anonymous: None,
-            default: Some(grant(Role::Operator, false)),
+        let grant =
+            |role, can_read_records| vec![ClusterGrant::everywhere(Grant { can_read_records, ..Grant::of(role) })];
+        let mut table = GrantTable {
+            anonymous: Vec::new(),
+            default: grant(Role::Operator, false),
             users: [("ann".to_owned(), grant(Role::Viewer, true))].into(),
             groups: [("sre".to_owned(), grant(Role::Admin, false))].into(),
         };
-        let of = |grants: &Grants, user, group: &str| {
-            grants.identity(user, &[group.to_owned()]).ok().map(|identity| (identity.role, identity.can_read_records))
+        let of = |table: &GrantTable, user, group: &str| {
+            let grants = table.identity(user, &[group.to_owned()]).ok()?.grants_in("prod");
+            Some((grants.highest_role(), grants.allow_somewhere(Privilege::ReadRecords)))
         };
-        assert_eq!(of(&grants, "ann", "dev"), Some((Role::Viewer, true)));
-        assert_eq!(of(&grants, "ann", "sre"), Some((Role::Admin, true)));
-        assert_eq!(of(&grants, "sre", "ann"), Some((Role::Operator, false)));
-        grants.default = None;
-        assert_eq!(of(&grants, "bob", "dev"), None);
-        grants.anonymous = Some(grant(Role::Operator, false));
-        assert_eq!(of(&grants, "ann", "dev"), Some((Role::Operator, true)));
+        assert_eq!(of(&table, "ann", "dev"), Some((Role::Viewer, true)));
+        assert_eq!(of(&table, "ann", "sre"), Some((Role::Admin, true)));
+        assert_eq!(of(&table, "sre", "ann"), Some((Role::Operator, false)));
+        table.default.clear();
+        assert_eq!(of(&table, "bob", "dev"), None);
+        table.anonymous = grant(Role::Operator, false);
+        assert_eq!(of(&table, "ann", "dev"), Some((Role::Operator, true)));
+    }
+
+    #[test]
+    fn a_role_in_one_cluster_does_not_apply_in_another() {
+        let grant = |glob: &str, role| ClusterGrant { clusters: Some(vec![glob.to_owned()]), grant: Grant::of(role) };
+        let identity = Identity::new(None, [grant("staging-*", Role::Admin), grant("prod", Role::Viewer)]);
+        assert_eq!(
+            ["staging-1", "prod"].map(|name| identity.grants_in(name).highest_role()),
+            [Role::Admin, Role::Viewer]
+        );
+        assert!(identity.grants_in("prod-2").is_empty());
     }
 }

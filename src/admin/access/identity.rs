@@ -5,9 +5,10 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 
+use super::ClusterGrant;
 use crate::{ApiResult, ClusterConfig, Problem};
-pub use logbus_actions::Role;
 use logbus_client::{BoxFuture, Cluster};
+use logbus_grants::{Grant, Grants, Role};
 use logbus_model::TimestampMs;
 use logbus_model::acl::{Operation, ResourceType};
 
@@ -19,10 +20,8 @@ pub const ANONYMOUS: &str = "User:ANONYMOUS";
 pub struct Identity {
     /// The user's name, or `None` if the caller did not authenticate.
     pub user: Option<String>,
-    /// The changes that the daemon allows.
-    pub role: Role,
-    /// Whether the daemon returns the content of records.
-    pub can_read_records: bool,
+    /// What the daemon allows.
+    pub grants: Arc<[ClusterGrant]>,
     /// Expiry time of the credentials.
     pub expires_at: Option<TimestampMs>,
     /// The caller's Kafka principal. Without one, requests use the daemon's own.
@@ -30,9 +29,33 @@ pub struct Identity {
 }
 
 impl Identity {
+    pub(crate) fn new(user: Option<String>, grants: impl IntoIterator<Item = ClusterGrant>) -> Identity {
+        Identity { user, grants: grants.into_iter().collect(), expires_at: None, kafka_user: None }
+    }
+
     /// Returns the identity of a caller that may do everything that the daemon itself may do.
-    pub const fn unrestricted() -> Identity {
-        Identity { user: None, role: Role::Admin, can_read_records: true, expires_at: None, kafka_user: None }
+    pub fn unrestricted() -> Identity {
+        Identity::new(None, [ClusterGrant::everywhere(Grant { can_read_records: true, ..Grant::of(Role::Admin) })])
+    }
+
+    /// Returns the caller's grants in one cluster.
+    pub(crate) fn grants_in(&self, cluster: &str) -> Grants {
+        self.grants.iter().filter(|each| each.applies_to(cluster)).map(|each| each.grant.clone()).collect()
+    }
+
+    /// Returns the caller's grants in all clusters together, for a request that reaches none.
+    pub(super) fn all_grants(&self) -> Grants {
+        self.grants.iter().map(|each| each.grant.clone()).collect()
+    }
+
+    /// Returns whether the caller may know that a cluster exists.
+    pub(crate) fn knows(&self, cluster: &str) -> bool {
+        self.grants.iter().any(|each| each.applies_to(cluster))
+    }
+
+    pub(super) fn has_same_access(&self, other: &Identity) -> bool {
+        let principal = |identity: &Identity| identity.kafka_user.as_ref().map(|user| user.cache_key());
+        self.user == other.user && self.grants == other.grants && principal(self) == principal(other)
     }
 }
 

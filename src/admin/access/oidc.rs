@@ -13,14 +13,17 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use self::pending::PendingLogin;
-use self::provider::Provider;
+use self::provider::{Discovered, Provider};
 use super::cookies::Cookie;
 use super::credentials::SecretKey;
-use super::{Grants, Identity, unauthorized};
+use super::{GrantTable, Identity, OTHER_PROCESS, unauthorized};
 use crate::ApiResult;
 use crate::http::public_url::{Site, form_encode};
+use logbus_client::Secret;
 use logbus_credentials::oauth::{Object, base64_url};
 use logbus_model::TimestampMs;
+
+const EMAIL_VERIFIED: &str = "email_verified";
 
 /// The daemon's registration at an identity provider.
 #[derive(Clone)]
@@ -30,7 +33,7 @@ pub struct OidcConfig {
     /// The client ID.
     pub client_id: String,
     /// The client secret. A public client has none.
-    pub client_secret: Option<String>,
+    pub client_secret: Option<Secret>,
     /// The scopes to request in addition to `openid`.
     pub scopes: Vec<String>,
     /// The audience of bearer tokens.
@@ -46,7 +49,7 @@ pub struct OidcConfig {
 /// An OpenID Connect client.
 pub struct Oidc {
     config: OidcConfig,
-    grants: Grants,
+    grants: GrantTable,
     provider: Provider,
     /// Holds the pending login of a browser.
     cookie: Cookie,
@@ -68,7 +71,7 @@ impl Oidc {
     ///
     /// # Errors
     /// Returns a message if the issuer is not an HTTPS URL, or the CA file is unusable.
-    pub fn new(config: OidcConfig, grants: Grants) -> Result<Oidc, String> {
+    pub fn new(config: OidcConfig, grants: GrantTable) -> Result<Oidc, String> {
         let provider = Provider::new(config.clone())?;
         Ok(Oidc { config, grants, provider, cookie: Cookie::lax("oidc"), key: SecretKey::generate()? })
     }
@@ -104,7 +107,12 @@ impl Oidc {
         let open = |sealed| PendingLogin::open(sealed, &self.key, TimestampMs::now());
         let has_state = |login: &PendingLogin| callback.state.as_ref() == Some(&login.state);
         let login = self.cookie.values(request).filter_map(open).find(has_state).ok_or_else(|| {
-            unauthorized("the sign-in has expired, or was started in another tab or at another address; try again")
+            unauthorized(match self.cookie.has_only_foreign(request) {
+                true => format!("this process did not start the sign-in; {OTHER_PROCESS}"),
+                false => {
+                    "the sign-in has expired, or was started in another tab or at another address; try again".into()
+                }
+            })
         })?;
         let Some(code) = callback.code.filter(|_| callback.error.is_none()) else {
             let reason = provider::describe_error(callback.error.as_deref(), callback.error_description.as_deref());
@@ -125,7 +133,9 @@ impl Oidc {
             return Err(unauthorized("the ID token was issued to another client"));
         }
         // Some providers return these claims only from the UserInfo endpoint.
-        let lacks_user = claim(&claims, self.config.user_claim.as_deref().unwrap_or("email")).is_none();
+        let user_claim = self.config.user_claim.as_deref().unwrap_or("email");
+        let lacks_flag = user_claim == "email" && !claims.contains_key(EMAIL_VERIFIED);
+        let lacks_user = lacks_flag || claim(&claims, user_claim).is_none();
         let lacks_groups = !self.grants.groups.is_empty() && claim(&claims, &self.config.groups_claim).is_none();
         if (lacks_user || lacks_groups)
             && let Some(mut all) = self.provider.user_info(&discovered, &tokens).await?
@@ -133,10 +143,14 @@ impl Oidc {
             if all.get("sub") != claims.get("sub") {
                 return Err(unauthorized("the UserInfo response describes another user than the ID token"));
             }
+            // The flag belongs to the address beside it.
+            if lacks_flag && all.contains_key("email") {
+                claims.remove("email");
+            }
             all.extend(claims);
             claims = all;
         }
-        Ok((self.identity(&claims)?, login.next))
+        Ok((self.identity(&claims, &discovered)?, login.next))
     }
 
     pub(super) fn clear_cookie(&self, site: &Site, response: &mut Response) {
@@ -146,10 +160,26 @@ impl Oidc {
     /// Returns the user of a bearer token.
     pub(super) async fn check_bearer(&self, token: &str) -> ApiResult<Identity> {
         let (claims, expires_at) = self.provider.validate(token, &self.config.audience).await?;
-        Ok(Identity { expires_at: Some(expires_at), ..self.identity(&claims)? })
+        Ok(Identity { expires_at: Some(expires_at), ..self.identity(&claims, &*self.provider.discover().await?)? })
     }
 
-    fn identity(&self, claims: &Object) -> ApiResult<Identity> {
+    fn identity(&self, claims: &Object, provider: &Discovered) -> ApiResult<Identity> {
+        // A provider that has the flag may leave it out of a token, and then nothing shows who owns the address.
+        let is_by_email = self.config.user_claim.as_deref() == Some("email");
+        if is_by_email && provider.supports_claim(EMAIL_VERIFIED) && !claims.contains_key(EMAIL_VERIFIED) {
+            return Err(unauthorized(
+                "the token has no `email_verified` claim; add it to the token at the provider, or change \
+                 access.oidc.user_claim",
+            ));
+        }
+        // Entra replaces a long list of groups with a link.
+        let is_linked = claims.get("_claim_names").is_some_and(|names| !names[&self.config.groups_claim].is_null());
+        if is_linked && !self.grants.groups.is_empty() {
+            return Err(unauthorized(
+                "the user has more groups than fit into a token; at the provider, send only the groups that are \
+                 assigned to this application, or use its roles",
+            ));
+        }
         let groups = match claim(claims, &self.config.groups_claim) {
             Some(Value::String(group)) => vec![group.clone()],
             Some(Value::Array(groups)) => groups.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
@@ -179,7 +209,7 @@ fn text<'a>(claims: &'a Object, name: &str) -> Option<&'a str> {
 /// Returns the user name. Roles are granted by name, so it must not be an address that anyone could have entered.
 fn user_name<'a>(claims: &'a Object, configured: Option<&str>) -> ApiResult<&'a str> {
     // Some providers send the boolean as a string.
-    let is_verified = claims.get("email_verified").map(|verified| *verified == true || *verified == "true");
+    let is_verified = claims.get(EMAIL_VERIFIED).map(|verified| *verified == true || *verified == "true");
     let name = match configured {
         Some("email") if is_verified == Some(false) => {
             return Err(unauthorized("the identity provider has not verified the user's email address"));

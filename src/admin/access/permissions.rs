@@ -1,39 +1,37 @@
 //! The permission that each route requires.
 
-use axum::extract::MatchedPath;
+mod rules;
+
+use axum::extract::{MatchedPath, RawPathParams};
 use axum::http::{Extensions, Method};
 
-use super::{Identity, Role};
 use crate::{ApiResult, Problem};
+use logbus_grants::{Grants, Privilege, Resource, Role};
 use logbus_registry_server::Access;
 
-/// The changes that an operator may make, as the method and the route below a cluster. `*` matches a path
-/// parameter. Every other change needs the admin role: deleting topics and groups, ACLs, users,
-/// quotas, broker configs, aborting transactions, and any route that is added later.
-const OPERATOR_ROUTES: &[(&str, &str)] = &[
-    ("POST", "topics"),
-    ("PATCH", "topics/*"),
-    ("PUT", "topics/*/configs/*"),
-    ("DELETE", "topics/*/configs/*"),
-    ("POST", "topics/*/configs:alter"),
-    ("POST", "topics/*/records"),
-    ("POST", "topics/*/records:batch"),
-    ("POST", "consumer-groups/*/offsets:reset"),
-    ("POST", "consumer-groups/*/offsets:undo-reset"),
-    ("POST", "~elect"),
-    ("POST", "topics/*/partitions/*/~elect"),
-    ("POST", "brokers/*/~drain"),
-    ("DELETE", "topics/*/partitions/*/reassignment"),
-    // The handlers also check the role that the action itself needs.
-    ("POST", "actions/preview"),
-    ("POST", "actions/run"),
-];
+const REST_PREFIX: &str = "/v3/clusters/";
+const CONSOLE_PREFIX: &str = "/api/clusters/";
 
 /// A requirement on the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Permission {
-    Role(Role),
-    ReadRecords,
+pub(crate) struct Permission {
+    pub(crate) privilege: Privilege,
+    reach: Reach,
+}
+
+/// The resource on which a route needs its privilege.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reach {
+    /// The whole cluster.
+    Whole,
+    /// The topic in the path.
+    Topic,
+    /// The group in the path.
+    Group,
+    /// Any. The handler has only the caller's clients and snapshot, which check and filter by name.
+    Filtered,
+    /// Like `Filtered`, and producing counts too. The runner checks the action itself.
+    Action,
 }
 
 /// Returns whether a request needs no authentication: static content that reveals nothing about a cluster, health
@@ -46,22 +44,39 @@ pub(super) fn is_public(method: &Method, path: &str) -> bool {
     }
 }
 
-/// Returns the permission for a request, given the route that it matched.
+/// Returns the permission for a request, given the route that it matched. Without a rule, it needs the whole cluster.
 pub(super) fn required(method: &Method, route: Option<&str>) -> Permission {
-    if route.is_some_and(is_query) {
-        return Permission::ReadRecords;
+    let method = if method == Method::HEAD { &Method::GET } else { method };
+    let privilege = if method == Method::GET { Privilege::See } else { Privilege::Change(Role::Admin) };
+    // A path without a route gets 404, which reveals nothing.
+    let reach = if route.is_none() { Reach::Filtered } else { Reach::Whole };
+    route.and_then(|route| find_rule(method, route)).unwrap_or(Permission { privilege, reach })
+}
+
+fn find_rule(method: &Method, route: &str) -> Option<Permission> {
+    if method == Method::GET && rules::LISTS.contains(&route) {
+        return Some(Permission { privilege: Privilege::See, reach: Reach::Filtered });
     }
-    let segments = route.map(below_cluster).unwrap_or_default();
-    if matches!(*method, Method::GET | Method::HEAD) {
-        return if has_records(&segments) { Permission::ReadRecords } else { Permission::Role(Role::Viewer) };
+    let table = if route.starts_with(REST_PREFIX) { rules::REST } else { rules::CONSOLE };
+    let line = format!("{method} {}", below_cluster(route)?.join("/"));
+    let (privilege, reach, _) = table.iter().find(|(.., routes)| routes.contains(&line.as_str()))?;
+    Some(Permission { privilege: *privilege, reach: *reach })
+}
+
+/// Returns the method and the path of every route that needs authentication, with `*` for parameters.
+pub fn protected_routes() -> Vec<(&'static str, String)> {
+    let mut routes: Vec<_> = rules::LISTS.iter().map(|path| ("GET", (*path).to_owned())).collect();
+    for (prefix, table) in [(REST_PREFIX, rules::REST), (CONSOLE_PREFIX, rules::CONSOLE)] {
+        let lines = table.iter().flat_map(|(.., lines)| *lines).filter_map(|line| line.split_once(' '));
+        routes
+            .extend(lines.map(|(method, rest)| (method, format!("{prefix}*/{rest}").trim_end_matches('/').to_owned())));
     }
-    let is_listed = OPERATOR_ROUTES.contains(&(method.as_str(), &segments.join("/")));
-    Permission::Role(if is_listed { Role::Operator } else { Role::Admin })
+    routes
 }
 
 /// Returns whether a route runs SQL. It takes POST requests, but only reads.
 pub(crate) fn is_query(route: &str) -> bool {
-    below_cluster(route) == ["query"]
+    below_cluster(route).is_some_and(|segments| segments == ["query"])
 }
 
 /// Returns whether a request matched the route that runs SQL.
@@ -71,39 +86,47 @@ pub(crate) fn is_query_request(extensions: &Extensions) -> bool {
 
 /// Returns whether the requests or responses of a route hold the content of records.
 pub(super) fn carries_records(route: &str) -> bool {
-    has_records(&below_cluster(route))
+    below_cluster(route).into_iter().flatten().any(|segment| segment.starts_with("records"))
 }
 
-fn has_records(segments: &[&str]) -> bool {
-    segments.iter().any(|segment| segment.starts_with("records"))
-}
-
-/// Returns the segments of a route after the cluster, with `*` for parameters. A route outside a cluster has none.
-fn below_cluster(route: &str) -> Vec<&str> {
-    let rest = route.strip_prefix("/v3/clusters/").or_else(|| route.strip_prefix("/api/clusters/"));
-    let segments = rest.unwrap_or_default().split('/').skip(1);
-    segments.map(|segment| if segment.starts_with('{') { "*" } else { segment }).collect()
+/// Returns the segments of a route after the cluster, with `*` for parameters.
+fn below_cluster(route: &str) -> Option<Vec<&str>> {
+    let segments = route.strip_prefix(REST_PREFIX).or_else(|| route.strip_prefix(CONSOLE_PREFIX))?.split('/').skip(1);
+    Some(segments.map(|segment| if segment.starts_with('{') { "*" } else { segment }).collect())
 }
 
 impl From<Access> for Permission {
     fn from(access: Access) -> Permission {
-        Permission::Role(match access {
-            Access::Read => Role::Viewer,
-            Access::Register => Role::Operator,
-            Access::Administer => Role::Admin,
-        })
+        Permission { privilege: access.privilege(), reach: Reach::Filtered }
     }
 }
 
 impl Permission {
-    pub(super) fn check(self, identity: &Identity) -> ApiResult<()> {
-        let caller = identity.user.as_ref().map_or("an anonymous user".to_owned(), |user| format!("user {user}"));
-        let denial = match self {
-            Permission::Role(needed) if identity.role < needed => {
-                format!("this request needs the {needed} role, but {caller} has the {} role", identity.role)
+    /// Checks the grants that a caller has in the cluster of the request.
+    pub(super) fn check(self, grants: &Grants, user: Option<&str>, path: Option<&RawPathParams>) -> ApiResult<()> {
+        // The first parameter is the cluster.
+        let name = path.and_then(|parameters| parameters.iter().nth(1)).map(|(_, value)| value);
+        let resource = match (self.reach, name) {
+            (Reach::Action, _) if grants.allow_somewhere(Privilege::Produce) => return Ok(()),
+            (Reach::Filtered | Reach::Action, _) if grants.allow_somewhere(self.privilege) => return Ok(()),
+            (Reach::Topic, Some(name)) => Resource::Topic(name),
+            (Reach::Group, Some(name)) => Resource::Group(name),
+            _ => Resource::Cluster,
+        };
+        let Err(reason) = grants.check(self.privilege, resource) else { return Ok(()) };
+        let caller = user.map_or("an anonymous user".to_owned(), |user| format!("user {user}"));
+        let denial = match self.privilege {
+            privilege if grants.is_empty() || grants.allow_somewhere(privilege) => {
+                format!("{caller} is denied: {reason}")
             }
-            Permission::ReadRecords if !identity.can_read_records => format!("{caller} is not allowed to read records"),
-            _ => return Ok(()),
+            Privilege::ReadRecords => format!("{caller} is not allowed to read records"),
+            Privilege::Change(needed) => {
+                format!("this request needs the {needed} role, but {caller} has the {} role", grants.highest_role())
+            }
+            Privilege::Produce if grants.highest_role() == Role::Viewer => {
+                format!("this request needs the operator role or `produce: true`, but {caller} has the viewer role")
+            }
+            Privilege::Produce | Privilege::See => format!("{caller} is denied: {reason}"),
         };
         Err(Problem::forbidden(format!("{denial}; access is granted in the configuration of logbus admin")))
     }
@@ -111,23 +134,59 @@ impl Permission {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use axum::body::Body;
+    use axum::http::Request;
+    use hyper::service::Service as _;
+    use hyper_util::service::TowerToHyperService;
+
     use super::*;
+    use crate::{Daemon, DaemonConfig, router};
+
+    #[tokio::test]
+    async fn every_route_has_a_rule_and_every_rule_has_a_route() {
+        let daemon = Daemon::new(DaemonConfig::default());
+        let router = router::routes(&daemon).with_state::<()>(daemon);
+        // A router lists its paths only in its debug output, and the methods of a path in a 405 response.
+        let printed = format!("{router:?}");
+        let router = TowerToHyperService::new(router);
+        let paths: BTreeSet<&str> = printed.split('"').filter(|text| text.starts_with('/')).collect();
+        let mut served = BTreeSet::new();
+        for path in paths.into_iter().filter(|path| !path.contains("private__axum")) {
+            let segments = path.split('/').map(|segment| if segment.starts_with('{') { "*" } else { segment });
+            let path = segments.collect::<Vec<_>>().join("/");
+            let response = router.call(Request::trace(&path).body(Body::empty()).unwrap()).await.unwrap();
+            let methods = response.headers()["allow"].to_str().unwrap().split(',').filter(|method| *method != "HEAD");
+            let protected = methods.filter(|method| !is_public(&method.parse().unwrap(), &path));
+            served.extend(protected.map(|method| format!("{method} {path}")));
+        }
+        let ruled: BTreeSet<_> = protected_routes().iter().map(|(method, path)| format!("{method} {path}")).collect();
+        assert_eq!(served.difference(&ruled).collect::<Vec<_>>(), [""; 0], "add these routes to permissions/rules.rs");
+        assert_eq!(ruled.difference(&served).collect::<Vec<_>>(), [""; 0], "these rules have no route");
+    }
 
     #[test]
-    fn an_unlisted_change_needs_the_admin_role() {
-        for route in [None, Some("/v3/clusters/{id}/new"), Some("/api/topics"), Some("/v3/clusters/{id}/topics/{t}")] {
+    fn a_route_without_a_rule_needs_the_whole_cluster_and_a_change_the_admin_role() {
+        let on_whole = |privilege| Permission { privilege, reach: Reach::Whole };
+        for route in [Some("/v3/clusters/{id}/new"), Some("/api/topics"), Some("/v3/clusters/{id}/topics/{t}/new")] {
+            assert_eq!(required(&Method::GET, route), on_whole(Privilege::See));
             for method in [Method::POST, Method::PUT, Method::DELETE, Method::OPTIONS] {
-                assert_eq!(required(&method, route), Permission::Role(Role::Admin), "{method} {route:?}");
+                assert_eq!(required(&method, route), on_whole(Privilege::Change(Role::Admin)), "{method} {route:?}");
             }
         }
     }
 
     #[test]
-    fn only_the_routes_of_records_need_the_right_to_read_them() {
-        let needed = |route| [Method::GET, Method::HEAD].map(|method| required(&method, Some(route)));
-        assert_eq!(needed("/v3/clusters/{id}/topics/{t}/partitions/{p}/records/{o}"), [Permission::ReadRecords; 2]);
-        assert_eq!(needed("/api/clusters/{name}/topics/{topic}/records"), [Permission::ReadRecords; 2]);
-        assert_eq!(needed("/v3/clusters/{id}/topics/{records}"), [Permission::Role(Role::Viewer); 2]);
-        assert_eq!(required(&Method::POST, Some("/v3/clusters/{id}/query")), Permission::ReadRecords);
+    fn every_route_with_records_needs_the_privilege_to_read_or_write_them() {
+        for (method, path) in protected_routes().into_iter().filter(|(_, path)| carries_records(path)) {
+            let needed = if method == "GET" { Privilege::ReadRecords } else { Privilege::Produce };
+            assert_eq!(required(&method.parse().unwrap(), Some(&path)).privilege, needed, "{method} {path}");
+        }
+        assert_eq!(
+            required(&Method::HEAD, Some("/api/clusters/{c}/topics/{t}/records")).privilege,
+            Privilege::ReadRecords
+        );
+        assert_eq!(required(&Method::GET, Some("/v3/clusters/{id}/topics/{records}")).privilege, Privilege::See);
     }
 }

@@ -4,21 +4,22 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use super::{Attempt, Authenticator, Credentials, Grant, Grants, Identity, KafkaLogin, Oidc, PasswordFile};
+use super::{Attempt, Authenticator, ClusterGrant, Credentials, GrantTable, Identity, KafkaLogin, Oidc, PasswordFile};
 use super::{SignInMethod, unauthorized};
 use crate::{ApiResult, Problem};
 use logbus_client::BoxFuture;
+use logbus_grants::{Grant, Role};
 
 /// The minimum time that a failed password check takes. It slows down guessing, and hides which method knows the user.
 const FAILURE_DELAY: Duration = Duration::from_millis(500);
 /// Maximum length of a user name or a password, in bytes.
 const MAX_LEN: usize = 1024;
 
-/// The authentication methods of a daemon, and the roles of its users.
+/// The authentication methods of a daemon, and the grants of its users.
 #[derive(Default)]
 pub struct AccessPolicy {
-    /// The roles.
-    pub grants: Grants,
+    /// The grants.
+    pub grants: GrantTable,
     /// Users with a password of the daemon's own. Their passwords are never sent to a cluster.
     pub password_file: Option<PasswordFile>,
     /// Users who sign in with their Kafka credentials.
@@ -34,9 +35,14 @@ impl AccessPolicy {
         // Without any method, an Authorization header can only be meant for a proxy in front of the daemon.
         match (credentials.filter(|_| !self.methods().is_empty()), &self.oidc) {
             (None, _) => {
-                let for_metrics = (self.has_public_metrics && path == "/metrics").then_some(Grant::VIEWER);
-                let grant = self.grants.anonymous.or(for_metrics);
-                grant.map(|grant| grant.identity(None)).ok_or_else(|| self.not_accepted("authentication required"))
+                let is_public = self.has_public_metrics && path == "/metrics";
+                let for_metrics = is_public.then(|| ClusterGrant::everywhere(Grant::of(Role::Viewer)));
+                let identity = Identity::new(None, self.grants.anonymous.iter().cloned().chain(for_metrics));
+                if identity.grants.is_empty() {
+                    Err(self.not_accepted("authentication required"))
+                } else {
+                    Ok(identity)
+                }
             }
             (Some(Credentials::Password { user, password }), _) if self.accepts_passwords() => {
                 let earliest_failure = Instant::now() + FAILURE_DELAY;
@@ -88,7 +94,7 @@ impl Authenticator for AccessPolicy {
     }
 
     fn requires_credentials(&self) -> bool {
-        self.grants.anonymous.is_none()
+        self.grants.anonymous.is_empty()
     }
 
     fn methods(&self) -> Vec<SignInMethod> {
@@ -98,5 +104,9 @@ impl Authenticator for AccessPolicy {
 
     fn oidc(&self) -> Option<&Oidc> {
         self.oidc.as_ref()
+    }
+
+    fn grant_table(&self) -> Option<&GrantTable> {
+        Some(&self.grants)
     }
 }

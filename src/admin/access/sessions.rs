@@ -68,6 +68,11 @@ impl Sessions {
         self.cookie.values(request).find_map(|token| self.table.lock().get(token, TimestampMs::now()))
     }
 
+    /// Returns whether a request has the session cookie of another process, and none of this one.
+    pub(super) fn has_only_foreign_cookie(&self, request: &HeaderMap) -> bool {
+        self.cookie.has_only_foreign(request)
+    }
+
     /// Ends the session of a request.
     pub(super) fn end(&self, request: &HeaderMap) {
         for token in self.cookie.values(request) {

@@ -15,6 +15,7 @@ use super::{Credentials, EventKind, Identity, Oidc, Role, SignInMethod};
 use super::{authenticate, check_requested_with, identify, methods, reject};
 use crate::http::public_url::{Site, form_encode};
 use crate::{ApiResult, Daemon, Problem};
+use logbus_grants::{Grants, Privilege};
 
 /// Maximum size of a sign-in request, whose credentials the session keeps.
 const MAX_BODY_BYTES: usize = 32 << 10;
@@ -43,11 +44,13 @@ struct SessionDocument {
 }
 
 fn document(daemon: &Daemon, identity: Option<&Identity>, has_session: bool) -> Response {
+    // The list of clusters has the access to each one.
+    let grants = identity.map(Identity::all_grants);
     let document = SessionDocument {
         is_signed_in: identity.is_some(),
         user: identity.and_then(|identity| identity.user.clone()),
-        role: identity.map(|identity| identity.role),
-        can_read_records: identity.is_some_and(|identity| identity.can_read_records),
+        role: grants.as_ref().map(Grants::highest_role),
+        can_read_records: grants.is_some_and(|grants| grants.allow_somewhere(Privilege::ReadRecords)),
         has_queries: daemon.config().queries.is_enabled,
         can_sign_out: has_session,
         methods: methods(daemon),

@@ -1,5 +1,6 @@
 //! A caller's access to a cluster. A caller with a Kafka principal of their own gets a client that acts as that
 //! principal, and caches filled through that client, so one caller never sees data that was fetched for another.
+//! Grants that name resources narrow both, in `scoped`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,12 +12,14 @@ use parking_lot::Mutex;
 
 use super::evidence::EvidenceCache;
 use super::monitor::Monitor;
+use super::scoped::Scopes;
 use super::{ClusterConfig, ManagedCluster, Selected};
-use crate::access::{Identity, KafkaUser};
+use crate::access::{Identity, KafkaUser, Permission};
 use crate::{ApiResult, Problem};
 use logbus_actions::{Context, authorized_operations};
 use logbus_client::{ClientError, Cluster};
 use logbus_connect::ConnectClusters;
+use logbus_grants::{Grants, Privilege, Resource};
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 
@@ -27,14 +30,19 @@ const MAX_CALLERS: usize = 1_000;
 
 /// A client, and the data that was fetched through it.
 pub(crate) struct CachedData {
-    client: Cluster,
+    pub(super) client: Cluster,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) evidence: EvidenceCache,
+    pub(super) scopes: Scopes,
 }
 
 impl CachedData {
     pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClusters, String>>) -> CachedData {
-        CachedData { monitor: Monitor::new(client.clone(), connect), client, evidence: EvidenceCache::default() }
+        CachedData::with_monitor(client.clone(), Monitor::new(client, connect))
+    }
+
+    pub(super) fn with_monitor(client: Cluster, monitor: Arc<Monitor>) -> CachedData {
+        CachedData { client, monitor, evidence: EvidenceCache::default(), scopes: Scopes::default() }
     }
 }
 
@@ -78,32 +86,55 @@ pub(crate) struct ClusterContext {
     pub(crate) data: Arc<CachedData>,
     pub(crate) managed: Arc<ManagedCluster>,
     pub(crate) identity: Identity,
+    /// The caller's grants in this cluster.
+    pub(crate) grants: Grants,
+    /// The data of the caller's principal, before the grants narrow it.
+    pub(super) unscoped: Arc<CachedData>,
+    /// The data whose client acts as the caller's principal.
+    principal: Arc<CachedData>,
 }
 
 impl ClusterContext {
     pub(crate) fn new(managed: &Arc<ManagedCluster>, identity: Identity) -> ApiResult<ClusterContext> {
-        let (cluster, data) = match &identity.kafka_user {
-            None => (managed.own.client.clone(), Arc::clone(&managed.own)),
+        let grants = identity.grants_in(&managed.config.name);
+        if grants.is_empty() {
+            return Err(Problem::forbidden("your grants do not cover this cluster"));
+        }
+        let (principal, unscoped) = match &identity.kafka_user {
+            None => (Arc::clone(&managed.own), Arc::clone(&managed.own)),
             Some(user) => {
                 let data = managed.callers.get_or_connect(&managed.config, &**user)?;
                 // The daemon's own data is shared where possible, because it is expensive to fetch.
-                (data.client.clone(), if user.is_unrestricted() { Arc::clone(&managed.own) } else { data })
+                (Arc::clone(&data), if user.is_unrestricted() { Arc::clone(&managed.own) } else { data })
             }
         };
-        Ok(ClusterContext { cluster, data, managed: Arc::clone(managed), identity })
+        let cluster =
+            if grants.is_uniform() { principal.client.clone() } else { principal.scope(&grants).client.clone() };
+        let (data, managed) = (unscoped.visible_to(&grants), Arc::clone(managed));
+        Ok(ClusterContext { cluster, data, managed, identity, grants, unscoped, principal })
+    }
+
+    /// Returns the client of the caller's principal, to which the grants do not apply.
+    pub(crate) fn unscoped_client(&self) -> &Cluster {
+        &self.principal.client
+    }
+
+    /// Checks the caller's grants. Use this for data that neither their clients nor their snapshot return.
+    pub(crate) fn check(&self, privilege: Privilege, resource: Resource<'_>) -> ApiResult<()> {
+        self.grants.check(privilege, resource).map_err(Problem::forbidden)
     }
 
     /// Returns the context in which the caller's actions run.
     pub(crate) fn action_context(&self) -> Context {
         Context {
-            role: self.identity.role,
+            role: self.grants.highest_role(),
             command_options: self.managed.config.command_options.clone(),
             watcher: Some(Arc::clone(&self.managed.throttle_watcher)),
             ..Context::new(self.cluster.clone())
         }
     }
 
-    /// Returns whether the caller sees the daemon's own data, rather than what their ACLs allow.
+    /// Returns whether the caller sees the daemon's own data, rather than what their ACLs or grants allow.
     pub(crate) fn sees_everything(&self) -> bool {
         Arc::ptr_eq(&self.data, &self.managed.own)
     }
@@ -111,21 +142,21 @@ impl ClusterContext {
     /// Checks that the caller's principal is authorized for an operation on the cluster resource.
     pub(crate) async fn authorize_cluster(&self, operation: Operation) -> ApiResult<()> {
         let Some(user) = &self.identity.kafka_user else { return Ok(()) };
-        user.authorize_cluster(&self.cluster, operation).await
+        user.authorize_cluster(self.unscoped_client(), operation).await
     }
 
     /// Checks that the caller's principal is authorized to describe a resource. Use this for data that was not fetched
     /// with the caller's own Kafka requests.
     pub(crate) async fn authorize_describe(&self, kind: ResourceType, name: &str) -> ApiResult<()> {
         let Some(user) = &self.identity.kafka_user else { return Ok(()) };
-        user.authorize_describe(&self.cluster, kind, name).await
+        user.authorize_describe(self.unscoped_client(), kind, name).await
     }
 
-    /// Checks that the caller's client may write to a topic, without writing (KIP-430).
+    /// Checks that the caller's principal may write to a topic, without writing (KIP-430).
     pub(crate) async fn authorize_write(&self, topic: &str) -> ApiResult<()> {
         let topics = [topic.to_owned()];
-        self.cluster.check_not_hidden(&topics).await?;
-        let is_allowed = match authorized_operations(&self.cluster, &topics).await?.get(topic) {
+        self.unscoped_client().check_not_hidden(&topics).await?;
+        let is_allowed = match authorized_operations(self.unscoped_client(), &topics).await?.get(topic) {
             Some(allowed) => allowed.contains(&Operation::Write),
             // The cluster does not report operations. The role is enough only for a caller who acts as the daemon.
             None => self.identity.kafka_user.is_none(),
@@ -149,6 +180,11 @@ impl<S: Sync> FromRequestParts<S> for Caller {
         let identity = Identity::from_request_parts(parts, state).await?;
         let selected = parts.extensions.get::<Selected>();
         let Selected(managed) = selected.ok_or_else(|| Problem::not_found("the path names no cluster"))?;
-        Ok(Caller(ClusterContext::new(&managed.clone()?, identity)?))
+        let mut state = ClusterContext::new(&managed.clone()?, identity)?;
+        let reads_records = parts.extensions.get::<Permission>().is_some_and(|p| p.privilege == Privilege::ReadRecords);
+        if reads_records && !state.grants.is_uniform() {
+            state.cluster = state.principal.scope(&state.grants).record_reader.clone();
+        }
+        Ok(Caller(state))
     }
 }

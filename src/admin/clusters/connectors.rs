@@ -1,6 +1,7 @@
 //! A caller's view of Kafka Connect. Only the daemon polls it, and callers with a Kafka principal get a copy.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::ClusterContext;
@@ -42,7 +43,7 @@ impl ClusterContext {
     pub(crate) async fn connect_clusters(&self) -> Result<Option<ConnectClusters>, String> {
         let Some(client) = self.managed.own.monitor.connect.clone() else { return Ok(None) };
         self.authorize_connectors().await.map_err(Problem::into_message)?;
-        client.map(Some)
+        client.map(|clusters| Some(clusters.visible_to(&self.grants)))
     }
 
     /// Brings the caller's snapshot up to date for a verdict on the whole cluster.
@@ -54,7 +55,7 @@ impl ClusterContext {
     /// Copies the connectors into the caller's snapshot, or removes them unless the caller is confirmed as authorized.
     pub(crate) async fn share_connectors(&self) {
         let own = &self.managed.own.monitor;
-        if self.sees_everything() || own.connect.is_none() {
+        if Arc::ptr_eq(&self.unscoped, &self.managed.own) || own.connect.is_none() {
             return;
         }
         let mut state = None;
@@ -62,7 +63,7 @@ impl ClusterContext {
             own.keep_watching();
             state = own.read(|snapshot| snapshot.connectors().cloned());
         }
-        self.data.monitor.set_connectors(state);
+        self.unscoped.monitor.set_connectors(state);
     }
 
     /// Returns whether the cluster has connectors that the caller's snapshot lacks.

@@ -2,6 +2,8 @@
 //!
 //! The cluster is polled quickly while someone is looking at it, and otherwise as its [`Polling`] mode says.
 
+mod views;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,12 +14,14 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use self::views::View;
 use super::Polling;
 use super::health::{HealthChecks, LARGE_CLUSTER};
 use logbus_client::Cluster;
 use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source as _, now_ms, poll};
+use logbus_watch::redaction::{CommitWaits, Connectors};
 use logbus_watch::samples::BrokerStatus;
 use logbus_watch::{ClusterSnapshot, ClusterSource, connect};
 
@@ -56,6 +60,9 @@ pub(crate) struct Monitor {
     /// Notifies the pollers that their interval may have become shorter.
     wake: watch::Sender<()>,
     stopped: watch::Sender<bool>,
+    /// The monitor that polls in place of this one.
+    origin: Option<Arc<Monitor>>,
+    views: Mutex<Vec<View>>,
 }
 
 struct PollState {
@@ -85,6 +92,10 @@ impl Monitor {
         for client in connect.iter().flat_map(connect_clients) {
             snapshot.expect_connect_cluster(client.as_ref().ok().and_then(ConnectClient::cluster));
         }
+        Arc::new(Monitor { connect, ..Monitor::idle(client, snapshot) })
+    }
+
+    fn idle(client: Cluster, snapshot: ClusterSnapshot) -> Monitor {
         let state = PollState {
             polling: Polling::OnDemand,
             last_request: None,
@@ -93,15 +104,17 @@ impl Monitor {
             source: None,
             tasks: JoinSet::new(),
         };
-        Arc::new(Monitor {
+        Monitor {
             health: HealthChecks::new(client.for_polling()),
             client,
-            connect,
+            connect: None,
             snapshot: watch::Sender::new(snapshot),
             state: Mutex::new(state),
             wake: watch::Sender::default(),
             stopped: watch::Sender::default(),
-        })
+            origin: None,
+            views: Mutex::default(),
+        }
     }
 
     /// Starts polling in the background.
@@ -128,6 +141,7 @@ impl Monitor {
         self.stopped.send_replace(true);
         self.state.lock().tasks.abort_all();
         self.health.stop();
+        self.stop_views();
     }
 
     /// Resolves when the monitor has been stopped.
@@ -137,16 +151,18 @@ impl Monitor {
     }
 
     pub(crate) fn cluster_id(&self) -> Option<String> {
-        self.state.lock().cluster_id.clone()
+        self.origin.as_ref().map_or_else(|| self.state.lock().cluster_id.clone(), |origin| origin.cluster_id())
     }
 
     /// Restores what an earlier run learned about how long groups take to commit.
     pub(crate) fn restore_commit_rhythms(&self, waits_ms: BTreeMap<String, Vec<i64>>) {
-        self.snapshot.send_modify(|snapshot| snapshot.history.commit_rhythms_mut().import(waits_ms, now_ms()));
+        self.publish(CommitWaits(waits_ms), |snapshot, waits| {
+            snapshot.history.commit_rhythms_mut().import(waits.0, now_ms());
+        });
     }
 
     pub(super) fn set_connectors(&self, state: Option<connect::ConnectState>) {
-        self.snapshot.send_modify(|snapshot| snapshot.set_connectors(state));
+        self.publish(state, ClusterSnapshot::set_connectors);
     }
 
     /// Adds an event that polls cannot observe.
@@ -171,6 +187,9 @@ impl Monitor {
 
     /// Records that someone is looking at the cluster, which keeps polls frequent.
     pub(crate) fn keep_watching(self: &Arc<Self>) {
+        if let Some(origin) = &self.origin {
+            return origin.keep_watching();
+        }
         let was_watched = {
             let mut state = self.state.lock();
             let was_watched = state.is_watched();
@@ -206,7 +225,8 @@ impl Monitor {
         if last.is_some_and(|last| now_ms() - last < interval.as_millis() as i64) {
             return;
         }
-        let (monitor, source) = (Arc::clone(self), self.source());
+        let monitor = Arc::clone(self.origin.as_ref().unwrap_or(self));
+        let source = monitor.source();
         let polled = tokio::spawn(async move { monitor.update(Some(poll(&*source, part).await)) });
         let _ = timeout(if last.is_some() { REFRESH_TIMEOUT } else { FIRST_POLL_TIMEOUT }, polled).await;
     }
@@ -232,17 +252,35 @@ impl Monitor {
     /// Applies the result of a poll, if any, and the current time and interval.
     fn update(&self, polled: Option<PollResult>) {
         let interval = self.state.lock().interval();
-        let mut summary = (0, String::new());
-        self.snapshot.send_modify(|cluster| {
+        polled.iter().for_each(|polled| self.log_reachability(polled));
+        self.publish(polled, |cluster, polled| {
             cluster.now = cluster.now.max(now_ms());
             cluster.interval = interval.unwrap_or(cluster.interval);
             polled.into_iter().for_each(|polled| cluster.take(polled));
+        });
+        let summary = {
+            let cluster = self.snapshot.borrow();
             let partitions: usize = cluster.snapshot.topics.iter().map(|topic| topic.partitions.len()).sum();
             let offsets = cluster.snapshot.groups.iter().map(|group| group.offsets.len()).sum();
-            summary = (partitions.max(offsets), cluster.snapshot.cluster_id.clone());
-        });
+            (partitions.max(offsets), cluster.snapshot.cluster_id.clone())
+        };
         let mut state = self.state.lock();
         (state.size, state.cluster_id) = (summary.0, Some(summary.1).filter(|id| !id.is_empty()));
+    }
+
+    /// Logs when the daemon's own polls of the brokers start to fail and when they succeed again.
+    fn log_reachability(&self, polled: &PollResult) {
+        if polled.part != Part::Brokers || self.state.lock().polling != Polling::Continuous {
+            return;
+        }
+        let bootstrap = self.client.config().bootstrap.join(",");
+        match (&polled.answer, self.snapshot.borrow().seen.failing(Part::Brokers)) {
+            (Err(why), before) if before.is_none_or(|since| is_sasl(&since.why) != is_sasl(why)) => {
+                tracing::warn!("cannot poll the cluster at {bootstrap}: {why}");
+            }
+            (Ok(_), Some(_)) => tracing::info!("the cluster at {bootstrap} responds again"),
+            _ => {}
+        }
     }
 
     /// Returns the time between two polls of a part, or `None` if it is not polled at present.
@@ -259,6 +297,11 @@ impl Monitor {
     fn is_large(&self) -> bool {
         self.state.lock().size >= LARGE_CLUSTER
     }
+}
+
+/// Returns whether a poll failed at authentication, which is news even during an outage.
+fn is_sasl(why: &str) -> bool {
+    why.contains("SASL")
 }
 
 /// The times at which one part is polled. It does not keep the monitor alive.
@@ -305,7 +348,7 @@ async fn poll_part(mut schedule: Schedule, source: Arc<ClusterSource>) {
 async fn poll_inventory(mut schedule: Schedule, source: Arc<ClusterSource>) {
     while schedule.next().await.is_some() {
         let Some((inventory, monitor)) = source.inventory().await.zip(schedule.monitor.upgrade()) else { return };
-        monitor.snapshot.send_modify(|snapshot| snapshot.take_inventory(inventory, now_ms()));
+        monitor.publish(inventory, |snapshot, inventory| snapshot.take_inventory(inventory, now_ms()));
     }
 }
 
@@ -325,7 +368,8 @@ async fn poll_connect(mut schedule: Schedule, connect: Result<ConnectClient, Str
         };
         let Some(monitor) = schedule.monitor.upgrade() else { return };
         let cluster = connect.as_ref().ok().and_then(ConnectClient::cluster);
-        monitor.snapshot.send_modify(|snapshot| snapshot.take_connectors_of(cluster, result, now_ms()));
+        monitor
+            .publish(Connectors(cluster, result), |snapshot, new| snapshot.take_connectors_of(new.0, new.1, now_ms()));
         drop(monitor);
         tokio::time::sleep(MIN_CONNECT_PAUSE).await;
     }

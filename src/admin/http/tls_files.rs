@@ -9,6 +9,7 @@ use tokio_rustls::rustls::ServerConfig;
 
 use super::listen::TlsProvider;
 use crate::file_version::FileVersion;
+use logbus_client::Secret;
 use logbus_client::text_file::{read_text, reason};
 use logbus_credentials::{ListenerTls, format_time};
 use logbus_model::{Properties, TimestampMs};
@@ -29,7 +30,7 @@ pub enum KeySource {
 /// A TLS config that follows its files.
 pub struct TlsFiles {
     source: KeySource,
-    password: Option<String>,
+    password: Option<Secret>,
     loaded: Mutex<(Vec<FileVersion>, Arc<ServerConfig>)>,
 }
 
@@ -38,21 +39,27 @@ impl TlsFiles {
     ///
     /// # Errors
     /// Returns a message that names the files and why they are unusable.
-    pub fn open(source: KeySource, password: Option<String>) -> Result<TlsFiles, String> {
-        let loaded = Mutex::new((source.versions(), source.load(password.as_deref())?));
+    pub fn open(source: KeySource, password: Option<Secret>) -> Result<TlsFiles, String> {
+        let loaded = Mutex::new((source.versions(password.as_ref()), source.load(password.as_ref())?));
         Ok(TlsFiles { source, password, loaded })
     }
 }
 
 impl KeySource {
-    fn versions(&self) -> Vec<FileVersion> {
-        match self {
-            KeySource::Pem { certificate, key } => vec![FileVersion::of(certificate), FileVersion::of(key)],
-            KeySource::Keystore(path) => vec![FileVersion::of(path)],
+    fn versions(&self, password: Option<&Secret>) -> Vec<FileVersion> {
+        let mut files = match self {
+            KeySource::Pem { certificate, key } => vec![certificate, key],
+            KeySource::Keystore(path) => vec![path],
+        };
+        if let Some(Secret::File(path)) = password {
+            files.push(path);
         }
+        files.into_iter().map(|path| FileVersion::of(path)).collect()
     }
 
-    fn load(&self, password: Option<&str>) -> Result<Arc<ServerConfig>, String> {
+    fn load(&self, password: Option<&Secret>) -> Result<Arc<ServerConfig>, String> {
+        let password = password.map(|secret| secret.read("the TLS password")).transpose()?;
+        let password = password.as_deref();
         let read = |path: &Path| read_text(path).map_err(|e| format!("cannot read {}: {}", path.display(), reason(&e)));
         let mut properties = Properties::default();
         let files = match self {
@@ -84,10 +91,10 @@ impl KeySource {
 impl TlsProvider for TlsFiles {
     fn config(&self) -> Option<Arc<ServerConfig>> {
         let mut loaded = self.loaded.lock();
-        let versions = self.source.versions();
+        let versions = self.source.versions(self.password.as_ref());
         if loaded.0 != versions {
             loaded.0 = versions;
-            match self.source.load(self.password.as_deref()) {
+            match self.source.load(self.password.as_ref()) {
                 Ok(config) => {
                     loaded.1 = config;
                     tracing::info!("reloaded the TLS certificate");

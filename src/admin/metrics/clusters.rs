@@ -25,6 +25,7 @@ use self::view::View;
 use super::exporters::{KAFKA_EXPORTER, KMINION, is_enabled};
 use super::prometheus::{Kind, Metric, Page, Samples};
 use crate::clusters::ManagedCluster;
+use crate::clusters::monitor::Monitor;
 use logbus_watch::parts::Part;
 use logbus_watch::samples::{BrokerSample, GroupOffset, GroupSample, PartitionSample, TopicSample};
 
@@ -107,7 +108,7 @@ pub(super) fn families(exporters: &[String], with_partitions: bool) -> Vec<&'sta
 /// Returns the metrics of Kafka Connect for a broker's own metrics, which have no label `cluster`.
 pub(super) fn connectors(managed: &ManagedCluster) -> Vec<String> {
     let mut page = Page::default();
-    View::read(managed, |view| {
+    View::read(managed, &managed.own.monitor, |view| {
         for Family { metric, source } in connect::FAMILIES {
             source.render(view, None, &mut page.samples(metric));
         }
@@ -116,9 +117,9 @@ pub(super) fn connectors(managed: &ManagedCluster) -> Vec<String> {
 }
 
 /// What a caller sees of a cluster.
-#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Visibility {
-    Everything,
+    /// The snapshot that their grants show.
+    Snapshot(Arc<Monitor>),
     /// Only that it is down, because it did not respond to the authorization of the caller.
     OnlyDown,
 }
@@ -155,9 +156,10 @@ impl Iterator for Scrape {
             let start = text.len();
             let mut samples = Samples { text: &mut text, name: metric.name, cluster: Some(&managed.config.name) };
             match visibility {
-                Visibility::Everything => {
+                Visibility::Snapshot(monitor) => {
                     let after = self.resume_after.take();
-                    self.resume_after = View::read(managed, |view| source.render(view, after.as_deref(), &mut samples));
+                    self.resume_after =
+                        View::read(managed, monitor, |view| source.render(view, after.as_deref(), &mut samples));
                 }
                 Visibility::OnlyDown if metric.name == state::UP => samples.add(&[], 0.0),
                 Visibility::OnlyDown => {}

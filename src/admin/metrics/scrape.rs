@@ -81,21 +81,23 @@ async fn authorize(context: &ClusterContext) -> ApiResult<()> {
 
 /// Returns the clusters that the caller may see, or an error if one denies them and none authorizes them.
 async fn visible_clusters(daemon: &Daemon, identity: &Identity) -> ApiResult<Vec<(Arc<ManagedCluster>, Visibility)>> {
-    let results = join_all(daemon.clusters().iter().map(|managed| visibility(managed, identity))).await;
+    let known = daemon.clusters_of(identity);
+    let results = join_all(known.iter().map(|managed| visibility(managed, identity))).await;
     let (mut visible, mut denied) = (Vec::new(), None);
-    for (managed, result) in daemon.clusters().iter().zip(results) {
+    for (managed, result) in known.into_iter().zip(results) {
         match result {
             Ok(visibility) => visible.push((Arc::clone(managed), visibility)),
             Err(problem) => denied = Some(problem),
         }
     }
-    let is_authorized = visible.iter().any(|(_, visibility)| *visibility == Visibility::Everything);
+    let is_authorized = visible.iter().any(|(_, visibility)| matches!(visibility, Visibility::Snapshot(_)));
     denied.filter(|_| !is_authorized).map_or(Ok(visible), Err)
 }
 
 async fn visibility(managed: &Arc<ManagedCluster>, identity: &Identity) -> ApiResult<Visibility> {
+    let granted = || Visibility::Snapshot(managed.monitor_for(&identity.grants_in(&managed.config.name)));
     if identity.kafka_user.is_none() {
-        return Ok(Visibility::Everything);
+        return Ok(granted());
     }
     let authorized = async {
         let context = ClusterContext::new(managed, identity.clone())?;
@@ -103,7 +105,7 @@ async fn visibility(managed: &Arc<ManagedCluster>, identity: &Identity) -> ApiRe
         if !managed.own.monitor.read(clusters::is_up) {
             return Ok(Visibility::OnlyDown);
         }
-        authorize(&context).await.map(|()| Visibility::Everything)
+        authorize(&context).await.map(|()| granted())
     };
     match timeout(AUTHORIZATION_TIMEOUT, authorized).await {
         Ok(Ok(visibility)) => Ok(visibility),

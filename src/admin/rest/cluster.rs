@@ -141,7 +141,8 @@ pub(crate) async fn list_clusters(
     base: Base,
 ) -> ApiResult<(HeaderMap, Json<Collection<ClusterData>>)> {
     let list = |clusters| Json(Collection::new("KafkaClusterList", &base.clusters(), clusters));
-    if let [only] = daemon.clusters() {
+    let visible = daemon.clusters_of(&identity);
+    if let [only] = visible[..] {
         let state = ClusterContext::new(only, identity)?;
         let (metadata, missing) =
             tokio::join!(state.cluster.metadata(Topics::None), state.data.evidence.missing(&state.cluster));
@@ -154,10 +155,10 @@ pub(crate) async fn list_clusters(
     };
     let (mut clusters, mut missing, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
     let mut fetches = Vec::new();
-    for managed in daemon.clusters() {
+    for managed in visible.iter().copied() {
         fetches.push(fetch(managed));
     }
-    for (managed, metadata) in daemon.clusters().iter().zip(join_all(fetches).await) {
+    for (managed, metadata) in visible.iter().zip(join_all(fetches).await) {
         match metadata {
             // Two profiles may reach the same cluster.
             Ok(metadata) if !ids.insert(metadata.cluster_id.clone()) => {}

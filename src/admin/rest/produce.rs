@@ -26,6 +26,7 @@ use super::resource::Base;
 use super::runner::Runner;
 use super::topics::{TopicPath, fetch_topic};
 use crate::access::Outcome;
+use crate::access::Revocation;
 use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
@@ -201,6 +202,7 @@ pub(crate) async fn produce(
     Caller(state): Caller,
     base: Base,
     runner: Runner,
+    revocation: Revocation,
     path: Result<Path<TopicPath>, PathRejection>,
     request: Request,
 ) -> ApiResult<Response> {
@@ -213,7 +215,7 @@ pub(crate) async fn produce(
             fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
             // Asks nginx and similar proxies not to hold back the receipts.
             let unbuffered = [("x-accel-buffering", "no")];
-            return Ok((json, unbuffered, stream::start(state, path, body)).into_response());
+            return Ok((json, unbuffered, stream::start(state, revocation, path, body)).into_response());
         }
     };
     let records: Vec<_> = request::parse(&body)?.into_iter().map(Ok).collect();

@@ -3,7 +3,6 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Json;
 use axum::extract::Path;
@@ -21,7 +20,6 @@ use crate::error::ApiResult;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use logbus_client::Topics;
-use logbus_model::TimestampMs;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::{self, Document};
 
@@ -55,26 +53,14 @@ pub(crate) async fn follow_events(
     resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
     state.data.monitor.watch().await;
-    // End the stream when the credentials expire, so that the client must authenticate again.
-    let until = state.identity.expires_at.map(|ends| u64::try_from(ends - TimestampMs::now()).unwrap_or(0));
-    let until = until.map(|ms| tokio::time::Instant::now() + Duration::from_millis(ms));
     let follower = EventStream {
         monitor: Arc::clone(&state.data.monitor),
         snapshots: state.data.monitor.subscribe(),
         last,
         sent_at_last: usize::MAX,
-        deadline: until,
         pending: Vec::new(),
     };
     Ok(Sse::new(stream::unfold(follower, EventStream::next)).keep_alive(KeepAlive::default()))
-}
-
-/// Sleeps until the deadline, or forever if there is none.
-async fn sleep_until_deadline(deadline: Option<tokio::time::Instant>) {
-    match deadline {
-        Some(deadline) => tokio::time::sleep_until(deadline).await,
-        None => std::future::pending().await,
-    }
 }
 
 /// The state of one event stream.
@@ -85,8 +71,6 @@ struct EventStream {
     last: i64,
     /// Number of events sent with that timestamp. Another poll may end in the same millisecond.
     sent_at_last: usize,
-    /// The deadline of the stream.
-    deadline: Option<tokio::time::Instant>,
     /// Events not yet sent, newest first.
     pending: Vec<Event>,
 }
@@ -103,7 +87,6 @@ impl EventStream {
                 tokio::select! {
                     changed = self.snapshots.changed() => changed.ok()?,
                     () = self.monitor.stopped() => return None,
-                    () = sleep_until_deadline(self.deadline) => return None,
                 }
             }
         }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Listen;
-use super::config::{AccessSection, GrantSection, KafkaSection, OidcSection, RoleName};
+use super::config::{AccessSection, KafkaSection, OidcSection};
+use super::grants::{self, Entry, GrantSection, RoleName};
 use crate::display::parse_duration;
 use crate::error::CliError;
 use logbus_admin::access::{
-    AccessPolicy, Authenticator, Grant, Grants, KafkaLogin, Oidc, OidcConfig, PasswordFile, Role,
+    AccessPolicy, Authenticator, ClusterGrant, GrantTable, KafkaLogin, Oidc, OidcConfig, PasswordFile, Role,
 };
 use logbus_admin::{ClusterConfig, PublicUrl};
 
@@ -42,11 +43,13 @@ pub(super) struct AccessArgs {
 impl AccessArgs {
     /// Returns the section of the config file with these options applied.
     pub(super) fn apply_to(self, file: AccessSection) -> AccessSection {
-        let merge = |section: Option<GrantSection>, role: Option<RoleName>, read_records: bool| {
-            let is_set = section.is_some() || role.is_some() || read_records;
-            let section = section.unwrap_or_default();
-            let (role, read_records) = (role.unwrap_or(section.role), read_records || section.read_records);
-            is_set.then_some(GrantSection { role, read_records })
+        let merge = |entry: Option<Entry>, role: Option<RoleName>, read_records: bool| {
+            let mut entry =
+                entry.or_else(|| (role.is_some() || read_records).then(|| Entry(vec![GrantSection::default()])))?;
+            for grant in &mut entry.0 {
+                (grant.role, grant.read_records) = (role.unwrap_or(grant.role), read_records || grant.read_records);
+            }
+            Some(entry)
         };
         AccessSection {
             password_file: self.password_file.or(file.password_file),
@@ -72,10 +75,10 @@ pub(super) fn authenticator(
     clusters: &[ClusterConfig],
     exposure: &Exposure<'_>,
 ) -> Result<Option<Arc<dyn Authenticator>>, CliError> {
-    let grants = grants(&access)?;
-    let has_method = access.password_file.is_some() || access.kafka.is_some() || access.oidc.is_some();
+    let names: Vec<&str> = clusters.iter().map(|cluster| cluster.name.as_str()).collect();
+    let (grants, has_method) = (grants::table(&access, Some(&names))?, access.has_method());
     check_combination(&access, &grants, has_method)?;
-    if !has_method && grants.anonymous.is_none() {
+    if !has_method && grants.anonymous.is_empty() {
         return exposure.check_open().map(|()| None);
     }
     let kafka = access.kafka.map(|kafka| KafkaLogin::new(clusters, kafka.mechanism.as_deref()));
@@ -93,9 +96,9 @@ pub(super) fn authenticator(
 }
 
 /// Rejects settings that would have no effect, or would undermine another.
-fn check_combination(access: &AccessSection, grants: &Grants, has_method: bool) -> Result<(), CliError> {
+fn check_combination(access: &AccessSection, grants: &GrantTable, has_method: bool) -> Result<(), CliError> {
     let has_roles = access.default.is_some() || !access.users.is_empty();
-    let forbids_anonymous = access.anonymous.is_some() && grants.anonymous.is_none();
+    let forbids_anonymous = access.anonymous.is_some() && grants.anonymous.is_empty();
     if (has_roles || forbids_anonymous) && !has_method {
         return Err(CliError::usage("roles are configured, but users have no way to authenticate")
             .with_hint("add --password-file FILE or --kafka-login, or access.oidc in the config file"));
@@ -104,37 +107,13 @@ fn check_combination(access: &AccessSection, grants: &Grants, has_method: bool) 
         return Err(CliError::usage("access.groups has no effect, because only an identity provider reports groups")
             .with_hint("add access.oidc, or list the members in access.users"));
     }
-    if access.kafka.is_some() && grants.anonymous.is_some() {
+    if access.kafka.is_some() && !grants.anonymous.is_empty() {
         return Err(CliError::usage(
             "anonymous access would bypass the ACLs of users who sign in with Kafka credentials",
         )
         .with_hint("remove the anonymous role; for Prometheus, use --public-metrics or --password-file"));
     }
     Ok(())
-}
-
-fn grants(access: &AccessSection) -> Result<Grants, CliError> {
-    let listed = |(name, section): (&String, &GrantSection)| match grant(*section) {
-        Some(grant) => Ok((name.clone(), grant)),
-        None => Err(CliError::usage(format!("the role of {name} is `none`, but an entry can only grant access"))
-            .with_hint("remove the entry, and set the role of access.default to none")),
-    };
-    Ok(Grants {
-        anonymous: access.anonymous.and_then(grant),
-        default: access.default.map_or(Some(Grant::VIEWER), grant),
-        users: access.users.iter().map(listed).collect::<Result<_, _>>()?,
-        groups: access.groups.iter().map(listed).collect::<Result<_, _>>()?,
-    })
-}
-
-fn grant(section: GrantSection) -> Option<Grant> {
-    let role = match section.role {
-        RoleName::None => return None,
-        RoleName::Viewer => Role::Viewer,
-        RoleName::Operator => Role::Operator,
-        RoleName::Admin => Role::Admin,
-    };
-    Some(Grant { role, can_read_records: section.read_records })
 }
 
 fn oidc_config(section: OidcSection) -> Result<OidcConfig, CliError> {
@@ -145,7 +124,7 @@ fn oidc_config(section: OidcSection) -> Result<OidcConfig, CliError> {
     Ok(OidcConfig {
         issuer: section.issuer,
         client_id: section.client_id,
-        client_secret: section.client_secret.map(|secret| secret.read("access.oidc.client_secret")).transpose()?,
+        client_secret: section.client_secret.map(|secret| secret.follow("access.oidc.client_secret")).transpose()?,
         scopes: section.scopes.unwrap_or_else(|| vec!["profile".to_owned(), "email".to_owned()]),
         audience,
         user_claim: section.user_claim,
@@ -202,9 +181,17 @@ impl Exposure<'_> {
                 "{secrets} are unencrypted between the proxy and {address}; --tls-certificate encrypts them"
             );
         }
-        if let Some(grant) = policy.grants.anonymous.filter(|grant| is_remote && *grant != Grant::VIEWER) {
+        for ClusterGrant { grant, .. } in policy.grants.anonymous.iter().filter(|_| is_remote) {
             let records = if grant.can_read_records { " and can read records" } else { "" };
-            tracing::warn!("everyone who can reach {address} has the {} role{records}", grant.role);
+            if grant.role > Role::Viewer || grant.can_read_records || grant.can_produce {
+                tracing::warn!("everyone who can reach {address} has the {} role{records}", grant.role);
+            }
+        }
+        if policy.has_public_metrics && grants::is_scoped(&policy.grants) {
+            tracing::warn!(
+                "public metrics name the clusters, topics, groups and connectors that the grants hide; give Prometheus \
+                 a user in the password file instead"
+            );
         }
     }
 }

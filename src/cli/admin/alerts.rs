@@ -92,7 +92,10 @@ impl AlertArgs {
     /// the cluster's history.
     pub(super) fn apply(self, file: AlertSection, clusters: &mut [ClusterConfig]) -> Result<(), CliError> {
         let mut receivers = Vec::new();
-        let url = self.alert_webhook.map(alerts::Secret::Text).or(self.alert_webhook_file.map(alerts::Secret::File));
+        let url = self
+            .alert_webhook
+            .map(logbus_client::Secret::Text)
+            .or(self.alert_webhook_file.map(logbus_client::Secret::File));
         if let Some(url) = url {
             let (name, format, route) = ("webhook".to_owned(), Format::Webhook, Route::default());
             let receiver = Receiver { name, format, url, headers: Vec::new(), ca_file: None, route };
@@ -201,9 +204,9 @@ fn patterns(key: &str, list: Option<List>) -> Result<Vec<String>, CliError> {
     }
 }
 
-fn secret(secret: Secret, key: &str) -> Result<alerts::Secret, CliError> {
+fn secret(secret: Secret, key: &str) -> Result<logbus_client::Secret, CliError> {
     match secret {
-        Secret::File(path) => Ok(alerts::Secret::File(path)),
-        other => other.read(key).map(alerts::Secret::Text),
+        Secret::File(path) => Ok(logbus_client::Secret::File(path)),
+        other => other.read(key).map(logbus_client::Secret::Text),
     }
 }

@@ -1,10 +1,13 @@
 //! The daemon's clusters, from the command line or the config file.
 
+use std::collections::BTreeMap;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use super::config::ClusterSection;
+use super::secret::Secret;
 use crate::connect::{Connect, DEFAULT_TIMEOUT, load_properties};
 use crate::error::CliError;
 use crate::note;
@@ -105,8 +108,35 @@ impl ClusterArgs {
         let options = Connect::new(bootstrap, profile, self.command_config.clone());
         Ok(ClusterConfig {
             serves_registry: self.serve_schema_registry,
+            read_properties: Some(Arc::new(move || connect.properties().map_err(|error| error.to_string()))),
             ..cluster_config(name, client, properties, &options, registry_url.is_some())?
         })
+    }
+}
+
+/// The places that the properties of a cluster in the config file come from, the strongest first.
+struct PropertySources {
+    subject: String,
+    listed: BTreeMap<String, Secret>,
+    command_config: Option<PathBuf>,
+    profile: Option<String>,
+}
+
+impl PropertySources {
+    fn read(&self) -> Result<Properties, CliError> {
+        let mut properties = Properties::default();
+        for (key, value) in self.listed.clone() {
+            let text = if is_secret(&key) { value.read(&key)? } else { value.read_any(&key)? };
+            properties.set(key, text);
+        }
+        note::warn_about_properties(&self.subject, &properties);
+        if let Some(path) = &self.command_config {
+            properties = properties.over(&load_properties(path)?);
+        }
+        if let Some(name) = &self.profile {
+            properties = properties.over(&Profiles::of_user()?.load(name)?);
+        }
+        Ok(properties.resolved()?)
     }
 }
 
@@ -115,20 +145,14 @@ impl ClusterArgs {
 fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
     let subject = format!("cluster {}", section.name);
     let build = || {
-        let mut properties = Properties::default();
-        for (key, value) in section.properties {
-            let text = if is_secret(&key) { value.read(&key)? } else { value.read_any(&key)? };
-            properties.set(key, text);
-        }
-        let names_registry = section.schema_registry.is_some() || properties.get(registry::URL_CONFIG).is_some();
-        note::warn_about_properties(&subject, &properties);
-        if let Some(path) = &section.command_config {
-            properties = properties.over(&load_properties(path)?);
-        }
-        if let Some(name) = &section.profile {
-            properties = properties.over(&Profiles::of_user()?.load(name)?);
-        }
-        let mut properties = properties.resolved()?;
+        let sources = PropertySources {
+            subject: subject.clone(),
+            listed: section.properties,
+            command_config: section.command_config.clone(),
+            profile: section.profile.clone(),
+        };
+        let names_registry = section.schema_registry.is_some() || sources.listed.contains_key(registry::URL_CONFIG);
+        let mut properties = sources.read()?;
         let named = section.connect_clusters.into_iter().map(|(name, urls)| (name, urls.0.join(",")));
         set_connect_urls(&mut properties, section.connect_url, named)?;
         set_registry_url(&mut properties, section.schema_registry.as_deref(), section.serve_schema_registry)?;
@@ -143,6 +167,7 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         let probe = section.probe.then(ProbeConfig::default);
         Ok(ClusterConfig {
             probe,
+            read_properties: Some(Arc::new(move || sources.read().map_err(|error| error.to_string()))),
             serves_registry: section.serve_schema_registry,
             ..cluster_config(section.name, client, properties, &options, names_registry)?
         })
@@ -198,7 +223,7 @@ fn set_registry_url(properties: &mut Properties, url: Option<&str>, is_served: b
 /// `names_registry` is true if the registry's URL does not come from the profile or the file in `options`.
 fn cluster_config(
     name: String,
-    client: ClientConfig,
+    mut client: ClientConfig,
     properties: Properties,
     options: &Connect,
     names_registry: bool,
@@ -206,6 +231,7 @@ fn cluster_config(
     logbus_records::Mask::try_from_properties(&properties).map_err(CliError::usage)?;
     logbus_records::FormatRules::both_from_properties(&properties).map_err(CliError::usage)?;
     let registry_url = properties.get(registry::URL_CONFIG).filter(|_| names_registry).map(str::to_owned);
+    client.security.sasl = client.security.sasl.map(|sasl| Arc::new(sasl.renewable()));
     let mut config = ClusterConfig {
         properties,
         command_options: options.typed_options(),

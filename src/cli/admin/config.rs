@@ -11,6 +11,7 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use super::alerts::AlertSection;
+use super::grants::Entry;
 use super::secret::Secret;
 use crate::error::CliError;
 use logbus_client::text_file::decoded;
@@ -88,10 +89,10 @@ pub(super) struct AccessSection {
     pub(super) oidc: Option<OidcSection>,
     #[serde(deserialize_with = "present")]
     pub(super) kafka: Option<KafkaSection>,
-    pub(super) anonymous: Option<GrantSection>,
-    pub(super) default: Option<GrantSection>,
-    pub(super) users: BTreeMap<String, GrantSection>,
-    pub(super) groups: BTreeMap<String, GrantSection>,
+    pub(super) anonymous: Option<Entry>,
+    pub(super) default: Option<Entry>,
+    pub(super) users: BTreeMap<String, Entry>,
+    pub(super) groups: BTreeMap<String, Entry>,
     pub(super) public_metrics: bool,
     pub(super) session_lifetime: Option<String>,
 }
@@ -116,21 +117,11 @@ pub(super) struct KafkaSection {
     pub(super) mechanism: Option<String>,
 }
 
-#[derive(Clone, Copy, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct GrantSection {
-    pub(super) role: RoleName,
-    pub(super) read_records: bool,
-}
-
-#[derive(Clone, Copy, Debug, Default, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum RoleName {
-    None,
-    #[default]
-    Viewer,
-    Operator,
-    Admin,
+impl AccessSection {
+    /// Returns whether users have a way to authenticate.
+    pub(super) const fn has_method(&self) -> bool {
+        self.password_file.is_some() || self.kafka.is_some() || self.oidc.is_some()
+    }
 }
 
 impl Config {
@@ -221,7 +212,7 @@ fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Er
     List::deserialize(deserializer).map(|list| list.0)
 }
 
-fn optional_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
+pub(super) fn optional_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
     list(deserializer).map(Some)
 }
 

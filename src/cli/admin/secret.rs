@@ -11,6 +11,7 @@ use crate::error::CliError;
 use logbus_client::read_text;
 
 /// `TEXT`, `{file: PATH}` or `{env: NAME}`.
+#[derive(Clone)]
 pub(super) enum Secret {
     Text(String),
     /// A number or a boolean. YAML does not keep its spelling: `0x10` is 16.
@@ -26,6 +27,16 @@ impl Secret {
             return Err(CliError::usage(format!("{name} is a number or a boolean")).with_hint("put it in quotes"));
         }
         self.read_any(name)
+    }
+
+    /// Checks the secret setting `name`, and returns it in a form that follows changes of its file.
+    pub(super) fn follow(self, name: &str) -> Result<logbus_client::Secret, CliError> {
+        let value = self.clone().read(name)?;
+        Ok(if let Secret::File(path) = self {
+            logbus_client::Secret::File(path)
+        } else {
+            logbus_client::Secret::Text(value)
+        })
     }
 
     /// Returns the value of the setting `name`, which may be a number.

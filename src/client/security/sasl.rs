@@ -4,6 +4,7 @@
 //! credentials defined here.
 
 mod aws;
+mod renewal;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use self::renewal::Renewal;
 use super::jaas::{self, JaasFile, LoginModule};
 use super::oauth::{self, TokenProvider};
 use super::tls::host_of;
@@ -85,7 +87,11 @@ enum Credentials {
 
 /// The client's SASL mechanism and credentials.
 #[derive(Clone)]
-pub struct Sasl(Credentials);
+pub struct Sasl {
+    credentials: Credentials,
+    /// Takes the place of `credentials` in a process that follows their changes.
+    renewal: Option<Arc<Renewal>>,
+}
 
 impl fmt::Debug for Sasl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -94,6 +100,10 @@ impl fmt::Debug for Sasl {
 }
 
 impl Sasl {
+    const fn new(credentials: Credentials) -> Sasl {
+        Sasl { credentials, renewal: None }
+    }
+
     /// Reads the `sasl.*` configs.
     ///
     /// # Errors
@@ -110,10 +120,11 @@ impl Sasl {
         }
         let module = login_module(properties)?;
         if name == "OAUTHBEARER" {
-            return TokenProvider::from_properties(properties, module).map(|tokens| Sasl(Credentials::Bearer(tokens)));
+            return TokenProvider::from_properties(properties, module)
+                .map(|tokens| Sasl::new(Credentials::Bearer(tokens)));
         }
         if name == "AWS_MSK_IAM" {
-            return Ok(Sasl(Credentials::Aws(Arc::new(AwsAuthenticator::from_module(&module)))));
+            return Ok(Sasl::new(Credentials::Aws(Arc::new(AwsAuthenticator::from_module(&module)))));
         }
         let option = |key: &str| {
             module
@@ -122,7 +133,7 @@ impl Sasl {
                 .ok_or_else(|| ClientError::Security(format!("the login module {} has no {key}", module.simple_name())))
         };
         let (user, password) = (option("username")?, option("password")?);
-        Ok(Sasl(match scram {
+        Ok(Sasl::new(match scram {
             None => Credentials::Plain { user, password },
             Some(mechanism) => {
                 let by_token = module.option("tokenauth").is_some_and(|text| text.eq_ignore_ascii_case("true"));
@@ -135,8 +146,8 @@ impl Sasl {
     pub fn with_password(mechanism: &str, user: &str, password: &str) -> Option<Sasl> {
         let (user, password) = (user.to_owned(), password.to_owned());
         match ScramMechanism::from_name(mechanism) {
-            Some(mechanism) => Some(Sasl(Credentials::Scram { mechanism, user, password, by_token: false })),
-            None => (mechanism == "PLAIN").then_some(Sasl(Credentials::Plain { user, password })),
+            Some(mechanism) => Some(Sasl::new(Credentials::Scram { mechanism, user, password, by_token: false })),
+            None => (mechanism == "PLAIN").then_some(Sasl::new(Credentials::Plain { user, password })),
         }
     }
 
@@ -158,7 +169,7 @@ impl Sasl {
 
     /// Returns the name of the mechanism.
     pub fn mechanism(&self) -> &'static str {
-        match &self.0 {
+        match &self.credentials {
             Credentials::Plain { .. } => "PLAIN",
             Credentials::Scram { mechanism, .. } => mechanism.name(),
             Credentials::Bearer(_) => "OAUTHBEARER",
@@ -168,7 +179,7 @@ impl Sasl {
 
     /// Returns the username, if it is configured. With token authentication, the name is part of the token.
     pub fn user(&self) -> Option<&str> {
-        match &self.0 {
+        match &self.credentials {
             Credentials::Plain { user, .. } | Credentials::Scram { user, by_token: false, .. } => Some(user),
             Credentials::Scram { .. } | Credentials::Bearer(_) | Credentials::Aws(_) => None,
         }
@@ -176,7 +187,7 @@ impl Sasl {
 
     /// Returns the claims of the client's bearer token, if it has one that can be parsed.
     pub async fn token(&self) -> Option<Bearer> {
-        match &self.0 {
+        match &self.credentials {
             Credentials::Bearer(tokens) => tokens.bearer().await,
             Credentials::Plain { .. } | Credentials::Scram { .. } | Credentials::Aws(_) => None,
         }
@@ -187,7 +198,7 @@ impl Sasl {
     /// # Errors
     /// [`ClientError::Security`] if no token is available or the mechanism has no HTTP equivalent.
     pub async fn authorization(&self) -> Result<String> {
-        match &self.0 {
+        match &self.credentials {
             Credentials::Plain { user, password } | Credentials::Scram { user, password, .. } => {
                 Ok(format!("Basic {}", base64_encode(format!("{user}:{password}").as_bytes())))
             }
@@ -211,6 +222,14 @@ impl Sasl {
         broker: &impl Carrier,
         timeout: Duration,
     ) -> Result<Option<Duration>> {
+        let Some(renewal) = &self.renewal else { return self.exchange(broker, timeout).await };
+        let current = renewal.current();
+        let result = current.exchange(broker, timeout).await;
+        renewal.record(&current, broker.address(), result.as_ref().err());
+        result
+    }
+
+    async fn exchange(&self, broker: &impl Carrier, timeout: Duration) -> Result<Option<Duration>> {
         let failed = |failure: SaslFailure| ClientError::Sasl {
             broker: broker.address().to_owned(),
             mechanism: self.mechanism(),
@@ -235,7 +254,7 @@ impl Sasl {
             }
         };
         let unverified = |text: String| failed(SaslFailure::Dishonest(text));
-        let lifetime = match &self.0 {
+        let lifetime = match &self.credentials {
             Credentials::Plain { user, password } => step(format!("\0{user}\0{password}").into_bytes()).await?.1,
             Credentials::Scram { mechanism, user, password, by_token } => {
                 let extensions: &[(&str, &str)] = if *by_token { &[("tokenauth", "true")] } else { &[] };

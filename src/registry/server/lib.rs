@@ -5,6 +5,7 @@
 //! was decided on. None of them does I/O: `topic` sends the Kafka requests, and `registry` connects the parts.
 
 mod api;
+mod authorization;
 mod content;
 mod contract;
 mod error;
@@ -20,6 +21,7 @@ mod tests;
 mod topic;
 mod write;
 
+pub use authorization::{Permit, authorize};
 pub use registry::{DeletionCheck, Registry};
 pub use route::{Access, access, changed_subject};
 

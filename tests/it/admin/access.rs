@@ -9,6 +9,9 @@ mod proxy;
 mod query;
 mod registry;
 mod roles;
+mod rotation;
+mod scopes;
+mod streams;
 
 use std::fs;
 use std::net::TcpListener;

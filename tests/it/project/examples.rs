@@ -25,6 +25,7 @@ enum Handling {
 /// Handling by command prefix. The longest matching prefix wins.
 const HANDLING: &[(&str, Handling)] = &[
     ("logbus admin ", Handling::ExtraArgs("--listen 127.0.0.1:@P --data-dir ./history")),
+    ("logbus admin explain", Handling::ExitCodes(&[0, 5])),
     ("logbus admin --listen", Handling::ExtraArgs("--data-dir ./history")),
     ("logbus bench null-broker", Handling::LongRunning),
     (
@@ -125,7 +126,7 @@ const SETUP: &[&str] = &[
     "logbus topics create orders -p 3 -b other:9092",
     "logbus profiles create backup -b other:9092",
     "logbus profiles create main -b \"$LOGBUS_BOOTSTRAP_SERVER\"",
-    "echo 'clusters: [{name: backup, profile: backup}]' > admin.yaml",
+    "echo '{clusters: [{name: backup, profile: backup}], access: {password_file: users.htpasswd}}' > admin.yaml",
     "echo 'ann:$2y$04$.....................................................' > users.htpasswd",
     "ln -s logbus-cluster/node-1/data logbus-data",
     "mkdir bin",

@@ -46,8 +46,15 @@ pub(super) struct Discovered {
     jwks_uri: String,
     userinfo_endpoint: Option<String>,
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
+    claims_supported: Option<Vec<String>>,
     #[serde(skip)]
     keys: KeySet,
+}
+
+impl Discovered {
+    pub(super) fn supports_claim(&self, name: &str) -> bool {
+        self.claims_supported.iter().flatten().any(|claim| claim == name)
+    }
 }
 
 /// The response of the token endpoint.
@@ -138,7 +145,13 @@ impl Provider {
         ];
         let methods = discovered.token_endpoint_auth_methods_supported.as_ref();
         let supports_basic = methods.is_none_or(|all| all.iter().any(|method| method == "client_secret_basic"));
-        let authorization = match config.client_secret.as_deref() {
+        let secret = config
+            .client_secret
+            .as_ref()
+            .map(|secret| secret.read("the client secret"))
+            .transpose()
+            .map_err(failure)?;
+        let authorization = match secret.as_deref() {
             Some(secret) if supports_basic => by_secret(&config.client_id, secret, None, true).authorization,
             secret => {
                 fields.push(("client_id", &config.client_id));

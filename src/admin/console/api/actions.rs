@@ -20,6 +20,7 @@ use crate::actions::request::{Request, RunResponse, run_of};
 use crate::actions::{Action, ActionContext, Column, Table, render};
 use crate::clusters::{Caller, ClusterContext};
 use crate::{ApiResult, Daemon, Problem};
+use logbus_grants::{Privilege, Resource};
 use logbus_model::acl::Operation;
 
 /// Maximum number of table rows in a response.
@@ -107,9 +108,13 @@ async fn preview(
     };
 
     let (title, role) = action.title_and_role();
-    // Only the console counts the records that a config change deletes, and so only it can require more for them.
-    let role = if preview.deletes_records { Role::Admin } else { role };
-    let token = match (caller.identity.role.check(role), run) {
+    // The built-in runner has checked the grants, and checks them again when it runs.
+    let role = match daemon.config().actions {
+        None => Role::Viewer,
+        Some(_) if preview.deletes_records => Role::Admin,
+        Some(_) => role,
+    };
+    let token = match (check_role(caller, role), run) {
         (Ok(()), Some(plan)) => {
             let description = format!("{title}: {}", preview.audit_command.as_ref().unwrap_or(&preview.command));
             let pending = Pending {
@@ -128,7 +133,7 @@ async fn preview(
         }
         (_, None) => None,
         (Err(denial), _) => {
-            preview.warnings.push(render::capitalize(&denial.message) + ".");
+            preview.warnings.push(render::capitalize(&denial.into_message()) + ".");
             None
         }
     };
@@ -166,7 +171,7 @@ async fn run(
     let pending = tokens.redeem(&request.token, &owner(&caller), Instant::now(), |pending| {
         description.clone_from(&pending.description);
         change.clone_from(&pending.client_change);
-        caller.identity.role.check(pending.role)?;
+        check_role(&caller, pending.role)?;
         match &pending.confirm_with {
             Some(name) if request.confirmation.as_ref() != Some(name) => {
                 Err(Problem::bad_request(format!("this action cannot be undone: type {name} to confirm it")))
@@ -217,6 +222,13 @@ fn client_change(action: &Action) -> Option<ClientChange> {
     }
 }
 
+/// Checks the role for an action of another runner, whose targets are unknown.
+fn check_role(caller: &ClusterContext, role: Role) -> ApiResult<()> {
+    let checked =
+        if role == Role::Viewer { Ok(()) } else { caller.grants.check(Privilege::Change(role), Resource::Cluster) };
+    checked.map_err(|reason| Problem::forbidden(format!("you cannot run this action: {reason}")))
+}
+
 /// Applies ACLs to the services that see only the daemon's credentials. A change to a connector requires Alter on the
 /// cluster.
 async fn authorize_service(caller: &ClusterContext, change: Option<&ClientChange>) -> ApiResult<()> {
@@ -231,7 +243,7 @@ fn context(caller: &ClusterContext) -> ActionContext {
     let config = &caller.managed.config;
     ActionContext {
         cluster: caller.cluster.clone(),
-        role: caller.identity.role,
+        role: caller.grants.highest_role(),
         cluster_name: config.name.clone(),
         properties: config.properties.clone(),
         command_options: config.command_options.clone(),

@@ -1,5 +1,5 @@
-//! Charts and events. The history was recorded with the daemon's own principal, so a caller whom ACLs restrict gets only
-//! the parts about what they can describe.
+//! Charts and events. The history was recorded with the daemon's own principal, so a caller whom ACLs or grants
+//! restrict gets only the parts about what they can describe.
 
 use axum::Json;
 use axum::extract::Query;
@@ -11,6 +11,7 @@ use super::view;
 use crate::clusters::{Caller, ClusterContext};
 use crate::history::{MAX_SERIES, RETENTION_MS, Subject};
 use crate::{ApiResult, Problem};
+use logbus_grants::{Privilege, Resource};
 use logbus_model::acl::Operation;
 use logbus_watch::events::Incident;
 use logbus_watch::poller::now_ms;
@@ -36,6 +37,11 @@ pub(super) async fn get_history(
     let subject = subject.unwrap_or(Subject::Cluster);
     authorize(&state, &subject).await?;
     let (recorder, now) = (&state.managed.recorder, now_ms());
+    if reads_hidden_topic(&state, &subject) {
+        let warning =
+            "The history of this group is not shown, because it includes topics that your grants do not cover.";
+        return Ok(Json(json!({"now": now, "series": {}, "warning": warning})));
+    }
     let history = recorder.history();
     let series = history.points(&subject, span_ms, now);
     let warning = if series.is_empty() && history.is_full() {
@@ -48,7 +54,22 @@ pub(super) async fn get_history(
     Ok(Json(json!({"now": now, "series": series, "warning": warning})))
 }
 
+/// Returns whether a group's recorded totals would differ from those that the caller sees.
+fn reads_hidden_topic(state: &ClusterContext, subject: &Subject) -> bool {
+    let Subject::Group(id) = subject else { return false };
+    state.managed.own.monitor.read(|all| {
+        let mut offsets = all.snapshot.groups.iter().filter(|group| group.id == *id).flat_map(|group| &group.offsets);
+        offsets.any(|offset| !state.grants.show(Resource::Topic(&offset.topic)))
+    })
+}
+
 async fn authorize(state: &ClusterContext, subject: &Subject) -> ApiResult<()> {
+    let resource = match subject {
+        Subject::Cluster | Subject::Broker(_) => Resource::Cluster,
+        Subject::Topic(name) => Resource::Topic(name),
+        Subject::Group(id) => Resource::Group(id),
+    };
+    state.check(Privilege::See, resource)?;
     let is_visible = match subject {
         _ if state.sees_everything() => true,
         Subject::Cluster | Subject::Broker(_) => return state.authorize_cluster(Operation::Describe).await,
@@ -64,7 +85,7 @@ pub(super) async fn recent_events(state: &ClusterContext, limit: usize) -> Vec<I
         state.data.monitor.keep_watching();
         return state.managed.recorder.history().events().take(limit).cloned().collect();
     }
-    // Events name topics and groups, so this caller gets only those that their own polls have observed.
+    // Events name topics and groups, so this caller gets only those of their own snapshot.
     view(state, |snapshot| snapshot.incidents.iter().rev().take(limit).cloned().collect()).await
 }
 

@@ -14,6 +14,7 @@ use crate::clusters::{Caller, ClusterContext};
 use crate::history::Subject;
 use crate::{Daemon, Polling};
 use logbus_findings::{Finding, FindingId};
+use logbus_grants::{Grants, Privilege, Resource, Role};
 use logbus_model::{SortRows as _, plural};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::{Level, Totals};
@@ -50,7 +51,7 @@ pub(super) struct Status {
     /// The time of the last successful poll of the partitions.
     polled_at: Option<i64>,
     is_stale: bool,
-    /// Whether ACLs hide a part of the cluster, so that the level covers only the caller's own topics and groups.
+    /// Whether ACLs or grants hide a part of the cluster, so that the level covers only the caller's own topics and groups.
     is_partial: bool,
     cluster_id: String,
     brokers: usize,
@@ -140,9 +141,9 @@ pub(super) async fn list_clusters(
     RawQuery(query): RawQuery,
 ) -> Json<Value> {
     let is_brief = query.as_deref() == Some("brief");
+    let visible = daemon.clusters_of(&identity);
     if !is_brief {
-        let callers =
-            daemon.clusters().iter().filter_map(|managed| ClusterContext::new(managed, identity.clone()).ok());
+        let callers = visible.iter().filter_map(|managed| ClusterContext::new(managed, identity.clone()).ok());
         let callers: Vec<ClusterContext> = callers.collect();
         futures_util::future::join_all(callers.iter().map(ClusterContext::share_connectors)).await;
     }
@@ -151,7 +152,7 @@ pub(super) async fn list_clusters(
             Ok(state) => state,
             Err(problem) => return json!({"name": managed.config.name, "error": problem.into_message()}),
         };
-        if managed.config.polling != Polling::Continuous || !state.sees_everything() {
+        if managed.config.polling != Polling::Continuous || identity.kafka_user.is_some() && !state.sees_everything() {
             state.data.monitor.keep_watching();
         }
         let history = (state.sees_everything() && !is_brief)
@@ -161,14 +162,27 @@ pub(super) async fn list_clusters(
             "command_options": managed.config.command_options,
             "registry_options": managed.config.registry_options,
             "is_read_only": !daemon.config().offers_actions || managed.config.is_read_only(),
+            "access": access(&state.grants),
             "connect_options": state.connect_options(),
             "has_connect": managed.own.monitor.read(|snapshot| snapshot.connectors().is_some()),
-            "has_registry": managed.registry.is_some() || !matches!(managed.external_registry, Ok(None)),
+            "has_registry": managed.registry.is_some() || !matches!(*managed.external_registry.read(), Ok(None)),
             "status": (!is_brief).then(|| Status::of(&state)),
             "history": history,
         })
     };
-    Json(json!({"clusters": daemon.clusters().iter().map(describe).collect::<Vec<_>>()}))
+    Json(json!({"clusters": visible.into_iter().map(describe).collect::<Vec<_>>()}))
+}
+
+/// Returns what the caller may do with at least one resource, and their role on the whole cluster, so that the console offers only that.
+fn access(grants: &Grants) -> Value {
+    let on_cluster = |role: &Role| grants.allow(Privilege::Change(*role), Resource::Cluster);
+    let cluster_role = [Role::Admin, Role::Operator, Role::Viewer].into_iter().find(on_cluster);
+    json!({
+        "role": grants.highest_role(),
+        "cluster_role": cluster_role,
+        "can_read_records": grants.allow_somewhere(Privilege::ReadRecords),
+        "can_produce": grants.allow_somewhere(Privilege::Produce),
+    })
 }
 
 #[cfg(test)]

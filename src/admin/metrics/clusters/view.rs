@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::clusters::ManagedCluster;
 use crate::clusters::health::HealthReport;
+use crate::clusters::monitor::Monitor;
 use crate::metrics::probe::Probe;
 use logbus_alerts::Alerter;
 use logbus_watch::ClusterSnapshot;
@@ -34,10 +35,11 @@ pub(super) struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    pub(super) fn read<T>(managed: &ManagedCluster, read: impl FnOnce(&View<'_>) -> T) -> T {
-        let health = managed.own.monitor.health.latest();
-        let alerter = managed.alerter.as_deref();
-        managed.own.monitor.read(|cluster| read(&View { alerter, ..View::new(cluster, health, &managed.probe) }))
+    pub(super) fn read<T>(managed: &ManagedCluster, monitor: &Monitor, read: impl FnOnce(&View<'_>) -> T) -> T {
+        let health = monitor.health.latest();
+        // Alerts are about the whole cluster.
+        let alerter = managed.alerter.as_deref().filter(|_| std::ptr::eq(monitor, &*managed.own.monitor));
+        monitor.read(|cluster| read(&View { alerter, ..View::new(cluster, health, &managed.probe) }))
     }
 
     pub(super) fn new(cluster: &'a ClusterSnapshot, health: Option<Arc<HealthReport>>, probe: &'a Probe) -> View<'a> {

@@ -5,22 +5,23 @@
 
 use std::convert::Infallible;
 use std::future::pending;
+use std::pin::pin;
 use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream};
 use axum::http::StatusCode;
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::request::{DecodedRecord, parse_record};
 use super::splitter::{Piece, Splitter};
 use super::{MAX_RECORDS, receipt_line, send};
+use crate::access::Revocation;
 use crate::clusters::ClusterContext;
 use crate::error::{ApiResult, Problem};
 use crate::http::BODY_LIMIT;
 use crate::rest::topics::TopicPath;
-use logbus_model::TimestampMs;
 
 /// Maximum time without any data from the client.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,12 +37,12 @@ const LINGER: Duration = Duration::from_secs(1);
 type Queued<'a> = (ApiResult<DecodedRecord>, SemaphorePermit<'a>);
 
 /// Starts producing the records of a request body, and returns the response body.
-pub(super) fn start(state: ClusterContext, path: TopicPath, body: Body) -> Body {
+pub(super) fn start(state: ClusterContext, revocation: Revocation, path: TopicPath, body: Body) -> Body {
     let mut chunks = body.into_data_stream();
     // A client may send as many records as in an ordinary request before it reads a receipt.
     let (receipts, lines) = mpsc::channel(MAX_RECORDS);
     tokio::spawn(async move {
-        run(&state, &path, &mut chunks, receipts, IDLE_TIMEOUT).await;
+        run(&state, revocation.wait(), &path, &mut chunks, receipts, IDLE_TIMEOUT).await;
         let _ = timeout(LINGER, async { while let Some(Ok(_)) = chunks.next().await {} }).await;
     });
     Body::from_stream(stream::unfold(lines, |mut lines| async move {
@@ -52,6 +53,7 @@ pub(super) fn start(state: ClusterContext, path: TopicPath, body: Body) -> Body 
 
 async fn run(
     state: &ClusterContext,
+    revoked: impl Future<Output = Problem>,
     path: &TopicPath,
     chunks: &mut BodyDataStream,
     receipts: mpsc::Sender<Vec<u8>>,
@@ -65,7 +67,7 @@ async fn run(
     };
     tokio::select! {
         () = reader => {}
-        () = write_records(state, path, queued, &receipts) => {}
+        () = write_records(state, revoked, path, queued, &receipts) => {}
     }
 }
 
@@ -115,15 +117,17 @@ async fn enqueue<'a>(
 /// Produces the queued records and sends their receipts. A record that has been sent always gets its receipt first.
 async fn write_records(
     state: &ClusterContext,
+    revoked: impl Future<Output = Problem>,
     path: &TopicPath,
     mut queued: mpsc::UnboundedReceiver<Queued<'_>>,
     receipts: &mpsc::Sender<Vec<u8>>,
 ) {
+    let mut interrupted = pin!(interruption(state, revoked));
     let problem = loop {
         let mut batch = Vec::new();
         tokio::select! {
             biased;
-            problem = interruption(state) => break problem,
+            problem = &mut interrupted => break problem,
             count = queued.recv_many(&mut batch, MAX_RECORDS) => if count == 0 { return },
         }
         let (records, _permits): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
@@ -141,17 +145,10 @@ async fn write_records(
     let _ = receipts.send(receipt_line(Err(closing(problem)))).await;
 }
 
-/// Resolves when the caller's credentials expire or the daemon shuts down.
-async fn interruption(state: &ClusterContext) -> Problem {
-    let expiry = async {
-        let Some(expires_at) = state.identity.expires_at else { return pending().await };
-        // Even a sleep of zero would let a waiting record go first.
-        if let Ok(left @ 1..) = u64::try_from(expires_at - TimestampMs::now()) {
-            sleep(Duration::from_millis(left)).await;
-        }
-    };
+/// Resolves when the caller loses access or the daemon shuts down.
+async fn interruption(state: &ClusterContext, revoked: impl Future<Output = Problem>) -> Problem {
     tokio::select! {
-        () = expiry => Problem::new(StatusCode::UNAUTHORIZED, 401, "the credentials have expired"),
+        problem = revoked => problem,
         () = state.managed.own.monitor.stopped() => {
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, 503, "the admin daemon is shutting down")
         }
@@ -174,29 +171,31 @@ mod tests {
     use logbus_client::scripted;
 
     /// Returns all receipts of a stream that stays open after this text.
-    async fn receipts_of(text: &'static str, identity: Identity, idle_timeout: Duration) -> Vec<String> {
+    async fn receipts_of(
+        text: &'static str,
+        revoked: impl Future<Output = Problem>,
+        idle_timeout: Duration,
+    ) -> Vec<String> {
         let cluster =
             scripted::cluster(|requested| requested.metadata(&[scripted::topic("t", &[scripted::NODE])])).await;
-        let state = ClusterContext::new(&ManagedCluster::new(ClusterConfig::new("c", cluster)), identity).unwrap();
+        let managed = ManagedCluster::new(ClusterConfig::new("c", cluster));
+        let state = ClusterContext::new(&managed, Identity::unrestricted()).unwrap();
         let body = Body::from_stream(stream::iter([Ok::<_, Infallible>(text)]).chain(stream::pending()));
         let path = TopicPath { cluster_id: "c".into(), topic_name: "t".into() };
         let (receipts, mut lines) = mpsc::channel(10);
-        run(&state, &path, &mut body.into_data_stream(), receipts, idle_timeout).await;
+        run(&state, revoked, &path, &mut body.into_data_stream(), receipts, idle_timeout).await;
         std::iter::from_fn(|| String::from_utf8(lines.try_recv().ok()?).ok()).collect()
     }
 
     #[tokio::test]
     async fn an_idle_stream_ends_with_408() {
-        let lines = receipts_of("\n", Identity::unrestricted(), Duration::from_millis(20)).await;
+        let lines = receipts_of("\n", pending(), Duration::from_millis(20)).await;
         assert!(matches!(&lines[..], [only] if only.starts_with(r#"{"error_code":408,"#)), "{lines:?}");
     }
 
     #[tokio::test]
-    async fn a_stream_ends_with_401_when_the_credentials_expire() {
-        for (text, lifetime_ms) in [("{}", -1), ("\n", 50)] {
-            let expires_at = Some(TimestampMs(TimestampMs::now().0 + lifetime_ms));
-            let lines = receipts_of(text, Identity { expires_at, ..Identity::unrestricted() }, IDLE_TIMEOUT).await;
-            assert!(matches!(&lines[..], [only] if only.starts_with(r#"{"error_code":401,"#)), "{lines:?}");
-        }
+    async fn a_waiting_record_is_not_written_once_the_caller_has_lost_access() {
+        let lines = receipts_of("{}", async { crate::access::unauthorized("removed") }, IDLE_TIMEOUT).await;
+        assert!(matches!(&lines[..], [only] if only.starts_with(r#"{"error_code":401,"#)), "{lines:?}");
     }
 }

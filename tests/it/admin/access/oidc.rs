@@ -18,6 +18,8 @@ use logbus::model::{TimestampMs, base64_encode};
 struct State {
     is_down: bool,
     key_id: &'static str,
+    /// Further claims of the UserInfo endpoint, which the discovery document then lists.
+    user_info: serde_json::Map<String, Value>,
     /// The query of the authorization request, and the claims of the ID token, by authorization code.
     codes: HashMap<String, (HashMap<String, String>, Value)>,
 }
@@ -83,10 +85,12 @@ impl Provider {
         match path {
             _ if state.is_down => None,
             "/.well-known/openid-configuration" => Some(json!({"issuer": self.issuer, "jwks_uri": url("keys"),
-                "authorization_endpoint": url("auth"), "token_endpoint": url("token"), "userinfo_endpoint": url("me")})),
+                "authorization_endpoint": url("auth"), "token_endpoint": url("token"), "userinfo_endpoint": url("me"),
+                "claims_supported": state.user_info.keys().collect::<Vec<_>>()})),
             "/keys" => serde_json::from_str(&keys().replace("\"first\"", &format!("\"{}\"", state.key_id))).ok(),
             "/me" => (authorization == "Bearer opaque" && !body.is_empty())
-                .then(|| json!({"sub": "17", "groups": ["support"]})),
+                .then(|| json!({"sub": "17", "groups": ["support"]}).as_object().unwrap().clone())
+                .map(|claims| claims.into_iter().chain(state.user_info.clone()).collect()),
             _ => {
                 let form = fields(body);
                 let (request, claims) = state.codes.remove(&form["code"])?;
@@ -203,4 +207,38 @@ fn scripts_send_bearer_tokens_across_a_key_rotation_and_an_outage() {
     assert!(wait_until(|| status(&rotated) == 404));
     provider.state.lock().unwrap().is_down = true;
     assert_eq!(status(&rotated), 404);
+}
+
+#[test]
+fn an_address_in_a_thin_token_counts_only_if_user_info_verifies_it() {
+    let (provider, broker) = (Provider::start(), HungBroker::start());
+    let set_verified = |is_verified: bool| {
+        let claims = json!({"email": "ann@example.org", "email_verified": is_verified});
+        provider.state.lock().unwrap().user_info = claims.as_object().unwrap().clone();
+    };
+    set_verified(true);
+    for (user_claim, if_unverified) in [("", json!("17")), (", user_claim: email", Value::Null)] {
+        let yaml = format!(
+            "external_url: https://ops.example/kafka
+access: {{oidc: {{issuer: '{}', client_id: logbus, client_secret: {{file: secret}}{user_claim}}}}}",
+            provider.issuer
+        );
+        let secret = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&secret, "outdated").unwrap();
+        let setup = Setup::start(
+            &broker.bootstrap(),
+            &yaml.replace("file: secret", &format!("file: {}", secret.path().display())),
+        );
+        std::fs::write(&secret, "a/secret\n").unwrap();
+        let (browser, thin) = (setup.client(""), json!({"email": "ann@example.org"}));
+        let user = |is_verified| {
+            set_verified(is_verified);
+            let redirect = browser.get("/api/oidc/login");
+            let done = browser.with(&redirect.cookies()).get(&provider.authorize(&redirect, thin.clone()));
+            browser.with(&done.cookies()).get("/api/session").json()["user"].clone()
+        };
+        assert_eq!([user(true), user(false)], [json!("ann@example.org"), if_unverified.clone()]);
+        let script = setup.client(&format!("Authorization: Bearer {}\r\n", provider.token(&thin, 400)));
+        assert_eq!(script.get("/api/session").json()["user"], if_unverified);
+    }
 }

@@ -88,7 +88,7 @@ fn an_operator_runs_the_cluster_and_only_an_admin_deletes_or_secures() {
         let below: Vec<&str> = path.split('/').skip(4).collect();
         let is_for_operators = match below[..] {
             ["topics", _] => method == "PATCH",
-            ["topics" | "actions" | "~elect", ..] | [] => true,
+            ["topics" | "actions" | "alerts" | "~elect", ..] | [] => true,
             ["consumer-groups", _, action] => action.starts_with("offsets:"),
             ["brokers", ..] => path.ends_with("drain"),
             _ => false,

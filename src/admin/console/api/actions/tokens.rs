@@ -84,7 +84,7 @@ impl Tokens {
     ) -> ApiResult<Pending> {
         let unknown = || {
             let message = "the preview has expired or was already run: preview the action again";
-            Problem::new(StatusCode::CONFLICT, 409, message)
+            Problem::new(StatusCode::CONFLICT, 409, message).with_hint(crate::access::OTHER_PROCESS)
         };
         let mut entries = self.0.lock();
         expire(&mut entries, now);

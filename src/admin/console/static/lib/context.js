@@ -2,7 +2,7 @@
 
 import { resource } from "./api.js";
 
-/** @import { Cluster, Session } from "./types" */
+/** @import { Access, Cluster, Session } from "./types" */
 
 /** Asks the page to draw itself again. */
 export function redraw() {
@@ -44,8 +44,14 @@ export class Context {
     this.cluster = cluster;
     this.parts = parts;
     this.query = query;
-    /** Whether to offer actions. The daemon checks each one. */
-    this.canChange = session.role !== "viewer" && !cluster.is_read_only;
+    /** @type {Access} */
+    this.access = cluster.access ?? { role: "viewer", cluster_role: null, can_read_records: false, can_produce: false };
+    /** Whether the user's grants cover the whole cluster. */
+    this.seesAll = this.access.cluster_role !== null;
+    /** Whether to offer actions on topics, groups, subjects and connectors. The daemon checks each one. */
+    this.canChange = this.access.role !== "viewer" && !cluster.is_read_only;
+    /** Whether to offer actions that need the whole cluster. */
+    this.canChangeCluster = this.canChange && this.seesAll && this.access.cluster_role !== "viewer";
   }
 
   /**

@@ -62,12 +62,22 @@ export interface Status {
   };
 }
 
+/** What the user may do with at least one resource of a cluster. */
+export interface Access {
+  role: "viewer" | "operator" | "admin";
+  /** The role on the whole cluster, or null if the grants hide a part of it. */
+  cluster_role: Access["role"] | null;
+  can_read_records: boolean;
+  can_produce: boolean;
+}
+
 export interface Cluster {
   name: string;
   error?: string;
   command_options?: string;
   registry_options?: string;
   is_read_only?: boolean;
+  access?: Access;
   has_connect?: boolean;
   /** The options that select each Connect cluster in a command. The only one has an empty name. */
   connect_options?: Record<string, string>;

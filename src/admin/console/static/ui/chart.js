@@ -147,6 +147,8 @@ function plot({ title, lines, format, ceiling = roundUp }, history, tickMs) {
  * @param {Child} [more] A further card in the same row.
  */
 export function charts(context, subject, list, more) {
+  // The history of the cluster and of a broker includes every topic.
+  if (!context.seesAll && !("topic" in subject || "group" in subject)) return h("div.charts", null, more);
   const wanted = context.query.get("span") ?? "";
   const chosen = /** @type {keyof typeof SPANS} */ (Object.hasOwn(SPANS, wanted) ? wanted : "15m");
   /** @type {Resource<History>} */

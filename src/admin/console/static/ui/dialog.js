@@ -26,6 +26,7 @@ import { plainTable } from "./table.js";
 
 /**
  * @typedef {object} Form
+ * @property {string} [actionType] The type of its action, if that needs more than a role on one resource.
  * @property {string} title
  * @property {Field[]} fields
  * @property {(values: Record<string, string>) => Action} toAction Throws an error if the input is invalid.
@@ -272,6 +273,27 @@ export function openDialog(context, title, what, afterwards) {
   );
 }
 
+/** The actions that need a role on the whole cluster. */
+const CLUSTER_ACTIONS = [
+  "reassign_partitions",
+  "set_replication_factor",
+  "drain_broker",
+  "cancel_reassignments",
+  "clear_throttles",
+];
+
+/**
+ * Returns whether the user's grants may allow an action.
+ * @param {Context} context
+ * @param {Action | Form} what
+ */
+function isOffered(context, what) {
+  const type = "type" in what ? what.type : (what.actionType ?? "");
+  if (type === "produce") return context.access.can_produce && !context.cluster.is_read_only;
+  const isOnCluster = CLUSTER_ACTIONS.includes(type) || (type === "elect_leaders" && !("topic" in what));
+  return isOnCluster ? context.canChangeCluster : context.canChange;
+}
+
 /**
  * Returns a button that previews an action, or nothing if the user cannot make changes.
  * @param {Context} context
@@ -281,7 +303,7 @@ export function openDialog(context, title, what, afterwards) {
  */
 export function actionButton(context, label, what, { kind, description, afterwards } = {}) {
   const open = () => openDialog(context, description ?? label, what, afterwards);
-  return context.canChange && button(label, open, kind, description);
+  return isOffered(context, what) && button(label, open, kind, description);
 }
 
 /**
@@ -306,7 +328,7 @@ export function actionMenu(context, actions) {
       "details.menu.action-menu",
       null,
       h("summary.button", null, "More", icon("chevron")),
-      h("div.menu-panel.menu-list", null, actions.map(item)),
+      h("div.menu-panel.menu-list", null, actions.filter(([, what]) => isOffered(context, what)).map(item)),
     )
   );
 }

@@ -136,6 +136,7 @@ export function deleteRecords(topic) {
 export function setReplicationFactor({ name, replication_factor: factor, min_isr: minIsr }) {
   const limit = minIsr === null ? "" : `, and min.insync.replicas is ${minIsr}`;
   return {
+    actionType: "set_replication_factor",
     title: `Change the replication factor of ${name}`,
     fields: [
       {
@@ -169,6 +170,7 @@ export function reassign({ topic, partition, replicas } = {}) {
   ];
   const brokers = { placeholder: "Broker IDs, such as 1,2,3", isRequired: true };
   return {
+    actionType: "reassign_partitions",
     title: `Reassign partitions${topic === undefined ? "" : ` of ${topic}`}`,
     fields: [
       { name: "topic", label: "Topic", value: topic, isRequired: true, isShown: () => topic === undefined },
@@ -209,6 +211,7 @@ export function reassign({ topic, partition, replicas } = {}) {
  */
 export function produce(topic) {
   return {
+    actionType: "produce",
     title: `Produce a record to ${topic}`,
     fields: [
       { name: "key", label: "Key", placeholder: "None" },
@@ -311,6 +314,7 @@ export function deleteOffsets(group, topics) {
  */
 export function drain(broker) {
   return {
+    actionType: "drain_broker",
     title: `Drain broker ${broker}`,
     fields: [THROTTLE],
     toAction: (values) => ({ type: "drain_broker", broker, throttle: values.throttle }),

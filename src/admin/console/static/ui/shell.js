@@ -34,6 +34,9 @@ const SECTIONS = [
   ["events"],
 ];
 
+/** The sections that need a grant for the whole cluster. */
+const WHOLE_CLUSTER_SECTIONS = ["clients", "transactions", "security", "alerts"];
+
 const THEME_KEY = "logbus-theme";
 
 /** Applies a theme and remembers it. Without an argument, applies the remembered one. */
@@ -140,7 +143,9 @@ function navigation(context, state) {
       badge,
     );
   };
-  const sections = SECTIONS.filter(([id]) => id !== "query" || context.session.has_queries);
+  const isOffered = (/** @type {string} */ id) =>
+    id === "query" ? context.session.has_queries : context.seesAll || !WHOLE_CLUSTER_SECTIONS.includes(id);
+  const sections = SECTIONS.filter(([id]) => isOffered(id));
   return h("nav.sidebar", { "aria-label": "Sections" }, sections.map(item));
 }
 

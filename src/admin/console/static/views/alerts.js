@@ -28,7 +28,7 @@ addEventListener("hashchange", () => {
  * Mutes and tests do not change the cluster, so a read-only profile allows them.
  * @param {Context} context
  */
-const canChange = (context) => context.session.role !== "viewer";
+const canChange = (context) => context.seesAll && context.access.cluster_role !== "viewer";
 
 /**
  * Sends a request, and shows its progress and its result.

@@ -131,7 +131,7 @@ export function brokersView(context) {
       actions: actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }),
     }),
     h("div.card", null, when(brokers, list)),
-    loadCard(context),
+    context.seesAll && loadCard(context),
     card("Metadata quorum", when(quorum, quorumTable), typeof epoch === "number" && muted(`leader epoch ${epoch}`)),
   ];
 }
@@ -143,7 +143,7 @@ export function brokersView(context) {
 function overviewTab(context, broker) {
   const { broker_id: id, replicas_out_of_sync: outOfSync } = broker;
   /** @type {Resource<LogDir[]>} */
-  const dirs = broker.state === "serves" ? context.get(`brokers/${id}/log-dirs`, {}, 10_000) : {};
+  const dirs = context.seesAll && broker.state === "serves" ? context.get(`brokers/${id}/log-dirs`, {}, 10_000) : {};
   const used = (/** @type {LogDir} */ dir) =>
     dir.total_bytes && dir.usable_bytes !== null ? 1 - dir.usable_bytes / dir.total_bytes : null;
   /** @type {Column<LogDir>[]} */
@@ -173,12 +173,13 @@ function overviewTab(context, broker) {
       { label: "Logs", value: bytes(broker.log_bytes) },
       { label: "Disk usage", value: percent(broker.disk_used) },
     ]),
-    broker.state === "serves" && loadStats(context, id),
+    context.seesAll && broker.state === "serves" && loadStats(context, id),
     charts(context, { broker: id }, [
       { title: "Size of the logs", lines: [["bytes", "All replicas"]], format: bytes, ceiling: BYTES_CEILING },
       { title: "Disk usage", lines: [["disk_used", "All log directories"]], format: percent, ceiling: () => 1 },
     ]),
-    card("Log directories", whileDown(broker) || when(dirs, (rows) => plainTable("log directories", columns, rows))),
+    context.seesAll &&
+      card("Log directories", whileDown(broker) || when(dirs, (rows) => plainTable("log directories", columns, rows))),
   ];
 }
 
@@ -216,13 +217,14 @@ export function brokerView(context, id) {
   /** @type {Resource<Broker[]>} */
   const brokers = context.get("brokers");
   const broker = brokers.data?.find((each) => String(each.broker_id) === id);
-  const current = TABS.find(([tab]) => tab === context.parts[2]) ?? TABS[0];
+  const offered = TABS.filter(([tab]) => tab !== "configs" || context.seesAll);
+  const current = offered.find(([tab]) => tab === context.parts[2]) ?? TABS[0];
   const body = () => {
     if (!broker) return empty("Not found", `Broker ${id} is not in the last known list of brokers.`, "search");
     return [
       tabs(
         "Broker",
-        TABS.map(([tab, label]) => ({
+        offered.map(([tab, label]) => ({
           label,
           href: context.link("brokers", id, tab),
           isCurrent: tab === current?.[0],

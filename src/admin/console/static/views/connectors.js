@@ -47,7 +47,7 @@ function isCurrent(data, row) {
  * Returns whether to offer the editor. A connector can read any file and topic that its workers can.
  * @param {Context} context
  */
-const canEdit = (context) => context.canChange && context.session.role === "admin";
+const canEdit = (context) => context.canChange && context.access.cluster_role === "admin";
 
 /** @param {Context} context */
 export function connectorsView(context) {
@@ -136,7 +136,7 @@ function operations(context, { connector }) {
  * @param {Connector["connector"]} connector
  */
 function traces(context, { name: id, connect_cluster: cluster }) {
-  if (!context.session.can_read_records)
+  if (!context.access.can_read_records)
     return card("Stack traces", empty("Not authorized", "A stack trace can quote records.", "lock"));
   if (!context.query.has("traces"))
     return card(

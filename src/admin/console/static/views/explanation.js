@@ -26,7 +26,7 @@ function excerpt(content) {
  * @param {Explanation["stuck_partitions"][number]} stuck
  */
 function stuckPartition(context, { text, topic, partition, offset }) {
-  if (!context.session.can_read_records) return h("p", null, `${text}.`);
+  if (!context.access.can_read_records) return h("p", null, `${text}.`);
   /** @type {Resource<RecordPage>} */
   const { data, error } = context.get(
     `topics/${encodeURIComponent(topic)}/records`,

@@ -166,7 +166,7 @@ export function queryView(context) {
     const text = ["Use ", h("code", null, "logbus sql"), " on the command line."];
     return [header, h("div.card", null, empty("Queries are turned off on this daemon", text, "lock"))];
   }
-  if (!context.session.can_read_records) {
+  if (!context.access.can_read_records) {
     const text = "Queries read records, which is a separate right. Ask the daemon's administrator for it.";
     return [header, h("div.card", null, empty("Not authorized", text, "lock"))];
   }

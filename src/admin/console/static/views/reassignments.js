@@ -68,7 +68,7 @@ export function reassignmentsView(context) {
         numbers("Size", (row) => row.total_bytes, bytes),
         numbers("Rate", (row) => row.bytes_per_second, byteRate, true),
         numbers("Time left", (row) => row.left_ms, duration),
-        context.canChange && { title: "Actions", cell: cancel, kind: "actions" },
+        context.canChangeCluster && { title: "Actions", cell: cancel, kind: "actions" },
       ],
       sort: "Partition",
       text: (row) => `${row.topic}-${row.partition}`,

@@ -289,7 +289,7 @@ function liveStatus(source) {
  * @param {TopicDetails} details
  */
 export function recordBrowser(context, details) {
-  if (!context.session.can_read_records) {
+  if (!context.access.can_read_records) {
     return h(
       "div.card",
       null,

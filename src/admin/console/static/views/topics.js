@@ -162,7 +162,7 @@ export function topicView(context, topicName) {
   const known = source.data?.topic;
   const query = new URLSearchParams({ topic: topicName, sql: selectFrom(topicName) });
   const actions = known && [
-    context.session.can_read_records &&
+    context.access.can_read_records &&
       context.session.has_queries &&
       h("a.button", { href: `${context.link("query")}?${query}` }, "Query"),
     actionButton(context, "Produce…", produce(topicName)),
@@ -181,11 +181,12 @@ export function topicView(context, topicName) {
     ]),
   ];
   const body = (/** @type {TopicDetails} */ details) => {
-    const current = TABS.find(([id]) => id === context.parts[2]) ?? TABS[0];
+    const offered = TABS.filter(([id]) => id !== "acls" || context.seesAll);
+    const current = offered.find(([id]) => id === context.parts[2]) ?? TABS[0];
     return [
       tabs(
         "Topic",
-        TABS.map(([id, label]) => ({
+        offered.map(([id, label]) => ({
           label,
           href: context.link("topics", topicName, id),
           isCurrent: id === current?.[0],

@@ -1,0 +1,244 @@
+//! `logbus admin explain`.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use super::config::Config;
+use super::grants;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use logbus_admin::access::ClusterGrant;
+use logbus_grants::{Privilege, Resource, Role};
+use logbus_model::visible_line;
+use logbus_text::table::Table;
+
+/// Explain why a user may or may not do something (exit code 5 if denied)
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus admin explain --config admin.yaml --user ann --to read --topic clicks
+  logbus admin explain --config admin.yaml --user bob --member-of sre --to operate
+
+Evaluates the grants in the file, and contacts no cluster. A profile's restrictions and
+Kafka's ACLs can still deny what a grant allows.")]
+pub struct Args {
+    /// YAML file of the daemon
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+    /// User name [default: an anonymous caller]
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// A group of the user at the identity provider; repeat it for several
+    #[arg(long, value_name = "GROUP", requires = "user")]
+    member_of: Vec<String>,
+    /// What the user wants to do
+    #[arg(long, value_name = "PRIVILEGE", default_value = "see")]
+    to: Wanted,
+    /// Name of the cluster in the daemon [default: the only one]
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    #[command(flatten)]
+    resource: ResourceArgs,
+    /// Connect cluster of the connector, if there are several
+    #[arg(long, value_name = "NAME", requires = "connector")]
+    connect_cluster: Option<String>,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Without any of these, the resource is the whole cluster.
+#[derive(Debug, clap::Args)]
+#[group(multiple = false)]
+struct ResourceArgs {
+    /// Check this topic [default: the whole cluster]
+    #[arg(long, value_name = "NAME")]
+    topic: Option<String>,
+    /// Check this consumer group
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// Check this subject
+    #[arg(long, value_name = "NAME")]
+    subject: Option<String>,
+    /// Check this connector
+    #[arg(long, value_name = "NAME")]
+    connector: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+enum Wanted {
+    /// See everything except the content of records
+    See,
+    /// Read records
+    Read,
+    /// Produce records
+    Produce,
+    /// Make the changes of the operator role
+    Operate,
+    /// Make the changes of the admin role
+    Administer,
+}
+
+#[derive(Serialize)]
+struct Explanation {
+    user: Option<String>,
+    privilege: Wanted,
+    resource: String,
+    cluster: String,
+    allowed: bool,
+    /// The verdict of each grant that the user has.
+    grants: Vec<Verdict>,
+}
+
+#[derive(Serialize)]
+struct Verdict {
+    /// The key in the config file.
+    key: String,
+    allowed: bool,
+    reason: String,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let file = Config::load(&self.config)?;
+        let names: Vec<&str> = file.clusters.iter().map(|cluster| cluster.name.as_str()).collect();
+        let table = grants::table(&file.access, (!names.is_empty()).then_some(&names))?;
+        let (cluster, resource) = (self.cluster(&names)?, self.resource.resource(self.connect_cluster.as_deref()));
+        let (privilege, verb) = self.to.privilege();
+        if matches!(self.to, Wanted::Read | Wanted::Produce)
+            && !matches!(resource, Resource::Topic(_) | Resource::Cluster)
+        {
+            return Err(CliError::usage(format!("{resource} has no records")).with_hint("use --topic NAME"));
+        }
+        if !file.access.has_method() && table.anonymous.is_empty() {
+            return Err(CliError::failed(format!("{} configures no authentication", self.config.display())).with_hint(
+                "put access.password_file, oidc or kafka into the file; without one, everyone may do everything",
+            ));
+        }
+        let mut verdicts = Vec::new();
+        for (key, grants) in table.entries_of(self.user.as_deref(), &self.member_of) {
+            for (index, grant) in grants.iter().enumerate() {
+                let key = if grants.len() > 1 { format!("access.{key}[{index}]") } else { format!("access.{key}") };
+                let result = evaluate(grant, cluster, privilege, resource);
+                verdicts.push(Verdict { key, allowed: result.is_ok(), reason: result.unwrap_or_else(|reason| reason) });
+            }
+        }
+        let explanation = Explanation {
+            user: self.user.clone(),
+            privilege: self.to,
+            resource: resource.to_string(),
+            cluster: cluster.to_owned(),
+            allowed: verdicts.iter().any(|verdict| verdict.allowed),
+            grants: verdicts,
+        };
+        let who = self.user.as_ref().map_or("an anonymous caller".to_owned(), |user| format!("user {user}"));
+        let what = match resource {
+            Resource::Cluster => format!("{verb} the whole cluster {cluster}"),
+            _ => format!("{verb} {resource} in cluster {cluster}"),
+        };
+        let decision = if explanation.allowed { "allowed" } else { "denied" };
+        let text = |_| {
+            text(
+                &explanation,
+                &format!("{decision}: {who} may{} {what}", if explanation.allowed { "" } else { " not" }),
+            )
+        };
+        self.output.show_pages(
+            "access-explanation",
+            &explanation,
+            || vec![decision.to_owned()],
+            text,
+            |_, _| rows(&explanation),
+        )?;
+        Ok(if explanation.allowed { Exit::Done } else { Exit::ConditionFails })
+    }
+
+    fn cluster<'a>(&'a self, names: &[&'a str]) -> Result<&'a str, CliError> {
+        let hint = match names {
+            [] => "pass --cluster NAME with the name that the console shows".to_owned(),
+            _ => format!("pass --cluster with one of {}", names.join(", ")),
+        };
+        match (self.cluster.as_deref(), names) {
+            (None, [only]) => Ok(only),
+            (Some(name), _) if names.is_empty() || names.contains(&name) => Ok(name),
+            (Some(name), _) => Err(CliError::usage(format!("the file has no cluster {name}")).with_hint(hint)),
+            (None, _) => Err(CliError::usage("the file does not list exactly one cluster").with_hint(hint)),
+        }
+    }
+}
+
+impl ResourceArgs {
+    fn resource<'a>(&'a self, connect_cluster: Option<&'a str>) -> Resource<'a> {
+        let named = (self.topic.as_deref().map(Resource::Topic))
+            .or(self.group.as_deref().map(Resource::Group))
+            .or(self.subject.as_deref().map(Resource::Subject))
+            .or(self.connector.as_deref().map(|name| Resource::Connector(connect_cluster, name)));
+        named.unwrap_or(Resource::Cluster)
+    }
+}
+
+impl Wanted {
+    const fn privilege(self) -> (Privilege, &'static str) {
+        match self {
+            Wanted::See => (Privilege::See, "see"),
+            Wanted::Read => (Privilege::ReadRecords, "read the records of"),
+            Wanted::Produce => (Privilege::Produce, "produce to"),
+            Wanted::Operate => (Privilege::Change(Role::Operator), "operate"),
+            Wanted::Administer => (Privilege::Change(Role::Admin), "administer"),
+        }
+    }
+}
+
+/// Returns why one grant allows a privilege, or why it does not.
+fn evaluate(
+    scoped: &ClusterGrant,
+    cluster: &str,
+    privilege: Privilege,
+    resource: Resource<'_>,
+) -> Result<String, String> {
+    let grant = &scoped.grant;
+    if !scoped.applies_to(cluster) {
+        return Err(format!(
+            "applies only to cluster {}",
+            scoped.clusters.iter().flatten().cloned().collect::<Vec<_>>().join(", ")
+        ));
+    }
+    let coverage = match (grant.resources.as_ref().map(|patterns| patterns.find(resource)), resource) {
+        (None, _) => "covers the whole cluster".to_owned(),
+        (Some(Some(pattern)), _) => format!("covers it with `{pattern}`"),
+        (Some(None), Resource::Cluster) => return Err("covers only the resources that it names".to_owned()),
+        (Some(None), Resource::Topic(name)) if name.starts_with('_') => {
+            return Err("has no matching pattern that starts with `_`".to_owned());
+        }
+        (Some(None), _) => return Err(format!("has no pattern that matches {resource}")),
+    };
+    if grant.has(privilege) {
+        return Ok(coverage);
+    }
+    Err(match privilege {
+        Privilege::ReadRecords => format!("{coverage}, but lacks `read_records: true`"),
+        Privilege::Produce => format!("{coverage}, but lacks `produce: true`"),
+        Privilege::See | Privilege::Change(_) => format!("{coverage}, but has the {} role", grant.role),
+    })
+}
+
+fn text(explanation: &Explanation, decision: &str) -> String {
+    let mut lines = vec![decision.to_owned()];
+    for Verdict { key, allowed, reason } in &explanation.grants {
+        lines.push(format!("  {key} {}", if *allowed { "allows it:" } else { "does not:" }));
+        lines.push(format!("    it {reason}"));
+    }
+    if explanation.grants.is_empty() {
+        lines.push("  no entry of `access` applies, so this caller is not let in".to_owned());
+    }
+    lines.iter().map(|line| format!("{}\n", visible_line(line))).collect()
+}
+
+fn rows(explanation: &Explanation) -> Table {
+    let mut table = Table::new(&["GRANT", "ALLOWS", "REASON"]);
+    for Verdict { key, allowed, reason } in &explanation.grants {
+        table.row(vec![key.clone(), allowed.to_string(), reason.clone()]);
+    }
+    table
+}

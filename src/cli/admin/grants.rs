@@ -1,0 +1,161 @@
+//! The grants in the config file of `logbus admin`.
+
+use std::fmt;
+
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{Error, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+
+use super::config::{AccessSection, optional_list};
+use crate::error::CliError;
+use logbus_admin::access::{ClusterGrant, GrantTable};
+use logbus_grants::{Grant, Patterns, Role, glob_matches};
+
+/// One grant, or a list of grants.
+pub(super) struct Entry(pub(super) Vec<GrantSection>);
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct GrantSection {
+    pub(super) role: RoleName,
+    pub(super) read_records: bool,
+    produce: Option<bool>,
+    #[serde(deserialize_with = "optional_list")]
+    clusters: Option<Vec<String>>,
+    #[serde(deserialize_with = "optional_list")]
+    topics: Option<Vec<String>>,
+    #[serde(deserialize_with = "optional_list")]
+    groups: Option<Vec<String>>,
+    #[serde(deserialize_with = "optional_list")]
+    subjects: Option<Vec<String>>,
+    #[serde(deserialize_with = "optional_list")]
+    connectors: Option<Vec<String>>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum RoleName {
+    None,
+    #[default]
+    Viewer,
+    Operator,
+    Admin,
+}
+
+/// Returns the grants of all callers. `clusters` has the names of the daemon's clusters, if they are known.
+pub(super) fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result<GrantTable, CliError> {
+    let grants = |key: &str, entry: &Entry| {
+        let convert = |section: &GrantSection| section.grant(clusters).transpose();
+        let grants: Result<Vec<_>, CliError> = entry.0.iter().filter_map(convert).collect();
+        grants.map_err(|error| error.about(&format!("access.{key}")))
+    };
+    let listed = |kind: &str, (name, entry): (&String, &Entry)| {
+        let found = grants(&format!("{kind}.{name}"), entry)?;
+        if found.is_empty() || found.len() < entry.0.len() {
+            return Err(CliError::usage(format!("the role of {name} is `none`, but an entry can only grant access"))
+                .with_hint("remove the entry, and set the role of access.default to none"));
+        }
+        Ok((name.clone(), found))
+    };
+    let mut table = GrantTable {
+        anonymous: access.anonymous.as_ref().map_or(Ok(Vec::new()), |entry| grants("anonymous", entry))?,
+        default: access.default.as_ref().map_or(Ok(Vec::new()), |entry| grants("default", entry))?,
+        users: access.users.iter().map(|each| listed("users", each)).collect::<Result<_, _>>()?,
+        groups: access.groups.iter().map(|each| listed("groups", each)).collect::<Result<_, _>>()?,
+    };
+    // Where something is hidden from a listed user, an unlisted one must not see it all.
+    if access.default.is_none() && !is_scoped(&table) {
+        table.default.push(ClusterGrant::everywhere(Grant::of(Role::Viewer)));
+    }
+    Ok(table)
+}
+
+/// Returns whether any grant names clusters or resources.
+pub(super) fn is_scoped(table: &GrantTable) -> bool {
+    table.entries().flatten().any(ClusterGrant::is_scoped)
+}
+
+impl GrantSection {
+    fn grant(&self, clusters: Option<&[&str]>) -> Result<Option<ClusterGrant>, CliError> {
+        self.check_patterns(clusters)?;
+        let GrantSection { topics, groups, subjects, connectors, .. } = self;
+        let names_resources = [topics, groups, subjects, connectors].iter().any(|patterns| patterns.is_some());
+        let role = match self.role {
+            RoleName::None if names_resources || self.clusters.is_some() => {
+                return Err(CliError::usage("the role `none` cannot hide clusters or resources")
+                    .with_hint("list what may be used instead, because grants only add up"));
+            }
+            RoleName::None => return Ok(None),
+            RoleName::Viewer => Role::Viewer,
+            RoleName::Operator => Role::Operator,
+            RoleName::Admin => Role::Admin,
+        };
+        let all = |patterns: &Option<Vec<String>>| patterns.clone().unwrap_or_default();
+        let patterns = Patterns {
+            topics: all(topics),
+            groups: all(groups),
+            subjects: subjects.clone(),
+            connectors: all(connectors),
+        };
+        let grant = Grant {
+            role,
+            can_read_records: self.read_records,
+            can_produce: self.produce.unwrap_or(role >= Role::Operator),
+            resources: names_resources.then_some(patterns),
+        };
+        Ok(Some(ClusterGrant { clusters: self.clusters.clone(), grant }))
+    }
+
+    /// Rejects patterns that can match nothing, which are most likely typos or regular expressions.
+    fn check_patterns(&self, clusters: Option<&[&str]>) -> Result<(), CliError> {
+        let glob_hint = "a pattern is a name, in which * matches any text and ? matches one character";
+        let lists = [&self.clusters, &self.topics, &self.groups, &self.subjects, &self.connectors];
+        if lists.into_iter().flatten().flatten().any(String::is_empty) {
+            return Err(CliError::usage("a pattern is empty").with_hint(glob_hint));
+        }
+        let is_legal = |c: char| c.is_ascii_alphanumeric() || "._-*?".contains(c);
+        if let Some(pattern) = self.topics.iter().flatten().find(|pattern| !pattern.chars().all(is_legal)) {
+            return Err(CliError::usage(format!("no topic can match `{pattern}`")).with_hint(glob_hint));
+        }
+        if self.clusters.as_ref().is_some_and(Vec::is_empty) {
+            return Err(CliError::usage("the list of clusters is empty").with_hint("omit it to cover all clusters"));
+        }
+        let Some(names) = clusters else { return Ok(()) };
+        match self.clusters.iter().flatten().find(|pattern| !names.iter().any(|name| glob_matches(pattern, name))) {
+            Some(pattern) => Err(CliError::usage(format!("no cluster matches `{pattern}`"))
+                .with_hint(format!("the clusters are {}", names.join(", ")))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Entry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Entry, D::Error> {
+        deserializer.deserialize_any(EntryVisitor)
+    }
+}
+
+struct EntryVisitor;
+
+impl<'de> Visitor<'de> for EntryVisitor {
+    type Value = Entry;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a grant such as `{role: viewer}`, or a list of grants")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Entry, E> {
+        Ok(Entry(vec![GrantSection::default()]))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Entry, A::Error> {
+        GrantSection::deserialize(MapAccessDeserializer::new(map)).map(|grant| Entry(vec![grant]))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Entry, A::Error> {
+        // A stray dash would otherwise be a viewer of every cluster.
+        let grants = Vec::<Option<GrantSection>>::deserialize(SeqAccessDeserializer::new(items))?;
+        let grants: Option<Vec<_>> = grants.into_iter().collect();
+        grants.map(Entry).ok_or_else(|| Error::custom("an item in the list of grants is empty"))
+    }
+}

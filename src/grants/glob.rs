@@ -1,0 +1,68 @@
+//! The name patterns of grants and profiles.
+
+/// Returns whether a glob matches the whole name. `*` matches any characters, and `?` matches one.
+pub fn glob_matches(glob: &str, name: &str) -> bool {
+    let (mut glob, mut name) = (glob.chars(), name.chars());
+    // The positions after the last star, from which to try again.
+    let mut star = None;
+    loop {
+        let before = name.clone();
+        match (glob.next(), name.next()) {
+            (Some('*'), _) if glob.as_str().is_empty() => return true,
+            (Some('*'), _) => {
+                name = before;
+                star = Some((glob.clone(), name.clone()));
+            }
+            (None, None) => return true,
+            (Some(wanted), Some(found)) if wanted == '?' || wanted == found => {}
+            _ => {
+                // The last star consumes one more character.
+                let Some((after_star, rest)) = &mut star else { return false };
+                if rest.next().is_none() {
+                    return false;
+                }
+                (glob, name) = (after_star.clone(), rest.clone());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn globs_match_whole_names() {
+        for (glob, name) in
+            [("prod-*", "prod-a"), ("*", ""), ("a*b*c", "a-b-b-c"), ("?x", "äx"), ("a", "a"), ("*-*", "-"), ("**", "")]
+        {
+            assert!(glob_matches(glob, name), "{glob} {name}");
+        }
+        for (glob, name) in [("prod-*", "my-prod-a"), ("a*b", "a-b-c"), ("?", ""), ("", "a"), ("a.b", "a-b")] {
+            assert!(!glob_matches(glob, name), "{glob} {name}");
+        }
+    }
+
+    #[test]
+    fn every_short_glob_agrees_with_its_definition() {
+        fn defined(glob: &[u8], name: &[u8]) -> bool {
+            match (glob, name) {
+                ([b'*', rest @ ..], _) => (0..=name.len()).any(|taken| defined(rest, &name[taken..])),
+                ([g, glob @ ..], [n, name @ ..]) => (*g == b'?' || g == n) && defined(glob, name),
+                _ => glob.is_empty() && name.is_empty(),
+            }
+        }
+        let words = |letters: &str| {
+            let longer = |words: &Vec<String>| {
+                Some(words.iter().flat_map(|word| letters.chars().map(move |c| format!("{word}{c}"))).collect())
+            };
+            std::iter::successors(Some(vec![String::new()]), longer).take(6).flatten().collect::<Vec<_>>()
+        };
+        let names = words("ab");
+        for glob in words("ab*?") {
+            for name in &names {
+                assert_eq!(glob_matches(&glob, name), defined(glob.as_bytes(), name.as_bytes()), "{glob} {name}");
+            }
+        }
+    }
+}

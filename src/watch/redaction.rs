@@ -1,0 +1,161 @@
+//! The part of a poll that a caller's grants show.
+//!
+//! A caller's snapshot is fed only with this. Its events, findings and totals are therefore computed from visible data,
+//! and no text has to be searched for hidden names.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use super::caveat::Caveat;
+use super::connect::{ConnectState, ConnectorsResult};
+use super::inventory::Inventory;
+use super::parts::{Groups, Part, PartData, PollResult, Sizes};
+use super::samples::{GroupSample, Snapshot, TopicSample};
+use super::snapshot::ClusterSnapshot;
+use logbus_grants::{Grants, Resource};
+use logbus_ops::reassign::progress::Progress;
+
+/// Data of which a caller may see only a part.
+pub trait Redact {
+    /// Returns the part that the grants show.
+    #[must_use]
+    fn visible_to(&self, grants: &Grants) -> Self;
+}
+
+impl Redact for ClusterSnapshot {
+    /// Returns the state from which a caller's snapshot starts. It has no events, because they are text.
+    fn visible_to(&self, grants: &Grants) -> ClusterSnapshot {
+        let all = &self.snapshot;
+        let snapshot = Snapshot {
+            cluster_id: all.cluster_id.clone(),
+            controller: all.controller,
+            leaderless: all.leaderless.clone(),
+            brokers: all.brokers.clone(),
+            topics: topics(&all.topics, grants),
+            groups: groups(&all.groups, grants),
+            moves: all.moves.as_ref().map(|moves| moves.visible_to(grants)),
+            quorum: all.quorum.clone(),
+            transactions: None,
+        };
+        let (seen, history) = (self.seen.redacted(), self.history.visible_to(grants));
+        let (now, interval) = (self.now, self.interval);
+        let mut visible = ClusterSnapshot { snapshot, seen, history, now, interval, ..ClusterSnapshot::default() };
+        visible.set_connectors(self.history.connect.visible_to(grants));
+        if let Some(inventory) = &self.history.inventory {
+            visible.take_inventory(inventory.visible_to(grants), now);
+        }
+        visible
+    }
+}
+
+impl<T: Redact> Redact for Option<T> {
+    fn visible_to(&self, grants: &Grants) -> Option<T> {
+        self.as_ref().map(|data| data.visible_to(grants))
+    }
+}
+
+impl Redact for PollResult {
+    fn visible_to(&self, grants: &Grants) -> PollResult {
+        let answer = match &self.answer {
+            Ok(data) => part(data, grants),
+            Err(why) => Err(failure(self.part, why)),
+        };
+        PollResult { part: self.part, begun: self.begun, at: self.at, answer }
+    }
+}
+
+/// Returns the reason for a failed poll, unless it may name a topic or a group.
+pub(crate) fn failure(part: Part, why: &str) -> String {
+    let is_about_nodes = matches!(part, Part::Brokers | Part::Quorum);
+    if is_about_nodes { why } else { "the poll failed; a user who sees the whole cluster gets the reason" }.to_owned()
+}
+
+fn part(data: &PartData, grants: &Grants) -> Result<PartData, String> {
+    Ok(match data {
+        PartData::Brokers(_) | PartData::Quorum(_) => data.clone(),
+        PartData::Partitions(all) => PartData::Partitions(topics(all, grants)),
+        PartData::Ends(ends) => PartData::Ends(of_topics(ends, grants)),
+        PartData::Settings(min_isr) => PartData::Settings(of_topics(min_isr, grants)),
+        PartData::Moves(moves) => PartData::Moves(moves.visible_to(grants)),
+        PartData::Groups(all) => PartData::Groups(Groups {
+            groups: groups(&all.groups, grants),
+            told_by: all.told_by.clone(),
+            gaps: all.gaps.iter().cloned().chain([Caveat::PartialView.into_gap()]).collect(),
+        }),
+        PartData::Waiting(all) => {
+            let visible = all.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
+            PartData::Waiting(visible.map(|(id, topics)| (id.clone(), of_topics(topics, grants))).collect())
+        }
+        PartData::Sizes(all) => PartData::Sizes(Sizes {
+            replicas: of_topics(&all.replicas, grants),
+            starts: of_topics(&all.starts, grants),
+            disks: all.disks.clone(),
+            gaps: all.gaps.clone(),
+        }),
+        PartData::Transactions(_) => return Err("your grants do not cover the whole cluster".to_owned()),
+    })
+}
+
+pub(crate) fn of_topics<T: Clone>(by_topic: &HashMap<String, T>, grants: &Grants) -> HashMap<String, T> {
+    let visible = by_topic.iter().filter(|(topic, _)| grants.show(Resource::Topic(topic)));
+    visible.map(|(topic, value)| (topic.clone(), value.clone())).collect()
+}
+
+fn topics(all: &[TopicSample], grants: &Grants) -> Vec<TopicSample> {
+    all.iter().filter(|topic| grants.show(Resource::Topic(&topic.name))).cloned().collect()
+}
+
+fn groups(all: &[GroupSample], grants: &Grants) -> Vec<GroupSample> {
+    let mut groups: Vec<_> = all.iter().filter(|group| grants.show(Resource::Group(&group.id))).cloned().collect();
+    groups.iter_mut().for_each(|group| group.offsets.retain(|offset| grants.show(Resource::Topic(&offset.topic))));
+    groups
+}
+
+impl Redact for Progress {
+    fn visible_to(&self, grants: &Grants) -> Progress {
+        let visible = self.partitions.iter().filter(|partition| grants.show(Resource::Topic(&partition.topic)));
+        Progress { partitions: visible.cloned().collect() }
+    }
+}
+
+impl Redact for Inventory {
+    fn visible_to(&self, grants: &Grants) -> Inventory {
+        let shows = |topic: &str| grants.show(Resource::Topic(topic));
+        let topics = self.topics.iter().filter(|(name, _)| shows(name));
+        let mut absent = self.absent.clone();
+        absent.retain(|name, _| shows(name));
+        let mut filling_disks = self.filling_disks.clone();
+        filling_disks.iter_mut().for_each(|disk| drop(disk.forecast.topic.take_if(|name| !shows(name))));
+        let topics = Arc::new(topics.map(|(name, configs)| (Arc::clone(name), configs.clone())).collect());
+        Inventory { topics, absent, filling_disks, ..Inventory::default() }
+    }
+}
+
+/// The result of a poll of a Connect cluster, which has a name if there are several.
+pub struct Connectors<'a>(pub Option<&'a str>, pub ConnectorsResult);
+
+impl Redact for Connectors<'_> {
+    fn visible_to(&self, grants: &Grants) -> Self {
+        let mut result = self.1.clone();
+        result.iter_mut().for_each(|all| all.retain(|each| grants.show(Resource::Connector(self.0, &each.name))));
+        Connectors(self.0, result)
+    }
+}
+
+impl Redact for ConnectState {
+    fn visible_to(&self, grants: &Grants) -> ConnectState {
+        let mut state = self.clone();
+        state.retain(None, &|cluster, name| grants.show(Resource::Connector(cluster, name)));
+        state
+    }
+}
+
+/// How long each group waited for its latest commits, in milliseconds.
+pub struct CommitWaits(pub BTreeMap<String, Vec<i64>>);
+
+impl Redact for CommitWaits {
+    fn visible_to(&self, grants: &Grants) -> CommitWaits {
+        let visible = self.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
+        CommitWaits(visible.map(|(id, waits)| (id.clone(), waits.clone())).collect())
+    }
+}
