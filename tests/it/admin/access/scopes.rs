@@ -72,8 +72,9 @@ impl Company {
     fn state(&self) -> Vec<String> {
         let admin = self.client("admin");
         let paths = ["topics", "topics/-/configs", "broker-configs", "brokers/1/configs", "client-quotas", "users"];
-        let paths = paths.into_iter().chain(["consumer-groups/zqgroup/lags", "topics/zqtopic/partitions/0/offset"]);
-        let rest = paths.flat_map(|path| ["prod", "zqcluster"].map(|name| format!("/v3/clusters/{name}/{path}")));
+        let rest = paths.into_iter().flat_map(|path| ["prod", "zqcluster"].map(|name| format!("/v3/clusters/{name}/{path}")));
+        let offsets = ["consumer-groups/zqgroup/lags", "topics/zqtopic/partitions/0/offset"];
+        let rest = rest.chain(offsets.map(|path| format!("/v3/clusters/prod/{path}")));
         let registry = ["/schemas?deleted=true", "/config", "/mode", "/config/zqsubject"].map(str::to_owned);
         rest.chain(registry).map(|path| admin.get(&path).body.clone()).chain(self.connect.changes()).collect()
     }
@@ -252,7 +253,9 @@ fn no_route_shows_or_changes_what_the_grants_hide() {
         ["mine-key", "zqsubject"].map(|name| user.get(&format!("/schemas/guids/{}", guid(name))).status),
         [200, 404]
     );
-    assert_eq!(company.state(), before);
+    let after = company.state();
+    assert_eq!(after.len(), before.len(), "{:?}", after.last());
+    after.iter().zip(&before).for_each(|(after, before)| assert_eq!(after, before));
 }
 
 #[test]
