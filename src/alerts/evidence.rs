@@ -27,8 +27,17 @@ pub(crate) struct Evidence<'a> {
     impacts: Vec<(Subject, Impact)>,
 }
 
+/// Returns a finding if polls of Connect fail. Nobody looks at the console's "status unknown" at night.
+fn connect_outage(cluster: &ClusterSnapshot) -> Option<Finding> {
+    let (name, _) = cluster.connectors()?.by_cluster().find(|(_, state)| state.failing.is_some())?;
+    let outage = cluster.connect_outages().into_iter().find(|outage| outage.connect_cluster.as_deref() == name)?;
+    let cause = cluster.connectors_missing()?;
+    Some(Finding::new(Kind::ConnectUnreachable, Subject::Cluster, Severity::Fail, cause, outage.next()))
+}
+
 impl<'a> Evidence<'a> {
-    pub(crate) fn new(cluster: &'a ClusterSnapshot, findings: Vec<Finding>, checks: &'a [Check]) -> Evidence<'a> {
+    pub(crate) fn new(cluster: &'a ClusterSnapshot, mut findings: Vec<Finding>, checks: &'a [Check]) -> Evidence<'a> {
+        findings.extend(connect_outage(cluster));
         let impacts = findings.iter().filter_map(|found| Some((found.id.subject.clone(), impact(found)?))).collect();
         let (trust, current, withheld) = (Trust::of(cluster), Vec::new(), BTreeSet::new());
         let mut evidence = Evidence { cluster, checks, trust, current, withheld, impacts };
@@ -65,6 +74,8 @@ impl<'a> Evidence<'a> {
             (Kind::LogDirOffline | Kind::DiskFull | Kind::DiskFilling, _) => self.has(Part::Sizes),
             (Kind::ReplicasLagging | Kind::PartitionsOffline | Kind::UnderMinIsr, _) => self.trust.is_vouched,
             (Kind::CoordinatorUnavailable | Kind::QuorumDegraded, _) if !has_controller => false,
+            // Workers stop responding when they cannot reach their topics.
+            (Kind::ConnectUnreachable, _) => has_controller && !self.has_unavailable_partitions(),
             (_, Subject::Group(id)) => {
                 let is_blocked = self.group(id).is_some_and(|group| unavailable.blocks(group));
                 self.has(Part::Groups) && has_controller && !is_blocked
@@ -82,6 +93,7 @@ impl<'a> Evidence<'a> {
         }
         match (id.kind, &id.subject) {
             (Kind::ClusterUnreachable | Kind::NoController, _) => true,
+            (Kind::ConnectUnreachable, _) => self.cluster.connect_outages().is_empty(),
             (kind, Subject::Broker(broker)) => self.trust.is_vouched && self.clears_broker(kind, *broker),
             // Another finding may have taken over the partitions.
             (Kind::PartitionsOffline, _) => self.trust.is_vouched && self.impacts.iter().all(|(_, i)| i.offline == 0),

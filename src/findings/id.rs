@@ -65,6 +65,8 @@ kinds! {
     ConnectorFailed = "connector-failed",
     /// A connector has no worker, no status or no tasks.
     ConnectorNotRunning = "connector-not-running",
+    /// A Connect cluster does not respond. Only alerts have this kind; the other frontends report missing data.
+    ConnectUnreachable = "connect-unreachable",
     /// A group's lag is above the limit.
     HighLag = "high-lag",
     /// A transaction that no coordinator tracks blocks a partition.

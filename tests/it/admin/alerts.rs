@@ -90,9 +90,12 @@ fn a_failure_gives_one_start_and_one_end_across_a_restart_and_an_outage_of_conne
     let daemon = site.daemon();
     assert!(wait_until(|| daemon.get("/api/clusters/c/status").body.contains("cannot reach Kafka Connect")));
     wait_for_state(&daemon, "connector-failed:sink", "unknown");
+    site.hook.expect(&["firing connector-failed:sink", "firing connect-unreachable"]);
     site.connect.state().is_down = false;
-    site.hook.expect(&["firing connector-failed:sink", "resolved connector-failed:sink"]);
-    assert_eq!(site.hook.requests()[1].body["started_at"], start["started_at"]);
+    assert!(wait_until(|| site.hook.requests().len() == 4));
+    let end = |id: &str| site.hook.requests().split_off(2).into_iter().find(|end| end.body["id"] == id).unwrap().body;
+    assert_eq!(["connect-unreachable", "connector-failed:sink"].map(|id| end(id)["status"].clone()), ["resolved"; 2]);
+    assert_eq!(end("connector-failed:sink")["started_at"], start["started_at"]);
 }
 
 #[test]

@@ -72,7 +72,8 @@ impl Company {
     fn state(&self) -> Vec<String> {
         let admin = self.client("admin");
         let paths = ["topics", "topics/-/configs", "broker-configs", "brokers/1/configs", "client-quotas", "users"];
-        let rest = paths.into_iter().flat_map(|path| ["prod", "zqcluster"].map(|name| format!("/v3/clusters/{name}/{path}")));
+        let rest =
+            paths.into_iter().flat_map(|path| ["prod", "zqcluster"].map(|name| format!("/v3/clusters/{name}/{path}")));
         let offsets = ["consumer-groups/zqgroup/lags", "topics/zqtopic/partitions/0/offset"];
         let rest = rest.chain(offsets.map(|path| format!("/v3/clusters/prod/{path}")));
         let registry = ["/schemas?deleted=true", "/config", "/mode", "/config/zqsubject"].map(str::to_owned);
