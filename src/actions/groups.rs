@@ -39,7 +39,10 @@ fn members_hint(group: &str) -> String {
 }
 
 /// Returns a warning if ACLs may hide some of a group's offsets, which the coordinator leaves out without an error.
-async fn hidden_offsets(cluster: &Cluster, subject: &str) -> Result<Option<String>> {
+async fn hidden_offsets(cluster: &Cluster, group: &str, subject: &str) -> Result<Option<String>> {
+    if let Some(has_any) = cluster.has_hidden_offsets(group).await? {
+        return Ok(has_any.then(|| format!("{subject} leaves out the offsets of topics that your grants do not cover")));
+    }
     let warning = format!("{subject} leaves out any offsets of topics that this principal may not describe");
     Ok((!cluster.visibility().await?.all_topics).then_some(warning))
 }

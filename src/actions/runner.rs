@@ -28,6 +28,11 @@ pub struct Preview<A: Action> {
 
 /// Previews an action without changing anything. A caller who may not run it still gets the preview, with the reason.
 pub async fn preview<A: Action>(context: &Context, action: A) -> Result<Preview<A>> {
+    plan_and_describe(context, action, true).await
+}
+
+/// `is_run_later` is false for a dry run, whose real run will not have a preview.
+async fn plan_and_describe<A: Action>(context: &Context, action: A, is_run_later: bool) -> Result<Preview<A>> {
     check_grants(context, Privilege::See, &action.targets(None))?;
     let plan = action.plan(context, true).await?;
     check_grants(context, Privilege::See, &action.targets(Some(&plan)))?;
@@ -35,8 +40,11 @@ pub async fn preview<A: Action>(context: &Context, action: A) -> Result<Preview<
     let topic_ids = TopicIds::read(&context.cluster, &resources.topics).await?;
     let (mut report, output) = action.preview(context, &plan).await?;
     // Only a preview counts the records that a config change deletes, and so only it can require more for them.
-    let privilege =
-        if report.risk == Risk::DeletesRecords { Privilege::Change(Role::Admin) } else { action.privilege() };
+    let privilege = if is_run_later && report.risk == Risk::DeletesRecords {
+        Privilege::Change(Role::Admin)
+    } else {
+        action.privilege()
+    };
     report.denied = match authorize(context, privilege, &action.targets(Some(&plan))) {
         Ok(()) => resources.authorize(&context.cluster).await.err(),
         denied => denied.err(),
@@ -77,7 +85,9 @@ pub fn preview_or_run<A: Action>(
     dry_run: bool,
 ) -> BoxFuture<'_, Result<(Report, A::Output)>> {
     match dry_run {
-        true => Box::pin(async { preview(context, action).await.map(|preview| (preview.report, preview.output)) }),
+        true => Box::pin(async {
+            plan_and_describe(context, action, false).await.map(|preview| (preview.report, preview.output))
+        }),
         false => Box::pin(run(context, action)),
     }
 }

@@ -93,8 +93,11 @@ impl Alerter {
     /// Applies the daemon's findings. `checks` is empty if the health checks have no recent result.
     pub fn observe(&self, cluster: &ClusterSnapshot, findings: Vec<Finding>, checks: &[Check]) {
         let evidence = Evidence::new(cluster, findings, checks);
+        let is_routed = |found: &&Finding| self.policy.routes.iter().any(|(_, route)| route.wants_effect(found));
+        let effects: Vec<Finding> = evidence.effects.iter().filter(is_routed).cloned().collect();
         let seen = Observation {
-            findings: &evidence.current,
+            findings: &[&evidence.current[..], &effects].concat(),
+            effects: &effects,
             proves_absent: &|id, severity| evidence.proves_absent(id, severity),
             is_reachable: evidence.is_reachable(),
         };

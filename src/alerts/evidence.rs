@@ -21,6 +21,8 @@ pub(crate) struct Evidence<'a> {
     trust: Trust,
     /// The findings that current data shows, and that are not effects of an outage.
     pub(crate) current: Vec<Finding>,
+    /// The findings about groups that an outage of their partitions explains.
+    pub(crate) effects: Vec<Finding>,
     /// The other findings. They neither start nor end an alert.
     withheld: BTreeSet<(Kind, Subject)>,
     /// The effects of all findings on partitions.
@@ -40,14 +42,19 @@ impl<'a> Evidence<'a> {
         findings.extend(connect_outage(cluster));
         let impacts = findings.iter().filter_map(|found| Some((found.id.subject.clone(), impact(found)?))).collect();
         let (trust, current, withheld) = (Trust::of(cluster), Vec::new(), BTreeSet::new());
-        let mut evidence = Evidence { cluster, checks, trust, current, withheld, impacts };
+        let mut evidence = Evidence { cluster, checks, trust, current, effects: Vec::new(), withheld, impacts };
         let unavailable =
             if evidence.has_unavailable_partitions() { evidence.unavailable() } else { Unavailable::default() };
         for finding in findings {
             if evidence.is_current(&finding, &unavailable) {
                 evidence.current.push(finding);
             } else {
-                evidence.withheld.insert((family(finding.id.kind), finding.id.subject));
+                evidence.withheld.insert((family(finding.id.kind), finding.id.subject.clone()));
+                if matches!(finding.id.subject, Subject::Group(_))
+                    && evidence.is_current(&finding, &Unavailable::default())
+                {
+                    evidence.effects.push(finding);
+                }
             }
         }
         evidence

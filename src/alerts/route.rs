@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use logbus_client::glob_matches;
-use logbus_findings::{FindingId, Kind, Severity, Subject};
+use logbus_findings::{Finding, FindingId, Kind, Severity, Subject};
 
 /// The conditions of a receiver. An alert must meet all of them.
 #[derive(Clone, Debug)]
@@ -31,6 +31,11 @@ impl Route {
     /// Returns whether the receiver gets alerts of this cluster.
     pub fn covers_cluster(&self, cluster: &str) -> bool {
         self.clusters.is_empty() || self.clusters.iter().any(|glob| glob_matches(glob, cluster))
+    }
+
+    /// Returns whether the receiver needs a finding that an outage explains, because it gets no alert about brokers.
+    pub(crate) fn wants_effect(&self, finding: &Finding) -> bool {
+        !self.names.is_empty() && self.matches(&finding.id, finding.severity)
     }
 
     pub(crate) fn matches(&self, id: &FindingId, severity: Severity) -> bool {

@@ -90,13 +90,17 @@ impl State {
     }
 
     fn queue_starts(&mut self, policy: &Policy, now: i64) {
-        let has_started = self.tracker.uptime_ms >= STARTUP_MS;
+        let uptime_ms = self.tracker.uptime_ms;
+        let has_started = uptime_ms >= STARTUP_MS;
         for alert in &mut self.tracker.firing {
             let is_open = alert.reading == Reading::Present || alert.reading == Reading::Unknown && has_started;
             if !is_open || is_muted(&self.mutes, alert, now) {
                 continue;
             }
-            for (receiver, route) in &policy.routes {
+            // The other receivers have the alert about the outage.
+            let is_explained = alert.explained_at_ms.is_some_and(|at| uptime_ms - at <= policy.delay_ms);
+            for (receiver, route) in policy.routes.iter().filter(|(_, route)| !is_explained || !route.names.is_empty())
+            {
                 if alert.notified.contains(receiver) || !route.matches(&alert.latest().id, alert.problem.severity) {
                     continue;
                 }

@@ -27,6 +27,8 @@ const FORGET_FIRING_MS: i64 = 7 * 86_400_000;
 pub(crate) struct Observation<'a> {
     /// The current findings.
     pub(crate) findings: &'a [Finding],
+    /// Those of them that an outage explains. Only receivers with `names` get them.
+    pub(crate) effects: &'a [Finding],
     /// Returns whether a problem that is not among the findings is known not to exist.
     pub(crate) proves_absent: &'a dyn Fn(&FindingId, Severity) -> bool,
     pub(crate) is_reachable: bool,
@@ -62,6 +64,9 @@ pub(crate) struct Alert {
     progress_ms: i64,
     #[serde(skip)]
     unknown_ms: i64,
+    /// The uptime at which an outage last explained it.
+    #[serde(skip)]
+    pub(crate) explained_at_ms: Option<i64>,
 }
 
 impl Alert {
@@ -154,6 +159,12 @@ impl Tracker {
         let mut changes = self.update_firing(seen, &index, step_ms, delay_ms.min(MAX_RESOLVE_MS));
         let uncovered = self.uncovered(seen, &index, is_wanted);
         self.update_pending(seen, &index, uncovered, step_ms, now);
+        let explained: BTreeSet<&Subject> = seen.effects.iter().map(|finding| &finding.id.subject).collect();
+        for alert in
+            self.firing.iter_mut().chain(&mut self.pending).filter(|a| explained.contains(&a.problem.id.subject))
+        {
+            alert.explained_at_ms = Some(self.uptime_ms);
+        }
         let is_due = |alert: &mut Alert| {
             let min_ms = if alert.problem.id.kind == Kind::LeaderImbalance { MIN_IMBALANCE_MS } else { 0 };
             alert.reading == Reading::Present && alert.progress_ms >= delay_ms.max(min_ms)
@@ -258,6 +269,7 @@ impl Tracker {
                 reading: Reading::Present,
                 progress_ms: 0,
                 unknown_ms: 0,
+                explained_at_ms: None,
             });
         }
     }

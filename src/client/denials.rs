@@ -71,6 +71,15 @@ impl Cluster {
         }
     }
 
+    /// Makes the next polls try everything again, because the ACLs have changed.
+    #[doc(hidden)]
+    pub fn forget_denials(&self) {
+        let Some(denials) = self.denials() else { return };
+        denials.denied_at.lock().clear();
+        // A check that is running will store a fresh result.
+        denials.visibility.try_lock().iter_mut().for_each(|known| **known = None);
+    }
+
     /// Fails without a request if the cluster would deny it again.
     pub(crate) fn check_not_denied(&self, api: ApiKey) -> Result<()> {
         if describes_cluster(api) && self.was_denied(&Permission::DescribeCluster) {

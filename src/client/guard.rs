@@ -86,6 +86,10 @@ impl Guard {
         Guard { grants: Some(Arc::new(grants)), ..self }
     }
 
+    pub(crate) fn without_grants(self) -> Guard {
+        Guard { grants: None, ..self }
+    }
+
     /// Returns the caller's grants, if they restrict this client.
     #[doc(hidden)]
     pub fn grants(&self) -> Option<&Grants> {

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use crate::denials::is_recent;
 use crate::{BoxFuture, ClientError, Cluster, ErrorKind, Permission, Result, Target, Topics};
-use logbus_grants::Grants;
+use logbus_grants::{Grants, Resource};
 use logbus_model::acl::{self, Operation, PatternType, ResourceType};
 use logbus_model::{ErrorCode, TopicName};
 use logbus_wire::messages::describe_acls::DescribeAclsRequest;
@@ -110,6 +110,19 @@ impl Cluster {
         }
         self.record_denial(permission);
         Err(ClientError::refused(format!("group {group}"), ErrorCode::GroupAuthorizationFailed, None))
+    }
+
+    /// Returns whether the caller's grants hide a topic for which a group has offsets, or `None` without such grants.
+    ///
+    /// # Errors
+    /// [`ClientError`] if the offsets cannot be fetched.
+    #[doc(hidden)]
+    pub async fn has_hidden_offsets(&self, group: &str) -> Result<Option<bool>> {
+        let Some(grants) = self.config().guard.grants().filter(|grants| grants.is_partial()) else { return Ok(None) };
+        let mut config = self.config().clone();
+        config.guard = config.guard.without_grants();
+        let all = crate::committed::fetch(&Cluster::new(config), group, None).await?;
+        Ok(Some(all.keys().any(|(topic, _)| !grants.show(Resource::Topic(topic)))))
     }
 
     async fn probe_visibility(&self) -> Result<Visibility> {

@@ -91,10 +91,11 @@ impl ConnectClusters {
         }
     }
 
-    /// Returns clients whose lists have only the connectors that the grants show.
-    #[must_use]
-    pub fn visible_to(self, grants: &logbus_grants::Grants) -> ConnectClusters {
-        ConnectClusters(self.0.into_iter().map(|client| client.visible_to(grants)).collect())
+    /// Returns the clients of the clusters that the grants show, whose lists have only the visible connectors.
+    pub fn visible_to(&self, grants: &logbus_grants::Grants) -> Option<ConnectClusters> {
+        let shown = self.0.iter().filter(|client| grants.show_connect_cluster(client.cluster()));
+        let clients: Vec<_> = shown.map(|client| client.clone().visible_to(grants)).collect();
+        (!clients.is_empty()).then_some(ConnectClusters(clients))
     }
 
     /// Makes all clones use the credentials in the properties, for the workers that they already have.

@@ -46,6 +46,14 @@ impl Grants {
         self.allow(Privilege::See, resource)
     }
 
+    /// Returns whether a connector in a Connect cluster can be visible. The only Connect cluster has no name.
+    pub fn show_connect_cluster(&self, name: Option<&str>) -> bool {
+        let may_match = |pattern: &String| {
+            name.zip(pattern.split_once('/')).is_none_or(|(name, (first, _))| glob_matches(first, name))
+        };
+        self.0.iter().any(|grant| grant.resources.as_ref().is_none_or(|all| all.connectors.iter().any(may_match)))
+    }
+
     /// Returns whether a part of the cluster is hidden.
     pub fn is_partial(&self) -> bool {
         !self.show(Resource::Cluster)

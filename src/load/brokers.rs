@@ -143,7 +143,7 @@ impl LoadSource {
         let reports = self.reports(only, false).await?;
         let (unmeasured, subject) = (reports.unmeasured(), reports.name_unmeasured());
         let brokers = reports.received.iter().map(BrokerLoad::from_report).collect();
-        let mut loads = BrokerLoads { brokers, notes: Vec::new(), missing: reports.missing };
+        let mut loads = BrokerLoads { brokers, notes: Vec::from_iter(reports.fenced), missing: reports.missing };
         if !unmeasured.is_empty() {
             loads.notes.push(format!(
                 "~ marks estimates for {subject}: traffic is the growth of their logs, and latency is one round trip \

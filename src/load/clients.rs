@@ -243,6 +243,7 @@ impl LoadSource {
         let mut clients = measured::merge(&reports.received);
         clients.note_left_out();
         clients.missing.clone_from(&reports.missing);
+        clients.notes.extend(reports.fenced.clone());
         if !reports.unmeasured().is_empty() {
             let subject = reports.name_unmeasured();
             if !clients.is_measured && (filter.user.is_some() || filter.replication) {

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use crate::{LoadSource, Missing};
 use logbus_client::{ClientError, ErrorKind, Permission, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _, plural};
+use logbus_ops::cluster::listed_brokers;
 use logbus_wire::messages::describe_load::{DescribeLoadRequest, Load};
 
 /// The response of one broker.
@@ -22,6 +23,8 @@ pub(crate) struct Report {
 pub(crate) struct Reports {
     pub received: Vec<Report>,
     pub missing: Vec<Missing>,
+    /// The note about brokers that are fenced, and so were not asked.
+    pub fenced: Option<String>,
 }
 
 impl Reports {
@@ -64,7 +67,10 @@ impl LoadSource {
         }
         let mut responses = requests.join_all().await;
         responses.sort_rows_by_key(|(id, _)| *id);
-        let mut reports = Reports { received: Vec::new(), missing: Vec::new() };
+        let mut reports = Reports { received: Vec::new(), missing: Vec::new(), fenced: None };
+        if only.is_none() {
+            reports.fenced = self.fenced().await;
+        }
         for (id, response) in responses {
             match response {
                 Ok(report) => reports.received.push(report),
@@ -79,6 +85,15 @@ impl LoadSource {
             }
         }
         Ok(reports)
+    }
+
+    async fn fenced(&self) -> Option<String> {
+        let nodes = match self.step("DescribeCluster", listed_brokers(&self.cluster)).await {
+            Ok(listed) => listed.nodes,
+            Err(error) => return Some(format!("it is unknown whether a broker is fenced: {error}")),
+        };
+        let ids: Vec<String> = nodes.iter().filter(|node| node.fenced).map(|node| node.id.to_string()).collect();
+        (!ids.is_empty()).then(|| format!("the recent traffic of fenced brokers is not included: {}", ids.join(", ")))
     }
 
     async fn report(&self, broker_id: i32, include_clients: bool) -> Result<Report, ClientError> {

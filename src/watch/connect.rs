@@ -13,6 +13,7 @@ use super::snapshot::ClusterSnapshot;
 use logbus_connect::health::{self, Outage};
 use logbus_connect::{ConnectClient, Connector, ConnectorRef, State};
 use logbus_findings::Finding;
+use logbus_grants::{Grants, Resource};
 use logbus_ops::health::Check;
 
 /// Minimum time between polls, because each response has every connector's config.
@@ -157,10 +158,11 @@ impl ConnectState {
         named.chain(self.clusters.is_empty().then_some((None, self)))
     }
 
-    /// Keeps the connectors that `is_kept` selects by Connect cluster and name. `cluster` is the name of this state.
-    pub(crate) fn retain(&mut self, cluster: Option<&str>, is_kept: &dyn Fn(Option<&str>, &str) -> bool) {
-        self.connectors.retain(|connector| is_kept(cluster, &connector.name));
-        self.clusters.iter_mut().for_each(|(name, state)| state.retain(Some(name), is_kept));
+    /// Keeps the Connect clusters and the connectors that the grants show. `cluster` is the name of this state.
+    pub(crate) fn retain_visible(&mut self, cluster: Option<&str>, grants: &Grants) {
+        self.connectors.retain(|connector| grants.show(Resource::Connector(cluster, &connector.name)));
+        self.clusters.retain(|name, _| grants.show_connect_cluster(Some(name)));
+        self.clusters.iter_mut().for_each(|(name, state)| state.retain_visible(Some(name), grants));
     }
 
     /// Applies a result and returns the events, each with whether it is for the worse.
@@ -327,7 +329,9 @@ mod tests {
         assert_eq!((finding.id.to_string(), finding.effects.len()), ("connector-failed:etl/sink".to_owned(), 0));
         assert_eq!(Vec::from_iter(snapshot.current_connectors().map(|each| each.id())), ["etl/sink"]);
         let mut state = snapshot.connectors().unwrap().clone();
-        state.retain(None, &|_, name| name != "sink");
+        let resources = Some(logbus_grants::Patterns { connectors: vec!["other".into()], ..Default::default() });
+        let grant = logbus_grants::Grant { resources, ..logbus_grants::Grant::of(logbus_grants::Role::Viewer) };
+        state.retain_visible(None, &Grants::from_iter([grant]));
         assert!(state.by_cluster().all(|(_, state)| state.connectors.is_empty()));
     }
 

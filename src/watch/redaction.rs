@@ -10,7 +10,7 @@ use super::caveat::Caveat;
 use super::connect::{ConnectState, ConnectorsResult};
 use super::inventory::Inventory;
 use super::parts::{Groups, Part, PartData, PollResult, Sizes};
-use super::samples::{GroupSample, Snapshot, TopicSample};
+use super::samples::{GroupSample, Snapshot, TopicSample, Waiting};
 use super::snapshot::ClusterSnapshot;
 use logbus_grants::{Grants, Resource};
 use logbus_ops::reassign::progress::Progress;
@@ -40,7 +40,7 @@ impl Redact for ClusterSnapshot {
         let (seen, history) = (self.seen.redacted(), self.history.visible_to(grants));
         let (now, interval) = (self.now, self.interval);
         let mut visible = ClusterSnapshot { snapshot, seen, history, now, interval, ..ClusterSnapshot::default() };
-        visible.set_connectors(self.history.connect.visible_to(grants));
+        visible.set_connectors(Connect(self.history.connect.clone()).visible_to(grants).0);
         if let Some(inventory) = &self.history.inventory {
             visible.take_inventory(inventory.visible_to(grants), now);
         }
@@ -84,7 +84,9 @@ fn part(data: &PartData, grants: &Grants) -> Result<PartData, String> {
         }),
         PartData::Waiting(all) => {
             let visible = all.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
-            PartData::Waiting(visible.map(|(id, topics)| (id.clone(), of_topics(topics, grants))).collect())
+            let mut all: HashMap<_, _> = visible.map(|(id, topics)| (id.clone(), of_topics(topics, grants))).collect();
+            all.values_mut().flat_map(HashMap::values_mut).flat_map(HashMap::values_mut).for_each(hide_transaction);
+            PartData::Waiting(all)
         }
         PartData::Sizes(all) => PartData::Sizes(Sizes {
             replicas: of_topics(&all.replicas, grants),
@@ -108,7 +110,16 @@ fn topics(all: &[TopicSample], grants: &Grants) -> Vec<TopicSample> {
 fn groups(all: &[GroupSample], grants: &Grants) -> Vec<GroupSample> {
     let mut groups: Vec<_> = all.iter().filter(|group| grants.show(Resource::Group(&group.id))).cloned().collect();
     groups.iter_mut().for_each(|group| group.offsets.retain(|offset| grants.show(Resource::Topic(&offset.topic))));
+    let offsets = groups.iter_mut().flat_map(|group| &mut group.offsets);
+    offsets.filter_map(|offset| offset.waiting.as_mut()).for_each(hide_transaction);
     groups
+}
+
+/// Transactional IDs belong to the whole cluster.
+fn hide_transaction(waiting: &mut Waiting) {
+    if let Some(whose) = waiting.held_by.as_mut().filter(|whose| whose.starts_with("transaction ")) {
+        "an open transaction".clone_into(whose);
+    }
 }
 
 impl Redact for Progress {
@@ -132,21 +143,27 @@ impl Redact for Inventory {
 }
 
 /// The result of a poll of a Connect cluster, which has a name if there are several.
-pub struct Connectors<'a>(pub Option<&'a str>, pub ConnectorsResult);
+pub struct Connectors<'a>(pub Option<(Option<&'a str>, ConnectorsResult)>);
 
 impl Redact for Connectors<'_> {
     fn visible_to(&self, grants: &Grants) -> Self {
-        let mut result = self.1.clone();
-        result.iter_mut().for_each(|all| all.retain(|each| grants.show(Resource::Connector(self.0, &each.name))));
-        Connectors(self.0, result)
+        let mut polled = self.0.as_ref().filter(|(cluster, _)| grants.show_connect_cluster(*cluster)).cloned();
+        if let Some((cluster, Ok(all))) = &mut polled {
+            all.retain(|each| grants.show(Resource::Connector(*cluster, &each.name)));
+        }
+        Connectors(polled)
     }
 }
 
-impl Redact for ConnectState {
-    fn visible_to(&self, grants: &Grants) -> ConnectState {
-        let mut state = self.clone();
-        state.retain(None, &|cluster, name| grants.show(Resource::Connector(cluster, name)));
-        state
+/// The state of Kafka Connect, if the cluster has it.
+pub struct Connect(pub Option<ConnectState>);
+
+impl Redact for Connect {
+    fn visible_to(&self, grants: &Grants) -> Connect {
+        let is_shown = |state: &ConnectState| state.by_cluster().any(|(name, _)| grants.show_connect_cluster(name));
+        let mut state = self.0.clone().filter(is_shown);
+        state.iter_mut().for_each(|state| state.retain_visible(None, grants));
+        Connect(state)
     }
 }
 

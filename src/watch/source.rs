@@ -281,12 +281,12 @@ impl ClusterSource {
             untold: Some(Since { why, ..Since::default() }),
             ..GroupSample::default()
         };
-        let (mut described, mut samples) = (Vec::new(), Vec::new());
+        let (mut described, mut samples, mut has_denied) = (Vec::new(), Vec::new(), false);
         for (name, response) in groups::describe_listed(&self.cluster, &readers).await? {
             match response {
                 Ok(group) => described.push(group),
                 // Other people's groups are part of what a partial view leaves out.
-                Err(why) if why.kind() == ErrorKind::Denied => {}
+                Err(why) if why.kind() == ErrorKind::Denied => has_denied = true,
                 Err(why) => {
                     self.group_listing.invalidate();
                     samples.push(name_only(name, why.to_string()));
@@ -311,7 +311,8 @@ impl ClusterSource {
         samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
         self.groups.set(Arc::new(positions));
         let lacks_configs = self.min_isr.lock().known.values().any(|min_isr| *min_isr == 0);
-        let caveats = Caveat::all_of(&self.cluster).await?.chain(lacks_configs.then_some(Caveat::PartialView));
+        let caveats =
+            Caveat::all_of(&self.cluster).await?.chain((lacks_configs || has_denied).then_some(Caveat::PartialView));
         let caveats = caveats.map(Caveat::into_gap);
         Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).chain(caveats).collect() })
     }

@@ -37,7 +37,11 @@ impl Action for DeleteGroup {
 
     async fn plan(&self, context: &Context, for_preview: bool) -> Result<Plan> {
         let backup = Backup::read(&context.cluster, &self.0, None, for_preview).await?;
-        Ok(Plan { backup, hidden: hidden_offsets(&context.cluster, "the undo").await? })
+        if context.cluster.has_hidden_offsets(&self.0).await? == Some(true) {
+            let message = format!("group {} has offsets for topics that your grants do not cover", self.0);
+            return Err(ActionError::blocked(message, "delete its offsets for your own topics instead"));
+        }
+        Ok(Plan { backup, hidden: hidden_offsets(&context.cluster, &self.0, "the undo").await? })
     }
 
     fn resources(&self, plan: &Plan) -> Resources {
@@ -51,6 +55,7 @@ impl Action for DeleteGroup {
         report.add(&self.0, state.map(|state| format!("would delete group {} ({state}, 0 members)", self.0)));
         match plan.backup.offsets.as_ref().map(Vec::len) {
             _ if !report.has_changes => {}
+            Ok(0) if plan.hidden.is_some() => report.warnings.push(no_undo("none of the group's offsets are visible")),
             Ok(0) => report.warnings.push(no_undo("the group has no committed offsets")),
             Ok(count) => report.lines.push(format!("the undo restores its {}", plural(count, "committed offset"))),
             Err(reason) => report.warnings.push(no_undo(reason)),

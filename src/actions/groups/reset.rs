@@ -90,7 +90,9 @@ impl Action for ResetOffsets {
         if self.scope == Scope::Committed && !matches!(self.to, ResetTo::Each(_)) {
             let no_offsets =
                 plan.moves.is_empty().then(|| format!("group {group} has no committed offsets: select a topic"));
-            changes.warnings.extend(no_offsets.into_iter().chain(hidden_offsets(cluster, "the reset").await?));
+            changes
+                .warnings
+                .extend(no_offsets.into_iter().chain(hidden_offsets(cluster, &self.group, "the reset").await?));
         }
         let mut new_group = None;
         if plan.state == "Dead" {

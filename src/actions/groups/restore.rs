@@ -70,12 +70,20 @@ impl Action for RestoreOffsets {
         let (saved, origin) = self.source.load(cluster).await?;
         // All users of a host share its undo files, and no broker authorizes reading them.
         let topics = Resources::topics(saved.offsets.iter().map(|offset| &offset.topic)).topics;
-        cluster.check_not_hidden(&topics).await?;
+        cluster.check_not_hidden(&topics).await.map_err(|error| match error.code() {
+            // The name would reveal the topic.
+            Some(code) => {
+                ActionError::failed("the saved offsets include a topic that you may not describe").with_code(code)
+            }
+            None => error.into(),
+        })?;
         let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
         let recreated = origin.differences(&Origin::of(cluster, &topics).await?).into_iter();
         changes.warnings.extend(recreated.map(|text| format!("{text}, so the group may skip records")));
-        if matches!(&self.source, OffsetsSource::Clone(_, _, topics) if topics.is_empty()) {
-            changes.warnings.extend(hidden_offsets(cluster, "the copy").await?);
+        if let OffsetsSource::Clone(from, _, topics) = &self.source
+            && topics.is_empty()
+        {
+            changes.warnings.extend(hidden_offsets(cluster, from, "the copy").await?);
         }
         Ok((saved, changes))
     }

@@ -97,7 +97,11 @@ impl Action for Reassign {
                 let error = ActionError::from(OpsError::from(error));
                 if is_unknown { error.with_code(ErrorCode::BrokerIdNotRegistered) } else { error }
             })?,
-            Goal::File(file) => apply::plan_of(cluster, &read(file)?).await?,
+            Goal::File(file) => {
+                let target = read(file)?;
+                check_not_recreated(cluster, file).await?;
+                apply::plan_of(cluster, &target).await?
+            }
             Goal::Partitions(partitions, to) => to.plan(cluster, partitions).await?,
             Goal::ReplicationFactor(topic, factor) => {
                 apply::nothing_moves(cluster).await?;
@@ -197,13 +201,25 @@ impl Reassign {
         if matches!(self.goal, Goal::File(_) | Goal::Partitions(..))
             && plan.moves.iter().any(|m| m.to.len() < m.from.len())
         {
-            warnings.push("this removes replicas, so that some partitions have fewer than now".to_owned());
+            warnings.push("this reduces the number of replicas of some partitions".to_owned());
         }
         if self.throttle.is_none() && plan.bytes() >= UNTHROTTLED_WARNING_BYTES {
             warnings.push("copying without a throttle can slow down clients".to_owned());
         }
         Ok(Report { warnings, ..Report::new(format!("{activity}{}", summary(plan))) })
     }
+}
+
+/// Fails if an undo file is for an earlier topic of the same name.
+async fn check_not_recreated(cluster: &Cluster, path: &Path) -> Result<()> {
+    let saved = file::topic_ids(&read_text(path).map_err(|e| ActionError::file("read", path, &e))?);
+    if saved.is_empty() {
+        return Ok(());
+    }
+    let current = apply::topic_ids(cluster, saved.keys()).await?;
+    let Some((topic, _)) = current.iter().find(|(topic, id)| saved.get(*topic) != Some(id)) else { return Ok(()) };
+    let message = format!("topic {topic} was deleted and created again after this undo file was written");
+    Err(ActionError::blocked(message, "to apply its replicas to the new topic, remove `topic_ids` from the file"))
 }
 
 /// Returns a warning if the plan leaves a topic with fewer replicas than its `min.insync.replicas`.

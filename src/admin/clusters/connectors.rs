@@ -21,29 +21,42 @@ impl ClusterContext {
         self.authorize_cluster(Operation::DescribeConfigs).await
     }
 
+    /// Returns the Connect clusters that the caller's grants show, or the reason why their config is invalid.
+    pub(crate) fn visible_connect(&self) -> Option<Result<ConnectClusters, String>> {
+        match self.managed.own.monitor.connect.as_ref()? {
+            Ok(clusters) => clusters.visible_to(&self.grants).map(Ok),
+            Err(invalid) => self.grants.show_connect_cluster(None).then(|| Err(invalid.clone())),
+        }
+    }
+
     /// Returns the client of a Connect cluster, which must be named if there are several. It authorizes nothing.
     pub(crate) fn connect_client(&self, name: Option<&str>) -> ApiResult<ConnectClient> {
-        let clusters = self.managed.own.monitor.connect.clone();
-        let clusters =
-            clusters.ok_or_else(|| Problem::bad_request("no Kafka Connect URL is configured for this cluster"))?;
+        let clusters = self.visible_connect();
+        let clusters = clusters.ok_or_else(|| {
+            Problem::bad_request(
+                "no Kafka Connect URL is configured for this cluster, or your grants name no connector",
+            )
+        })?;
         let clusters = clusters.map_err(Problem::bad_request)?.with_timeout(CONNECT_TIMEOUT);
         Ok(clusters.get(name).map_err(ActionError::from)?.clone())
     }
 
     /// Returns the options that select each Connect cluster in a suggested command. The only one has an empty name.
-    pub(crate) fn connect_options(&self) -> BTreeMap<&str, String> {
-        let clusters = self.managed.own.monitor.connect.iter().flatten().filter(|_| !self.hides_connectors());
-        let clients = clusters.flat_map(ConnectClusters::clients);
+    pub(crate) fn connect_options(&self) -> BTreeMap<String, String> {
+        let clusters = self.visible_connect().and_then(Result::ok).filter(|_| !self.hides_connectors());
+        let clients = clusters.iter().flat_map(ConnectClusters::clients);
         clients
-            .map(|client| (client.cluster().unwrap_or_default(), self.managed.config.connect_options(client)))
+            .map(|client| {
+                (client.cluster().unwrap_or_default().to_owned(), self.managed.config.connect_options(client))
+            })
             .collect()
     }
 
     /// Returns the clients for Connect if the cluster has any, or the reason why the caller cannot use them.
     pub(crate) async fn connect_clusters(&self) -> Result<Option<ConnectClusters>, String> {
-        let Some(client) = self.managed.own.monitor.connect.clone() else { return Ok(None) };
+        let Some(client) = self.visible_connect() else { return Ok(None) };
         self.authorize_connectors().await.map_err(Problem::into_message)?;
-        client.map(|clusters| Some(clusters.visible_to(&self.grants)))
+        client.map(Some)
     }
 
     /// Brings the caller's snapshot up to date for a verdict on the whole cluster.

@@ -21,7 +21,7 @@ use logbus_client::Cluster;
 use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source as _, now_ms, poll};
-use logbus_watch::redaction::{CommitWaits, Connectors};
+use logbus_watch::redaction::{CommitWaits, Connect, Connectors};
 use logbus_watch::samples::BrokerStatus;
 use logbus_watch::{ClusterSnapshot, ClusterSource, connect};
 
@@ -162,7 +162,7 @@ impl Monitor {
     }
 
     pub(super) fn set_connectors(&self, state: Option<connect::ConnectState>) {
-        self.publish(state, ClusterSnapshot::set_connectors);
+        self.publish(Connect(state), |snapshot, state| snapshot.set_connectors(state.0));
     }
 
     /// Adds an event that polls cannot observe.
@@ -368,8 +368,9 @@ async fn poll_connect(mut schedule: Schedule, connect: Result<ConnectClient, Str
         };
         let Some(monitor) = schedule.monitor.upgrade() else { return };
         let cluster = connect.as_ref().ok().and_then(ConnectClient::cluster);
-        monitor
-            .publish(Connectors(cluster, result), |snapshot, new| snapshot.take_connectors_of(new.0, new.1, now_ms()));
+        monitor.publish(Connectors(Some((cluster, result))), |snapshot, polled| {
+            polled.0.into_iter().for_each(|(cluster, result)| snapshot.take_connectors_of(cluster, result, now_ms()));
+        });
         drop(monitor);
         tokio::time::sleep(MIN_CONNECT_PAUSE).await;
     }

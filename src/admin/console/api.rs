@@ -84,7 +84,9 @@ async fn view<T>(state: &ClusterContext, build: impl FnOnce(&ClusterSnapshot) ->
 async fn details<T>(what: &str, fetch: impl Future<Output = Result<T, ClientError>>) -> Result<T, Problem> {
     match tokio::time::timeout(DETAILS_TIMEOUT, fetch).await {
         Ok(Ok(found)) => Ok(found),
-        Ok(Err(error)) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => Err(error.into()),
+        Ok(Err(error)) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported | ErrorKind::Absent) => {
+            Err(error.into())
+        }
         Ok(Err(error)) => Err(unavailable(format!("cannot fetch {what}: {error}"))),
         Err(_) => Err(unavailable(format!("cannot fetch {what}: no response within {} s", DETAILS_TIMEOUT.as_secs()))),
     }

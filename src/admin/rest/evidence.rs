@@ -12,7 +12,8 @@ use crate::clusters::Caller;
 /// Adds the `Warning` headers to responses to GET requests.
 pub(crate) async fn add_warnings(caller: ApiResult<Caller>, request: Request, next: Next) -> Response {
     let (Ok(Caller(state)), &Method::GET) = (caller, request.method()) else { return next.run(request).await };
-    let (missing, mut response) = tokio::join!(state.data.evidence.missing(&state.cluster), next.run(request));
+    let (mut missing, mut response) = tokio::join!(state.data.evidence.missing(&state.cluster), next.run(request));
+    missing.extend(state.grants.is_partial().then(|| "the response has only what your grants cover".to_owned()));
     response.headers_mut().extend(warnings(missing));
     response
 }

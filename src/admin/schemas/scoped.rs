@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -26,11 +27,24 @@ impl Exchange for Scoped {
             let is_visible = match server::authorize(&self.grants, parts) {
                 Err(reason) => return Ok(error(403, 40301, &reason)),
                 Ok(Permit::Always) => true,
+                Ok(Permit::IfNoHiddenTarget(subject, privilege)) => {
+                    let target = self.alias_target(&subject, deadline).await?;
+                    if target.is_some_and(|target| !self.grants.allow(privilege, Resource::Subject(&target))) {
+                        let reason =
+                            format!("your grants do not allow this on the subject that {subject} is an alias for");
+                        return Ok(error(403, 40301, &reason));
+                    }
+                    true
+                }
                 Ok(Permit::Filtered) => return self.list(request, deadline).await,
                 Ok(Permit::IfUsed(path)) => self.is_used(path, deadline).await?,
                 Ok(Permit::IfGuidUsed(path)) => self.is_guid_used(path, deadline).await?,
             };
-            if is_visible { self.registry.send(request, deadline).await } else { Ok(not_found()) }
+            if is_visible {
+                self.registry.send(request, deadline).await.map(|r| self.redact_error(r))
+            } else {
+                Ok(not_found())
+            }
         })
     }
 }
@@ -53,17 +67,49 @@ impl Scoped {
         item.as_str().or(item["subject"].as_str()).is_some_and(|name| self.grants.show(Resource::Subject(name)))
     }
 
-    /// Returns the items of a list, which has none if it does not exist.
-    async fn items(&self, path: String, deadline: Instant) -> Result<Vec<Value>, Failure> {
+    /// Cuts an error message at the first subject that is hidden.
+    fn redact_error(&self, response: Response) -> Response {
+        let body: Value = if response.status < 400 {
+            Value::Null
+        } else {
+            serde_json::from_slice(&response.body).unwrap_or_default()
+        };
+        let message = body["message"].as_str().unwrap_or_default();
+        let is_hidden = |(at, start): &(usize, &str)| {
+            let name = message[at + start.len()..].split('\'').next().unwrap_or_default();
+            !self.grants.show(Resource::Subject(name))
+        };
+        let Some((at, _)) = message.match_indices("subject '").find(is_hidden) else { return response };
+        let message = format!("{}a subject that your grants do not cover", &message[..at]);
+        Response {
+            body: json!({"error_code": body["error_code"], "message": message}).to_string().into_bytes(),
+            ..response
+        }
+    }
+
+    /// Returns the JSON at a path, or the default if there is none. `what` names it in an error.
+    async fn get<T: DeserializeOwned + Default>(
+        &self,
+        what: &str,
+        path: String,
+        deadline: Instant,
+    ) -> Result<T, Failure> {
         let response = self.registry.send(&Request::new(Method::GET, path), deadline).await?;
         match serde_json::from_slice(&response.body) {
-            Ok(items) if response.status == 200 => Ok(items),
-            _ if response.status == 404 => Ok(Vec::new()),
-            _ => {
-                let cause = format!("HTTP status {} for the subjects of a schema", response.status);
-                Err(Failure::Unreachable(vec![(response.url, cause)]))
-            }
+            Ok(found) if response.status == 200 => Ok(found),
+            _ if response.status == 404 => Ok(T::default()),
+            _ => Err(Failure::Unreachable(vec![(response.url, format!("HTTP status {} for {what}", response.status))])),
         }
+    }
+
+    async fn alias_target(&self, subject: &str, deadline: Instant) -> Result<Option<String>, Failure> {
+        let config =
+            self.get("the config of a subject", format!("/config/{}", percent_encoded(subject)), deadline).await?;
+        Ok(server::alias_target(subject, &config))
+    }
+
+    async fn items(&self, path: String, deadline: Instant) -> Result<Vec<Value>, Failure> {
+        self.get("the subjects of a schema", path, deadline).await
     }
 
     async fn is_used(&self, subjects_path: String, deadline: Instant) -> Result<bool, Failure> {

@@ -53,7 +53,8 @@ impl Daemon {
 
     fn advance(&mut self, seconds: i64, findings: &[&str], is_known: bool) -> Vec<String> {
         let findings: Vec<Finding> = findings.iter().map(|text| finding(text)).collect();
-        let seen = Observation { findings: &findings, proves_absent: &|_, _| is_known, is_reachable: true };
+        let seen =
+            Observation { findings: &findings, effects: &[], proves_absent: &|_, _| is_known, is_reachable: true };
         let mut delivered = Vec::new();
         for _ in 0..seconds / 5 {
             self.now += 5_000;
@@ -123,7 +124,7 @@ fn the_end_repeats_the_cause_of_the_start() {
     let mut daemon = Daemon::new();
     daemon.run(300, &["broker-down:3"]);
     let findings = [Finding { cause: "down since before the daemon's restart".into(), ..finding("broker-down:3") }];
-    let seen = Observation { findings: &findings, proves_absent: &|_, _| true, is_reachable: true };
+    let seen = Observation { findings: &findings, effects: &[], proves_absent: &|_, _| true, is_reachable: true };
     daemon.state.observe(&seen, &daemon.policy, daemon.now);
     daemon.run(300, &[]);
     let causes = daemon.state.outbox.finished.iter().map(|sent| sent.message.notice().unwrap().problem.cause.as_str());
@@ -280,4 +281,22 @@ fn a_truncated_or_newer_file_is_an_error() {
     assert!((0..whole.len()).step_by(7).all(|end| State::decode(&whole[..end], &policy).is_err()));
     let newer = State::decode(br#"{"version": 2, "state": []}"#, &policy);
     assert_eq!(newer.unwrap_err(), "it has version 2, and this logbus reads version 1");
+}
+
+#[test]
+fn a_group_that_an_outage_blocks_is_sent_only_to_its_own_team() {
+    let mut daemon = Daemon::new();
+    daemon.policy.routes.push(("team".into(), Route { names: vec!["bill*".into()], ..Route::default() }));
+    let findings = ["broker-down:3", "group-stalled:billing"].map(finding);
+    let seen =
+        Observation { findings: &findings, effects: &findings[1..], proves_absent: &|_, _| true, is_reachable: true };
+    for _ in 0..60 {
+        daemon.now += 5_000;
+        daemon.state.observe(&seen, &daemon.policy, daemon.now);
+    }
+    let sent = |alert: &Alert| (alert.problem.id.to_string(), Vec::from_iter(alert.notified.iter().cloned()).join(","));
+    let sent: Vec<_> = daemon.state.tracker.firing.iter().map(sent).collect();
+    assert_eq!(sent, [("broker-down:3".into(), "hook".into()), ("group-stalled:billing".into(), "team".to_owned())]);
+    assert_eq!(daemon.run(60, &["broker-down:3", "group-stalled:billing"]), ["firing broker-down:3"]);
+    assert_eq!(daemon.run(120, &["broker-down:3", "group-stalled:billing"]), ["firing group-stalled:billing"]);
 }

@@ -77,6 +77,7 @@ pub(super) fn authenticator(
 ) -> Result<Option<Arc<dyn Authenticator>>, CliError> {
     let names: Vec<&str> = clusters.iter().map(|cluster| cluster.name.as_str()).collect();
     let (grants, has_method) = (grants::table(&access, Some(&names))?, access.has_method());
+    grants::check_connect_clusters(&grants, clusters)?;
     check_combination(&access, &grants, has_method)?;
     if !has_method && grants.anonymous.is_empty() {
         return exposure.check_open().map(|()| None);

@@ -40,9 +40,6 @@ pub struct Args {
     cluster: Option<String>,
     #[command(flatten)]
     resource: ResourceArgs,
-    /// Connect cluster of the connector, if there are several
-    #[arg(long, value_name = "NAME", requires = "connector")]
-    connect_cluster: Option<String>,
     #[command(flatten)]
     output: Output,
 }
@@ -60,7 +57,7 @@ struct ResourceArgs {
     /// Check this subject
     #[arg(long, value_name = "NAME")]
     subject: Option<String>,
-    /// Check this connector
+    /// Check this connector; write CLUSTER/NAME if there are several Connect clusters
     #[arg(long, value_name = "NAME")]
     connector: Option<String>,
 }
@@ -104,7 +101,7 @@ impl Args {
         let file = Config::load(&self.config)?;
         let names: Vec<&str> = file.clusters.iter().map(|cluster| cluster.name.as_str()).collect();
         let table = grants::table(&file.access, (!names.is_empty()).then_some(&names))?;
-        let (cluster, resource) = (self.cluster(&names)?, self.resource.resource(self.connect_cluster.as_deref()));
+        let (cluster, resource) = (self.cluster(&names)?, self.resource.resource());
         let (privilege, verb) = self.to.privilege();
         if matches!(self.to, Wanted::Read | Wanted::Produce)
             && !matches!(resource, Resource::Topic(_) | Resource::Cluster)
@@ -169,13 +166,17 @@ impl Args {
 }
 
 impl ResourceArgs {
-    fn resource<'a>(&'a self, connect_cluster: Option<&'a str>) -> Resource<'a> {
+    fn resource(&self) -> Resource<'_> {
         let named = (self.topic.as_deref().map(Resource::Topic))
             .or(self.group.as_deref().map(Resource::Group))
             .or(self.subject.as_deref().map(Resource::Subject))
-            .or(self.connector.as_deref().map(|name| Resource::Connector(connect_cluster, name)));
+            .or(self.connector.as_deref().map(connector));
         named.unwrap_or(Resource::Cluster)
     }
+}
+
+fn connector(id: &str) -> Resource<'_> {
+    id.split_once('/').map_or(Resource::Connector(None, id), |(cluster, name)| Resource::Connector(Some(cluster), name))
 }
 
 impl Wanted {
@@ -210,6 +211,9 @@ fn evaluate(
         (Some(None), Resource::Cluster) => return Err("covers only the resources that it names".to_owned()),
         (Some(None), Resource::Topic(name)) if name.starts_with('_') => {
             return Err("has no matching pattern that starts with `_`".to_owned());
+        }
+        (Some(None), Resource::Connector(None, _)) => {
+            return Err(format!("has no pattern for {resource}; with several Connect clusters, pass CLUSTER/NAME"));
         }
         (Some(None), _) => return Err(format!("has no pattern that matches {resource}")),
     };

@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::config::{AccessSection, optional_list};
 use crate::error::CliError;
+use logbus_admin::ClusterConfig;
 use logbus_admin::access::{ClusterGrant, GrantTable};
 use logbus_grants::{Grant, Patterns, Role, glob_matches};
 
@@ -20,6 +21,9 @@ pub(super) struct GrantSection {
     pub(super) role: RoleName,
     pub(super) read_records: bool,
     produce: Option<bool>,
+    /// Whether the entry has no value at all.
+    #[serde(skip)]
+    is_blank: bool,
     #[serde(deserialize_with = "optional_list")]
     clusters: Option<Vec<String>>,
     #[serde(deserialize_with = "optional_list")]
@@ -63,11 +67,37 @@ pub(super) fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result
         users: access.users.iter().map(|each| listed("users", each)).collect::<Result<_, _>>()?,
         groups: access.groups.iter().map(|each| listed("groups", each)).collect::<Result<_, _>>()?,
     };
+    let mut entries = access.users.iter().chain(&access.groups).filter(|_| is_scoped(&table));
+    if let Some((name, _)) = entries.find(|(_, entry)| entry.0.iter().any(|grant| grant.is_blank)) {
+        return Err(CliError::usage(format!("the entry of {name} is empty, which would show every cluster"))
+            .with_hint("remove it, or write `{role: viewer}`"));
+    }
     // Where something is hidden from a listed user, an unlisted one must not see it all.
     if access.default.is_none() && !is_scoped(&table) {
         table.default.push(ClusterGrant::everywhere(Grant::of(Role::Viewer)));
     }
     Ok(table)
+}
+
+/// Rejects a connector pattern that names a Connect cluster which none of its clusters has.
+pub(super) fn check_connect_clusters(table: &GrantTable, clusters: &[ClusterConfig]) -> Result<(), CliError> {
+    let names = |cluster: &ClusterConfig| {
+        let all = cluster.connect_clusters().ok().flatten();
+        Vec::from_iter(
+            all.iter().flat_map(|all| all.clients()).filter_map(|client| client.cluster().map(str::to_owned)),
+        )
+    };
+    let known: Vec<_> = clusters.iter().map(|cluster| (&cluster.name, names(cluster))).collect();
+    for scoped in table.entries().flatten() {
+        let in_reach = || known.iter().filter(|(name, _)| scoped.applies_to(name)).flat_map(|(_, names)| names);
+        for pattern in scoped.grant.resources.iter().flat_map(|patterns| &patterns.connectors) {
+            if pattern.split_once('/').is_some_and(|(first, _)| !in_reach().any(|name| glob_matches(first, name))) {
+                return Err(CliError::usage(format!("access: no Connect cluster matches `{pattern}`"))
+                    .with_hint("check its name; with only one Connect cluster, leave out the part up to the slash"));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether any grant names clusters or resources.
@@ -145,7 +175,7 @@ impl<'de> Visitor<'de> for EntryVisitor {
     }
 
     fn visit_unit<E: Error>(self) -> Result<Entry, E> {
-        Ok(Entry(vec![GrantSection::default()]))
+        Ok(Entry(vec![GrantSection { is_blank: true, ..GrantSection::default() }]))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Entry, A::Error> {

@@ -47,6 +47,10 @@ impl Secret {
                 let text = read_text(&path).map_err(|e| CliError::file("read", &path, &e).about(name))?;
                 (text.trim_end().to_owned(), format!("the file {} is empty", path.display()))
             }
+            // A template may have put the secret itself in place of the name.
+            Secret::Env(variable) if !variable.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c)) => {
+                return Err(CliError::usage(format!("{name}: `env` must be the name of a variable, not its value")));
+            }
             Secret::Env(variable) => (
                 std::env::var(&variable).unwrap_or_default(),
                 format!("the environment variable {variable} is not set, or is empty"),

@@ -176,7 +176,7 @@ mod tests {
         let member =
             Client { group: Some("g".repeat(90)), estimated_records_per_second: Some(1e5), ..Client::default() };
         for name in [format!("{}-17", "consumer".repeat(30)), "\u{1b}[2J\n".repeat(40), "注文".repeat(40)] {
-            let clients = vec![client(&name, &name, troubled.clone()), member.clone()];
+            let clients = [client(&name, &name, troubled.clone()), member.clone()];
             for count in 1..=2 {
                 let text = render(clients[..count].to_vec(), false);
                 assert!(text.lines().all(|line| width(line) <= MAX_WIDTH), "{text}");

@@ -10,6 +10,8 @@ use logbus_wire::messages as m;
 use logbus_wire::messages::describe_groups::DescribedGroupMember;
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataResponse, MetadataResponseTopic};
 
+const COLLISION: &str = "the name collides with an existing topic, because `.` and `_` count as the same";
+
 /// Filters the response to a request that `requirements` has admitted.
 pub(super) fn apply(grants: &Grants, request: &dyn Any, response: &mut dyn Any) {
     let shows = |topic: &String| grants.show(Resource::Topic(topic));
@@ -24,6 +26,10 @@ pub(super) fn apply(grants: &Grants, request: &dyn Any, response: &mut dyn Any) 
                     result.configs.clear();
                 }
             }
+        },
+        r: m::create_topics::CreateTopicsResponse => {
+            let messages = r.topics.iter_mut().filter_map(|topic| topic.error_message.as_mut());
+            messages.filter(|text| text.contains("collides with")).for_each(|text| *text = COLLISION.to_owned());
         },
         r: m::describe_log_dirs::DescribeLogDirsResponse => {
             r.results.iter_mut().for_each(|dir| dir.topics.retain(|t| shows(&t.name)));

@@ -128,8 +128,8 @@ fn leader((topic, index): &At, metadata: &Metadata) -> Option<i32> {
     Some(partitions[at].leader).filter(|leader| *leader >= 0)
 }
 
-fn unmeasured(name: &String) -> TopicTraffic {
-    TopicTraffic { name: name.clone(), ..TopicTraffic::default() }
+fn unmeasured(name: &str) -> TopicTraffic {
+    TopicTraffic { name: name.to_owned(), ..TopicTraffic::default() }
 }
 
 /// Returns a row for each member. Topics that the metadata does not list are hidden from the caller.
@@ -146,7 +146,7 @@ fn members_of(group: &DescribedGroup, metadata: &Metadata) -> Vec<Client> {
             address: member.host.rsplit('/').next().map(str::to_owned),
             group: Some(group.group.clone()),
             brokers: leaders.chain([group.coordinator]).collect::<BTreeSet<i32>>().into_iter().collect(),
-            topics: visible.into_iter().map(unmeasured).collect(),
+            topics: visible.into_iter().map(|name| unmeasured(name)).collect(),
             has_other_topics: !hidden.is_empty(),
             ..Client::default()
         }

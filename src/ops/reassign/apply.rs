@@ -99,19 +99,22 @@ pub async fn start(cluster: &Cluster, plan: &Plan, options: StartOptions<'_>) ->
         Some(rate) => Some(Throttle::prepare(cluster, plan, rate).await?),
         None => None,
     };
-    file::save(options.undo, &plan.undo(), throttle.as_ref().map(|throttle| &throttle.prior)).map_err(|e| {
-        let exists = e.kind() == std::io::ErrorKind::AlreadyExists;
-        OpsError::Blocked {
-            message: format!("cannot write {}: {e}", options.undo.display()),
-            details: Vec::new(),
-            hint: if exists {
-                "it may be the undo file of an earlier reassignment: keep it, and choose another path with --undo"
-                    .to_owned()
-            } else {
-                "choose a writable path with --undo; no reassignment starts without an undo file".to_owned()
-            },
-        }
-    })?;
+    let ids = topic_ids(cluster, plan.moves.iter().map(|m| &m.topic)).await?;
+    file::save_with_ids(options.undo, &plan.undo(), throttle.as_ref().map(|throttle| &throttle.prior), &ids).map_err(
+        |e| {
+            let exists = e.kind() == std::io::ErrorKind::AlreadyExists;
+            OpsError::Blocked {
+                message: format!("cannot write {}: {e}", options.undo.display()),
+                details: Vec::new(),
+                hint: if exists {
+                    "it may be the undo file of an earlier reassignment: keep it, and choose another path with --undo"
+                        .to_owned()
+                } else {
+                    "choose a writable path with --undo; no reassignment starts without an undo file".to_owned()
+                },
+            }
+        },
+    )?;
     let wanted = plan.target().into_iter().map(|(at, replicas)| (at, Some(replicas))).collect();
     let refused = async {
         if let Some(throttle) = &throttle {
@@ -139,6 +142,20 @@ pub async fn start(cluster: &Cluster, plan: &Plan, options: StartOptions<'_>) ->
         details: refused.iter().map(|(at, refusal)| format!("{}: {}", name(at), refusal.text())).collect(),
         hint: "the others are being reassigned: see `logbus partitions reassign status`".to_owned(),
     })
+}
+
+/// Returns the ID of each of the topics that has one.
+#[doc(hidden)]
+pub async fn topic_ids<'a>(
+    cluster: &Cluster,
+    names: impl Iterator<Item = &'a String>,
+) -> Result<BTreeMap<String, String>> {
+    let names: Vec<String> = std::collections::BTreeSet::from_iter(names).into_iter().cloned().collect();
+    let topics = cluster.metadata(logbus_client::Topics::Named(&names)).await?.topics.into_values();
+    Ok(topics
+        .filter(|topic| topic.id != logbus_model::Uuid::ZERO)
+        .map(|topic| (topic.name, topic.id.to_string()))
+        .collect())
 }
 
 /// The throttle of a reassignment.

@@ -49,6 +49,9 @@ struct Document {
 #[derive(Deserialize)]
 struct UndoExtras {
     throttles: Option<PriorThrottles>,
+    /// The IDs of the topics, by name.
+    #[serde(default)]
+    topic_ids: BTreeMap<String, String>,
 }
 
 const fn first_version() -> i32 {
@@ -115,6 +118,12 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, PlanFileError> {
 /// Returns the earlier throttles that an undo file records, if its reassignment was throttled.
 pub fn prior_throttles(text: &str) -> Option<PriorThrottles> {
     serde_json::from_str(text).ok().and_then(|extras: UndoExtras| extras.throttles)
+}
+
+/// Returns the IDs that the topics had when an undo file was written. Other plans have none.
+#[doc(hidden)]
+pub fn topic_ids(text: &str) -> BTreeMap<String, String> {
+    serde_json::from_str(text).map(|extras: UndoExtras| extras.topic_ids).unwrap_or_default()
 }
 
 /// Checks that a plan can be applied (`parseExecuteAssignmentArgs`).
@@ -192,7 +201,20 @@ pub fn format(replicas: &BTreeMap<At, Vec<i32>>, log_dirs: &LogDirs) -> String {
 /// Writes and syncs the undo file, including the throttles from before a throttled reassignment. Never overwrites a
 /// file, because it may be the only undo file of an earlier reassignment.
 pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, prior: Option<&PriorThrottles>) -> std::io::Result<()> {
+    save_with_ids(path, replicas, prior, &BTreeMap::new())
+}
+
+pub(super) fn save_with_ids(
+    path: &Path,
+    replicas: &BTreeMap<At, Vec<i32>>,
+    prior: Option<&PriorThrottles>,
+    topic_ids: &BTreeMap<String, String>,
+) -> std::io::Result<()> {
     let mut text = format(replicas, &LogDirs::new());
+    if !topic_ids.is_empty() {
+        text.truncate(text.len() - 1);
+        text = format!("{text},\"topic_ids\":{}}}", serde_json::to_string(topic_ids)?);
+    }
     if let Some(prior) = prior {
         text.truncate(text.len() - 1);
         text = format!("{text},\"throttles\":{}}}", serde_json::to_string(prior)?);

@@ -12,6 +12,8 @@ use logbus_grants::{Grants, Privilege, Resource, Role};
 pub enum Permit {
     /// There is none.
     Always,
+    /// The subject may be an alias, and the caller then needs the privilege on its target too.
+    IfNoHiddenTarget(String, Privilege),
     /// The response lists subjects or versions, and the hidden ones must be removed from it.
     Filtered,
     /// The request is for a schema that a visible subject must have. A GET request for this path lists the subjects.
@@ -70,15 +72,26 @@ pub fn authorize(grants: &Grants, request: Request<'_>) -> Result<Permit, String
     }
     grants.check(privilege, Resource::Subject(subject))?;
     let body: Value = serde_json::from_slice(request.body).unwrap_or_default();
-    // Every later request for an alias goes to the subject that it names.
-    if matches!(call.route, Route::SetConfig(_)) && !body["alias"].is_null() {
+    let reaches_others = match call.route {
+        Route::SetConfig(_) => !body["alias"].is_null(),
+        // An import chooses IDs, which all subjects share.
+        Route::SetMode(_) => !["READWRITE", "READONLY"].iter().any(|mode| body["mode"] == *mode),
+        Route::Register(_) => !body["id"].is_null() && body["id"].as_i64().is_none_or(|id| id > 0),
+        _ => false,
+    };
+    if reaches_others {
         return on_cluster(privilege);
     }
     let references = body["references"].as_array().into_iter().flatten();
     for name in references.filter_map(|reference| reference["subject"].as_str()) {
         grants.check(Privilege::See, Resource::Subject(&qualify(context_of(subject), name)))?;
     }
-    Ok(Permit::Always)
+    Ok(Permit::IfNoHiddenTarget(subject.clone(), privilege))
+}
+
+/// Returns the subject that requests go to, given the config of the subject in their path.
+pub fn alias_target(subject: &str, config: &Value) -> Option<String> {
+    config["alias"].as_str().filter(|alias| !alias.is_empty()).map(|alias| qualify(context_of(subject), alias))
 }
 
 impl Access {
@@ -97,10 +110,10 @@ mod tests {
     use super::*;
     use logbus_grants::{Grant, Patterns};
 
-    fn permit(method: &str, path: &str, body: &str) -> Option<Permit> {
+    fn permit(method: &str, path: &str, body: &str) -> bool {
         let resources = Some(Patterns { subjects: Some(vec!["pay*".into(), ":.eu:*".into()]), ..Patterns::default() });
         let grants = Grants::from_iter([Grant { resources, ..Grant::of(Role::Admin) }]);
-        authorize(&grants, Request { method, path, query: "", body: body.as_bytes() }).ok()
+        authorize(&grants, Request { method, path, query: "", body: body.as_bytes() }).is_ok()
     }
 
     #[test]
@@ -109,17 +122,27 @@ mod tests {
             let body = format!(r#"{{"references": [{{"subject": "{name}"}}]}}"#);
             permit("POST", "/subjects/pay/versions", &body)
         };
-        assert_eq!([register("pay-common"), register("hr")], [Some(Permit::Always), None]);
-        assert_eq!(permit("PUT", "/config/pay", r#"{"compatibility": "NONE"}"#), Some(Permit::Always));
-        assert_eq!(permit("PUT", "/config/pay", r#"{"alias": "hr"}"#), None);
+        assert_eq!([register("pay-common"), register("hr")], [true, false]);
+        assert!(permit("PUT", "/config/pay", r#"{"compatibility": "NONE"}"#));
+        assert!(!permit("PUT", "/config/pay", r#"{"alias": "hr"}"#));
+    }
+
+    #[test]
+    fn an_import_needs_the_whole_cluster() {
+        assert!(
+            permit("PUT", "/mode/pay", r#"{"mode": "READONLY"}"#)
+                && !permit("PUT", "/mode/pay", r#"{"mode": "import"}"#)
+        );
+        assert!(permit("POST", "/subjects/pay/versions", r#"{"id": -1}"#));
+        assert!(!permit("POST", "/subjects/pay/versions", r#"{"id": 2147483647}"#));
     }
 
     #[test]
     fn a_context_is_part_of_the_name_and_its_settings_need_the_whole_cluster() {
-        assert_eq!(permit("GET", "/contexts/.us/subjects/pay/versions", ""), None);
-        assert_eq!(permit("GET", "/contexts/.eu/subjects/hr/versions", ""), Some(Permit::Always));
+        assert!(!permit("GET", "/contexts/.us/subjects/pay/versions", ""));
+        assert!(permit("GET", "/contexts/.eu/subjects/hr/versions", ""));
         for path in ["/config", "/config/:.eu:", "/contexts/.eu/mode", "/unknown"] {
-            assert_eq!(permit("PUT", path, "{}"), None, "{path}");
+            assert!(!permit("PUT", path, "{}"), "{path}");
         }
     }
 }

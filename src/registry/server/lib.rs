@@ -21,7 +21,7 @@ mod tests;
 mod topic;
 mod write;
 
-pub use authorization::{Permit, authorize};
+pub use authorization::{Permit, alias_target, authorize};
 pub use registry::{DeletionCheck, Registry};
 pub use route::{Access, access, changed_subject};
 

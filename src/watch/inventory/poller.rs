@@ -144,7 +144,11 @@ impl InventoryPoller {
         match acls::list(cluster, Side::Brokers, &acls::Filter::default()).await {
             Ok(acls) => {
                 self.acl_polls_to_skip = acls.len() / ACLS_PER_POLL;
-                self.known.acls = Some(Arc::new(acls.into_iter().collect()));
+                let acls = Arc::new(BTreeSet::from_iter(acls));
+                if self.known.acls.as_ref().is_some_and(|before| *before != acls) {
+                    cluster.forget_denials();
+                }
+                self.known.acls = Some(acls);
             }
             Err(error) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => {
                 (self.known.acls, self.acls_refused_at) = (None, Some(Instant::now()));

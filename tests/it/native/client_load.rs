@@ -219,6 +219,13 @@ fn replication_is_separate_and_a_broker_that_does_not_respond_is_named() {
         assert_eq!(partial.err.matches(&format!("error: broker {stopped} is unreachable")).count(), 1, "{partial:?}");
         assert_eq!(data(&partial)["missing"][0]["broker_id"], stopped, "{partial:?}");
     }
+
+    cluster.run_ok(&format!("resume {stopped}"));
+    cluster.run_ok(&format!("stop {stopped}"));
+    let note = format!("fenced brokers is not included: {stopped}");
+    for words in ["clients list", "brokers load"] {
+        assert!(wait_until(|| cluster.try_tool(&format!("{words} -o json")).out.contains(&note)), "{words}");
+    }
 }
 
 /// Returns the anonymous resident memory of a process, in KiB.

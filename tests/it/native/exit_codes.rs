@@ -93,7 +93,7 @@ fn assert_failures(lines: Vec<(String, i32, String)>) {
 
 fn leaves(command: &clap::Command, path: &str, found: &mut BTreeSet<String>) {
     let subs: Vec<_> = command.get_subcommands().filter(|sub| sub.get_name() != "help").collect();
-    if subs.is_empty() {
+    if subs.is_empty() || path == "admin" {
         found.insert(path.to_owned());
     }
     for sub in subs {

@@ -164,7 +164,7 @@ pub(super) async fn list_clusters(
             "is_read_only": !daemon.config().offers_actions || managed.config.is_read_only(),
             "access": access(&state.grants),
             "connect_options": state.connect_options(),
-            "has_connect": managed.own.monitor.read(|snapshot| snapshot.connectors().is_some()),
+            "has_connect": state.visible_connect().is_some(),
             "has_registry": managed.registry.is_some() || !matches!(*managed.external_registry.read(), Ok(None)),
             "status": (!is_brief).then(|| Status::of(&state)),
             "history": history,

@@ -129,11 +129,11 @@ pub(super) async fn list_acls(
     Ok(Json(TopicAcls { acls: entries.map(|acls| acls.into_iter().map(binding).collect()), is_open_without_acls }))
 }
 
-/// Like [`details`], for an operation. A topic that does not exist is reported as such.
+/// Like [`details`], for an operation.
 async fn fetch_details<T>(what: &str, fetch: impl Future<Output = Result<T, OpsError>>) -> ApiResult<T> {
     let fetch = async {
         match fetch.await {
-            Err(OpsError::Client(error)) if error.kind() != ErrorKind::Absent => Err(error),
+            Err(OpsError::Client(error)) => Err(error),
             result => Ok(result),
         }
     };

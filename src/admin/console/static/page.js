@@ -114,13 +114,16 @@ function page() {
   const anonymous =
     session.user === "User:ANONYMOUS" &&
     h("p.muted", null, "This shows only what the ACLs let User:ANONYMOUS describe.");
+  const partial =
+    cluster.access?.cluster_role === null &&
+    h("p.muted", null, "Your grants cover a part of this cluster. Lists, totals and lag include only that part.");
   const isStale = status.error || (status.data?.is_stale && status.data.polled_at);
   const content = h(
     "div.view",
     { "data-key": visit, class: isStale ? "stale" : "" },
     view ?? notFound("There is no such view."),
   );
-  return shell(session, clusters, { context, status }, [verdict, content, anonymous]);
+  return shell(session, clusters, { context, status }, [verdict, content, anonymous, partial]);
 }
 
 function draw() {

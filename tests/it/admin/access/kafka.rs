@@ -250,3 +250,27 @@ fn changes_made_elsewhere_are_events_only_for_callers_who_may_describe_them() {
         assert!(!events(alice).concat().contains(text), "{text}: {:?}", events(alice));
     }
 }
+
+#[test]
+fn a_group_that_is_listed_but_denied_makes_the_view_partial_until_its_acl_is_back() {
+    let node = SecuredNode::start(&[], &[]);
+    let run = |command: &str| assert_eq!(node.run_as(ADMIN, command, "").code, 0, "{command}");
+    run("topics create t");
+    run("groups reset-offsets g --topic t --to-earliest --execute");
+    for resource in ["--cluster", "--topic *", "--group *"] {
+        run(&format!("acls add --allow User:alice --operation all {resource}"));
+    }
+    let as_alice = cluster("prod", &format!("127.0.0.1:{}", node.sasl)).replace("admin", "alice");
+    let setup = Setup::with(&format!("clusters:\n{as_alice}"));
+    let shows = |groups: usize, is_partial: bool| {
+        let status = || setup.client("").get("/api/clusters/prod/status").json();
+        let is_expected = |status: serde_json::Value| status["groups"] == groups && status["is_partial"] == is_partial;
+        assert!(wait_until(|| is_expected(status())), "{}", status());
+    };
+    shows(1, false);
+    run("acls remove --group * --principal User:alice --yes");
+    shows(0, true);
+    assert!(wait_until(|| setup.client("").get("/api/clusters/prod/events").body.contains("ACL removed")));
+    run("acls add --allow User:alice --operation all --group *");
+    shows(1, false);
+}

@@ -172,6 +172,9 @@ fn no_route_shows_or_changes_what_the_grants_hide() {
     assert!(wait_until(|| ["my-new", "my-sink"].iter().all(|name| events(&user).contains(name))), "{}", events(&user));
     user.get("/api/clusters/prod/status");
     assert!(wait_until(|| !user.get("/api/clusters/prod/overview").json()["health"].is_null()));
+    assert_eq!(admin.send("PUT", "/config/my-alias-value", r#"{"alias": "zqsubject"}"#).status, 200);
+    let referring = json!({"schema": "\"string\"", "references": [{"name": "n", "subject": "mine-key", "version": 1}]});
+    assert_eq!(admin.post("/subjects/zqnew/versions", &referring).status, 200);
     let before = company.state();
     let hidden_id = admin.get("/v3/clusters/zqcluster").json()["cluster_id"].as_str().unwrap().to_owned();
 
@@ -241,6 +244,10 @@ fn no_route_shows_or_changes_what_the_grants_hide() {
         ("POST", "/subjects/mine-value/versions", &referring.to_string(), 403),
         ("POST", "/compatibility/subjects/zqsubject/versions", &schema, 403),
         ("DELETE", "/subjects/zqsubject", "", 403),
+        ("GET", "/subjects/my-alias-value/versions/1", "", 403),
+        ("DELETE", "/subjects/my-alias-value", "", 403),
+        ("DELETE", "/subjects/mine-key", "", 422),
+        ("PUT", "/mode/mine-value", r#"{"mode": "IMPORT"}"#, 403),
         ("PUT", "/config", r#"{"compatibility": "NONE"}"#, 403),
         ("PUT", "/config/mine-value", r#"{"alias": "zqsubject"}"#, 403),
     ] {
@@ -310,6 +317,8 @@ fn a_scoped_user_works_with_their_own_resources() {
             .unwrap_err()
             .contains("your role there is viewer")
     );
+    let blocked = act(&user, json!({"type": "delete_group", "group": "my-group"})).unwrap_err();
+    assert!(blocked.contains("has offsets for topics that your grants do not cover"), "{blocked}");
     let edit = json!({"type": "update_connector", "name": "my-sink", "config": {"topics": "zqtopic"}});
     assert!(act(&user, edit).unwrap_err().contains("your grants do not cover the whole cluster"));
     for action in [

@@ -94,6 +94,9 @@ fn a_new_replication_factor_uses_the_racks_and_warns_about_the_min_isr() {
     racks.tool("configs set --topic t min.insync.replicas=1");
     console.apply(&undo);
     racks.wait_for(json!([[0], [0], [0]]));
+    racks.tool("topics delete t --yes");
+    racks.tool("topics create t --assignment 0:1,0:1,0:1");
+    assert_says(&console.preview(&undo), "warnings", "was deleted and created again after this undo file");
 }
 
 #[test]

@@ -23,6 +23,7 @@ const fn row(
 
 pub(crate) const TABLE: &[Row] = &[
     row("admin", "", false, &[("--config /nowhere/admin.yaml", "cannot read /nowhere/admin.yaml: ")]),
+    row("admin explain", "--config a.yaml", false, &[("--config /nowhere/a.yaml", "cannot read /nowhere/a.yaml: ")]),
     row(
         "broker",
         "--node-id 1",

@@ -144,7 +144,10 @@ function navigation(context, state) {
     );
   };
   const isOffered = (/** @type {string} */ id) =>
-    id === "query" ? context.session.has_queries : context.seesAll || !WHOLE_CLUSTER_SECTIONS.includes(id);
+    id === "query"
+      ? context.session.has_queries
+      : context.seesAll ||
+        !(WHOLE_CLUSTER_SECTIONS.includes(id) || (id === "connectors" && !context.cluster.has_connect));
   const sections = SECTIONS.filter(([id]) => isOffered(id));
   return h("nav.sidebar", { "aria-label": "Sections" }, sections.map(item));
 }

@@ -137,7 +137,11 @@ function consumersTab(context, { consumers }) {
       numbers("Lag on this topic", (group) => group.topic_lag, count),
     ],
     sort: "-Lag on this topic",
-    empty: empty("No consumer groups", "No group has a member or a committed offset on this topic.", "groups"),
+    empty: empty(
+      "No consumer groups",
+      `No group ${context.seesAll ? "" : "that you may see "}has a member or a committed offset on this topic.`,
+      "groups",
+    ),
   });
   return h("div.card", null, list);
 }
