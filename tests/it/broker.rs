@@ -11,6 +11,7 @@ mod coordinator_limits;
 mod coordinator_load;
 mod dynamic_configs;
 mod error_codes;
+mod fetch_sessions;
 mod from_env;
 mod group_types;
 mod limits;

@@ -20,7 +20,9 @@ use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::WaitingFetch;
 use logbus_log::FileSlice;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
-use logbus_state::fetch_session::{FetchKey, FetchMode, PartitionFetchParams, PartitionReadOutcome, SessionRequest};
+use logbus_state::fetch_session::{
+    FetchKey, FetchMode, FetchSessions, PartitionFetchParams, PartitionReadOutcome, SessionRequest,
+};
 use logbus_state::partition::Isolation;
 use logbus_state::replication::Throttle;
 use logbus_wire::codec::Reader;
@@ -66,7 +68,7 @@ struct Fetch {
     isolation: Isolation,
     leader_only: bool,
     follower: Option<FetchingFollower>,
-    /// Change notifications for a follower's fetch session.
+    /// Change notifications for the fetch session, if its partitions are watched.
     session_changes: Option<Arc<SessionChanges>>,
     min_bytes: usize,
     max_bytes: usize,
@@ -90,6 +92,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
         (None, 1) => Isolation::ReadCommitted,
         (None, _) => Isolation::ReadUncommitted,
     };
+    let leader_only = leader_only(call.version, follower.is_some());
     let by_id = call.version >= FETCH_BY_ID;
     let wants = requested_partitions(&request);
     let mut forgotten = Vec::new();
@@ -99,14 +102,12 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
     }
     // Only epoch 0 can open a session, so other requests skip the system call for a random id.
     let fresh_id = if request.session_epoch == 0 { fresh_session_id() } else { 0 };
+    let chooses_replicas = !leader_only && broker.settings.rack_aware && !request.rack_id.is_empty();
+    // A consumer that waits for more than one byte is better served by counting bytes, which wakes it only once.
+    let is_watched = follower.is_some() || (min_bytes <= 1 && !chooses_replicas);
     let planned = {
         let mut sessions = broker.fetch_sessions.lock();
-        let changed = match follower {
-            Some(_) => {
-                sessions.attached(request.session_id).map(|session_changes| session_changes.take()).unwrap_or_default()
-            }
-            None => Vec::new(),
-        };
+        let changed = sessions.attached(request.session_id).map(|changes| changes.take()).unwrap_or_default();
         let session_request = SessionRequest {
             id: request.session_id,
             epoch: request.session_epoch,
@@ -116,8 +117,11 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
             privileged: follower.is_some(),
             changed: &changed,
         };
-        sessions.plan(&session_request, fresh_id, TimestampMs::steady()).map(|(mode, plan)| {
-            let session_changes = follower.and_then(|_| sessions.attached(mode.session_id()).cloned());
+        let plan = if is_watched { FetchSessions::plan_watched } else { FetchSessions::plan };
+        plan(&mut sessions, &session_request, fresh_id, TimestampMs::steady()).map(|(mode, plan)| {
+            // A consumer without partitions has nothing to wait for.
+            let waits = is_watched && (follower.is_some() || sessions.has_partitions(mode.session_id()));
+            let session_changes = sessions.attached(mode.session_id()).filter(|_| waits).cloned();
             (mode, plan, session_changes)
         })
     };
@@ -140,14 +144,14 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
         mode,
         targets: Vec::new(),
         isolation,
-        leader_only: leader_only(call.version, follower.is_some()),
+        leader_only,
         follower,
         session_changes,
         min_bytes,
         max_bytes,
     };
     fetch.targets = fetch.authorized_targets(plan);
-    if follower.is_none() && broker.settings.rack_aware && !fetch.leader_only && !request.rack_id.is_empty() {
+    if chooses_replicas {
         fetch.choose_replicas(&request.rack_id);
     }
     let reads = fetch.read(follower);
@@ -345,7 +349,7 @@ impl Fetch {
     fn is_satisfied(&self, reads: &[PartitionRead]) -> bool {
         let bytes: usize = reads.iter().map(PartitionRead::bytes).sum();
         let urgent = |r: &PartitionRead| r.data.error_code != 0 || r.has_urgent_fields();
-        // A follower's session may have unchanged partitions that are not among the targets.
+        // A watched session may have unchanged partitions that are not among the targets.
         let is_empty = self.targets.is_empty() && self.session_changes.is_none();
         is_empty || bytes >= self.min_bytes.max(1) || self.min_bytes == 0 || reads.iter().any(urgent)
     }

@@ -289,6 +289,7 @@ impl Broker {
 
     /// Applies a metadata update to this broker's partitions.
     pub fn apply(&self, update: &MetadataUpdate) {
+        self.fetch_sessions.lock().metadata_changed(TimestampMs::steady());
         let broker_resources = [ConfigResource::all_brokers(), ConfigResource::broker(self.id)];
         let has_new_defaults = broker_resources.iter().any(|resource| update.changes.configs.contains(resource));
         if has_new_defaults {

@@ -90,6 +90,16 @@ pub struct Placement {
 impl Replicas {
     /// Creates an empty set of replicas. `page_cache` limits how much of their logs stays cached.
     pub fn new(broker_id: BrokerId, dirs: LogDirs, page_cache: Option<Arc<PageCacheBound>>) -> Arc<Replicas> {
+        Replicas::with_writeback(broker_id, dirs, page_cache, true)
+    }
+
+    /// Like [`Replicas::new`], with or without paced writeback.
+    pub(crate) fn with_writeback(
+        broker_id: BrokerId,
+        dirs: LogDirs,
+        page_cache: Option<Arc<PageCacheBound>>,
+        is_paced: bool,
+    ) -> Arc<Replicas> {
         Arc::new_cyclic(|weak_self: &Weak<Replicas>| {
             let maintenance = Arc::new(PendingMaintenance::new(Weak::clone(weak_self)));
             let proposals = Arc::new(IsrProposals::default());
@@ -101,7 +111,8 @@ impl Replicas {
                         replicas.fail_dir(&path, failure);
                     }
                 });
-                let flusher = Arc::new(Flusher::new(SYNCS_AT_ONCE, |_| {}).with_writeback(writeback));
+                let flusher = Flusher::new(SYNCS_AT_ONCE, |_| {});
+                let flusher = Arc::new(if is_paced { flusher.with_writeback(writeback) } else { flusher });
                 let (room, syncs) = (Arc::clone(dir.disk_space()), Arc::clone(dir.syncs()));
                 (
                     dir.path().to_owned(),

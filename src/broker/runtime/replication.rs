@@ -15,8 +15,8 @@
 //! their slots to `runtime/session_changes` when they change. The fetcher keeps a list of changed partitions. A full
 //! scan happens at most twice a second.
 //!
-//! A waiting fetch is woken by new records, or 5 ms after a high watermark change that its follower has not seen. A
-//! fetcher that is given a new partition does not wait for its in-flight fetch.
+//! A waiting fetch is woken by new records. Without them, a new high watermark is sent after 100 ms, or after 5 ms if
+//! consumers are sent to followers. A fetcher that is given a new partition does not wait for its in-flight fetch.
 
 mod checkpoints;
 mod fetcher;

@@ -1,5 +1,7 @@
-//! Tracks which partitions of a follower's fetch session have changed. Partitions add their slots and the waiting fetch
+//! Tracks which partitions of a fetch session have changed. Partitions add their slots and the waiting fetch
 //! takes them, so it does not have to scan thousands of partitions for the one that changed.
+
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -11,6 +13,7 @@ pub use crate::compat::runtime_session_changes::*;
 pub struct SessionChanges {
     changed: Mutex<Changed>,
     woken: Notify,
+    defers_high_watermarks: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -18,22 +21,36 @@ struct Changed {
     slots: Vec<usize>,
     /// Whether each slot is in `slots`.
     listed: Vec<bool>,
+    /// Whether the fetch has been woken for them.
+    has_woken: bool,
 }
 
 impl SessionChanges {
     /// Marks a slot as changed and wakes the waiting fetch.
     pub fn put(&self, slot: usize) {
+        self.record(slot, true);
+    }
+
+    /// Marks a slot whose high watermark has advanced.
+    pub(crate) fn put_high_watermark(&self, slot: usize) {
+        self.record(slot, !self.defers_high_watermarks.load(Ordering::Relaxed));
+    }
+
+    /// Stops waking the fetch for a new high watermark. It finds it when it wakes up for another reason.
+    pub(crate) fn defer_high_watermarks(&self) {
+        self.defers_high_watermarks.store(true, Ordering::Relaxed);
+    }
+
+    fn record(&self, slot: usize, wakes: bool) {
         let mut changed = self.changed.lock();
         if changed.listed.len() <= slot {
             changed.listed.resize(slot + 1, false);
         }
-        if std::mem::replace(&mut changed.listed[slot], true) {
-            return;
+        if !std::mem::replace(&mut changed.listed[slot], true) {
+            changed.slots.push(slot);
         }
-        changed.slots.push(slot);
-        let is_first = changed.slots.len() == 1;
-        drop(changed);
-        if is_first {
+        if wakes && !std::mem::replace(&mut changed.has_woken, true) {
+            drop(changed);
             self.woken.notify_one();
         }
     }
@@ -42,6 +59,7 @@ impl SessionChanges {
     pub fn take(&self) -> Vec<usize> {
         let mut changed = self.changed.lock();
         let slots = std::mem::take(&mut changed.slots);
+        changed.has_woken = false;
         slots.iter().for_each(|slot| changed.listed[*slot] = false);
         slots
     }

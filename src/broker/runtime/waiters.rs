@@ -105,6 +105,9 @@ struct Lists {
     followers: Vec<Arc<FetchWaiter>>,
     /// Follower sessions, with the partition's slot in each. They stay registered and are notified of every change.
     watchers: Vec<(Weak<SessionChanges>, usize)>,
+    /// Consumer sessions. They are notified once and register again when they read, so that a session whose consumer
+    /// is gone costs nothing more.
+    consumers: Vec<(Weak<SessionChanges>, usize)>,
     commits: Vec<OffsetWaiter>,
     syncs: Vec<OffsetWaiter>,
 }
@@ -151,9 +154,12 @@ impl Waiters {
 
     /// Adds a follower's session, in which this partition has `slot`. Sessions that have ended are removed here.
     pub fn watch(&mut self, session_changes: &Arc<SessionChanges>, slot: usize) {
-        let watchers = &mut self.lists().watchers;
-        watchers.retain(|(watcher, _)| watcher.strong_count() > 0 && watcher.as_ptr() != Arc::as_ptr(session_changes));
-        watchers.push((Arc::downgrade(session_changes), slot));
+        add_session(&mut self.lists().watchers, session_changes, slot);
+    }
+
+    /// Like [`Waiters::watch`], for a consumer's session. It is notified only of the next change.
+    pub(crate) fn watch_once(&mut self, session_changes: &Arc<SessionChanges>, slot: usize) {
+        add_session(&mut self.lists().consumers, session_changes, slot);
     }
 
     /// Adds an acks=all append that is committed once the high watermark reaches `end`.
@@ -178,9 +184,8 @@ impl Waiters {
 
     /// Notifies fetches of new readable bytes.
     pub fn readable(&mut self, bytes: i64) {
-        if let Some(lists) = &mut self.0
-            && !lists.fetches.is_empty()
-        {
+        if let Some(lists) = &mut self.0 {
+            lists.notify_consumers();
             lists.fetches.retain(|waiter| {
                 waiter.arrived(bytes);
                 !waiter.is_done()
@@ -196,10 +201,11 @@ impl Waiters {
         }
     }
 
-    /// Notifies follower sessions of another change that affects their response, such as the log start offset.
+    /// Notifies sessions of another change that affects their response, such as the log start offset.
     pub fn notify_watchers(&self) {
         if let Some(lists) = &self.0 {
             lists.notify_sessions();
+            notify(&lists.consumers, SessionChanges::put);
         }
     }
 
@@ -208,7 +214,7 @@ impl Waiters {
         if let Some(lists) = &mut self.0 {
             lists.followers.retain(|waiter| !waiter.is_done());
             lists.followers.iter().for_each(|waiter| waiter.notify_high_watermark());
-            lists.notify_sessions();
+            notify(&lists.watchers, SessionChanges::put_high_watermark);
         }
     }
 
@@ -217,6 +223,7 @@ impl Waiters {
         if let Some(lists) = &mut self.0 {
             lists.fetches.drain(..).chain(lists.followers.drain(..)).for_each(|waiter| waiter.wake());
             lists.notify_sessions();
+            lists.notify_consumers();
         }
     }
 
@@ -236,9 +243,10 @@ impl Waiters {
 
     /// Fails all waiters, after a leader change, a deletion or a disk failure.
     pub fn fail(&mut self, error: ErrorCode) {
-        let Some(lists) = self.0.take() else { return };
+        let Some(mut lists) = self.0.take() else { return };
         // The sessions get an error response, and subscribe again if they still fetch the partition.
         lists.notify_sessions();
+        lists.notify_consumers();
         for (_, done) in lists.commits.into_iter().chain(lists.syncs) {
             let _ = done.send(Err(error));
         }
@@ -250,10 +258,29 @@ impl Waiters {
 
 impl Lists {
     fn notify_sessions(&self) {
-        for (session_changes, slot) in &self.watchers {
-            if let Some(session_changes) = session_changes.upgrade() {
-                session_changes.put(*slot);
-            }
+        notify(&self.watchers, SessionChanges::put);
+    }
+
+    fn notify_consumers(&mut self) {
+        notify(&self.consumers, SessionChanges::put);
+        self.consumers.clear();
+    }
+}
+
+fn notify(sessions: &[(Weak<SessionChanges>, usize)], put: impl Fn(&SessionChanges, usize)) {
+    for (session_changes, slot) in sessions {
+        if let Some(session_changes) = session_changes.upgrade() {
+            put(&session_changes, *slot);
+        }
+    }
+}
+
+fn add_session(sessions: &mut Vec<(Weak<SessionChanges>, usize)>, session_changes: &Arc<SessionChanges>, slot: usize) {
+    match sessions.iter_mut().find(|(known, _)| known.as_ptr() == Arc::as_ptr(session_changes)) {
+        Some((_, known_slot)) => *known_slot = slot,
+        None => {
+            sessions.retain(|(known, _)| known.strong_count() > 0);
+            sessions.push((Arc::downgrade(session_changes), slot));
         }
     }
 }
@@ -325,6 +352,40 @@ mod tests {
         waiters.log_grew();
         waiters.watch(&Arc::new(SessionChanges::default()), 0);
         assert_eq!(waiters.lists().watchers.len(), 1, "the ended session was removed");
+    }
+
+    #[test]
+    fn consumer_session_is_notified_once_of_what_it_can_read() {
+        let (mut waiters, session_changes) = (Waiters::default(), Arc::new(SessionChanges::default()));
+        let changes: [fn(&mut Waiters); 3] = [
+            |waiters| waiters.readable(1),
+            Waiters::wake_fetches,
+            |waiters| waiters.fail(ErrorCode::KafkaStorageError),
+        ];
+        for change in changes {
+            waiters.watch_once(&session_changes, 3);
+            waiters.log_grew();
+            assert!(session_changes.take().is_empty(), "the records are not committed yet");
+            change(&mut waiters);
+            assert_eq!(session_changes.take(), [3]);
+            change(&mut waiters);
+            assert!(session_changes.take().is_empty());
+        }
+    }
+
+    #[test]
+    fn deferred_high_watermark_is_recorded_without_waking_the_follower() {
+        let (mut waiters, session_changes) = (Waiters::default(), Arc::new(SessionChanges::default()));
+        let is_woken = || futures_util::FutureExt::now_or_never(session_changes.wait()).is_some();
+        session_changes.defer_high_watermarks();
+        waiters.watch(&session_changes, 3);
+        waiters.high_watermark_moved();
+        assert!(!is_woken());
+        waiters.log_grew();
+        assert!(is_woken(), "records wake it, although the slot is listed already");
+        assert_eq!(session_changes.take(), [3]);
+        waiters.high_watermark_moved();
+        assert_eq!(session_changes.take(), [3]);
     }
 
     #[tokio::test]

@@ -31,7 +31,7 @@ use crate::runtime::share_state::ShareCoordinator;
 use crate::runtime::transactions::{TransactionCoordinator, end_decided};
 use logbus_config::BrokerConfig;
 use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs};
-use logbus_state::fetch_session::{FetchSessions, full_scan_interval_ms};
+use logbus_state::fetch_session::{FetchSessions, full_scan_interval_ms, quiet_scan_interval_ms};
 
 /// Idle time after which a fetch session may be evicted for a new one (`FetchSession.scala`).
 const FETCH_SESSION_EVICTION_MS: i64 = 120_000;
@@ -45,7 +45,8 @@ pub(super) async fn assemble(
     audit: Arc<Audit>,
 ) -> Result<Arc<Broker>, StartError> {
     let MetadataPlane { metadata, controller, .. } = metadata_plane;
-    let replicas = Replicas::new(config.node_id(), dirs, page_cache_bound(config));
+    let replicas =
+        Replicas::with_writeback(config.node_id(), dirs, page_cache_bound(config), config.log_writeback_enable());
     let replication = Replication::with_security(
         ReplicationSettings::from_config(config),
         to_brokers.security.clone(),
@@ -67,6 +68,7 @@ pub(super) async fn assemble(
     let slots = usize::try_from(config.max_fetch_sessions()).unwrap_or(1000);
     let fetch_wait = i64::from(config.replica_fetch_wait_max_ms());
     let full_scan_ms = full_scan_interval_ms(config.replica_lag_time_max_ms(), fetch_wait);
+    let quiet_scan_ms = quiet_scan_interval_ms(config.replica_lag_time_max_ms(), fetch_wait);
     let broker = Arc::new(Broker {
         id: config.node_id(),
         cluster_id: metadata.cluster_id().to_owned(),
@@ -85,7 +87,9 @@ pub(super) async fn assemble(
         transactions,
         peers: Peers::with_security(config, to_brokers.security, Arc::clone(metadata)),
         producer_ids: ProducerIdManager::new(config.node_id()),
-        fetch_sessions: Mutex::new(FetchSessions::new(slots, FETCH_SESSION_EVICTION_MS, full_scan_ms)),
+        fetch_sessions: Mutex::new(
+            FetchSessions::new(slots, FETCH_SESSION_EVICTION_MS, full_scan_ms).with_quiet_scans(quiet_scan_ms),
+        ),
         access: Access::new(config, Arc::clone(&audit)),
         audit,
         quotas: Quotas::new(config),

@@ -1,10 +1,11 @@
 //! Incremental fetch sessions (KIP-227). A session caches a client's fetch state, so that later requests and responses
 //! carry only changes. The cache is bounded, and the caller supplies the time.
 //!
-//! A follower's session can have thousands of partitions, of which few change between fetches. A follower fetch
-//! therefore reads only the partitions that it lists, that changed, or that returned data last time. It scans all of
-//! them every [`full_scan_interval_ms`], which is also how the leader learns that the follower of an idle partition is
-//! alive.
+//! A session can have thousands of partitions, of which few change between fetches. If the broker watches them, a fetch
+//! reads only the partitions that it lists, that changed, or that returned data last time. It scans all of them every
+//! [`full_scan_interval_ms`], which is also how the leader learns that the follower of an idle partition is alive. What
+//! else a scan finds, such as a follower that may rejoin the ISR, follows from metadata changes. Without those, scans
+//! are rarer ([`quiet_scan_interval_ms`]).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,6 +25,18 @@ pub const fn full_scan_interval_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
         ms if ms < 0 => 0,
         _ => MAX_FULL_SCAN_INTERVAL_MS,
     }
+}
+
+/// Maximum interval between full scans while the metadata is unchanged.
+const MAX_QUIET_SCAN_INTERVAL_MS: i64 = 4000;
+/// Time after a metadata change from which the metadata counts as unchanged.
+const QUIET_AFTER_MS: i64 = 10_000;
+
+/// Like [`full_scan_interval_ms`], for a cluster whose metadata is unchanged. A follower loses at most a sixth of
+/// `lag_max_ms` when an idle partition receives records.
+pub fn quiet_scan_interval_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
+    let longest = ((lag_max_ms - fetch_wait_ms) / 6).min(MAX_QUIET_SCAN_INTERVAL_MS);
+    longest.max(full_scan_interval_ms(lag_max_ms, fetch_wait_ms))
 }
 
 /// A partition in a fetch request, identified by topic ID (v13 and later) or by topic name.
@@ -108,7 +121,8 @@ struct Session<A> {
     touched: Vec<usize>,
     served: Vec<usize>,
     last_used: TimestampMs,
-    last_full_scan: TimestampMs,
+    /// `None` if the partitions have not been watched since the last full scan.
+    last_full_scan: Option<TimestampMs>,
     privileged: bool,
     attached: A,
 }
@@ -192,6 +206,8 @@ pub struct FetchSessions<A = ()> {
     capacity: usize,
     evict_after_ms: i64,
     full_scan_ms: i64,
+    quiet_scan_ms: i64,
+    metadata_changed_at: TimestampMs,
     /// Time until which no session can be idle long enough for a consumer to evict it.
     none_stale_until: TimestampMs,
 }
@@ -200,8 +216,31 @@ impl<A: Default> FetchSessions<A> {
     /// Creates a cache for `capacity` sessions (`max.incremental.fetch.session.cache.slots`). A session idle for
     /// `evict_after_ms` can be evicted. The last argument is the interval from [`full_scan_interval_ms`].
     pub fn new(capacity: usize, evict_after_ms: i64, full_scan_ms: i64) -> FetchSessions<A> {
-        let none_stale_until = TimestampMs::NONE;
-        FetchSessions { sessions: HashMap::new(), capacity, evict_after_ms, full_scan_ms, none_stale_until }
+        FetchSessions {
+            sessions: HashMap::new(),
+            capacity,
+            evict_after_ms,
+            full_scan_ms,
+            quiet_scan_ms: full_scan_ms,
+            metadata_changed_at: TimestampMs::NONE,
+            none_stale_until: TimestampMs::NONE,
+        }
+    }
+
+    /// Sets the interval from [`quiet_scan_interval_ms`]. The caller must then report each metadata change.
+    #[must_use]
+    pub fn with_quiet_scans(self, quiet_scan_ms: i64) -> FetchSessions<A> {
+        FetchSessions { quiet_scan_ms, ..self }
+    }
+
+    /// Records that the metadata has changed.
+    pub const fn metadata_changed(&mut self, now: TimestampMs) {
+        self.metadata_changed_at = now;
+    }
+
+    /// Returns whether a session exists and has partitions.
+    pub fn has_partitions(&self, id: i32) -> bool {
+        self.sessions.get(&id).is_some_and(|session| !session.slot_by_key.is_empty())
     }
 
     /// Returns the state attached to a session, if the session exists.
@@ -224,6 +263,32 @@ impl<A: Default> FetchSessions<A> {
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
     pub fn plan(&mut self, request: &SessionRequest<'_>, fresh_id: i32, now: TimestampMs) -> Result<Plan, ErrorCode> {
+        self.plan_request(request, false, fresh_id, now)
+    }
+
+    /// Like [`FetchSessions::plan`], for a consumer whose partitions the caller watches, as it always does a follower's.
+    /// It must watch each planned partition before it reads it.
+    ///
+    /// # Errors
+    /// See [`FetchSessions::plan`].
+    pub fn plan_watched(
+        &mut self,
+        request: &SessionRequest<'_>,
+        fresh_id: i32,
+        now: TimestampMs,
+    ) -> Result<Plan, ErrorCode> {
+        self.plan_request(request, true, fresh_id, now)
+    }
+
+    fn plan_request(
+        &mut self,
+        request: &SessionRequest<'_>,
+        is_watched: bool,
+        fresh_id: i32,
+        now: TimestampMs,
+    ) -> Result<Plan, ErrorCode> {
+        let is_quiet = now - self.metadata_changed_at > QUIET_AFTER_MS;
+        let full_scan_ms = if is_quiet { self.quiet_scan_ms } else { self.full_scan_ms };
         if request.epoch <= 0 {
             // Epoch 0 or -1 closes the given session, if it exists.
             self.sessions.remove(&request.id);
@@ -243,7 +308,7 @@ impl<A: Default> FetchSessions<A> {
             }
             let mut session = Session::new(request, now);
             session.update(request);
-            let plan = session.plan(now, 0);
+            let plan = session.plan(is_watched, now, full_scan_ms);
             self.sessions.insert(fresh_id, session);
             return Ok((FetchMode::Full(fresh_id), plan));
         }
@@ -259,7 +324,7 @@ impl<A: Default> FetchSessions<A> {
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.last_used = now;
         session.update(request);
-        Ok((FetchMode::Incremental(request.id), session.plan(now, self.full_scan_ms)))
+        Ok((FetchMode::Incremental(request.id), session.plan(is_watched, now, full_scan_ms)))
     }
 
     /// Returns the partitions for slots that changed while a fetch was waiting.
@@ -347,7 +412,7 @@ impl<A: Default> Session<A> {
             touched: Vec::new(),
             served: Vec::new(),
             last_used: now,
-            last_full_scan: now,
+            last_full_scan: None,
             privileged: request.privileged,
             attached: A::default(),
         }
@@ -426,11 +491,13 @@ impl<A: Default> Session<A> {
         }
     }
 
-    fn plan(&mut self, now: TimestampMs, full_scan_ms: i64) -> Vec<Planned> {
-        let is_full_scan = !self.privileged || now - self.last_full_scan >= full_scan_ms || now < self.last_full_scan;
+    fn plan(&mut self, is_watched: bool, now: TimestampMs, full_scan_ms: i64) -> Vec<Planned> {
+        let is_watched = is_watched || self.privileged;
+        let is_due = |last: TimestampMs| now - last >= full_scan_ms || now < last;
+        let is_full_scan = !is_watched || self.last_full_scan.is_none_or(is_due);
         let mut slots = self.starved.clone();
         if is_full_scan {
-            self.last_full_scan = now;
+            self.last_full_scan = is_watched.then_some(now);
             let between =
                 |cached: &CachedPartition| matches!(cached.priority, ReadPriority::Idle | ReadPriority::Touched);
             slots.extend((0..self.slots.len()).filter(|slot| self.slots[*slot].as_ref().is_some_and(between)));

@@ -129,6 +129,9 @@ getters! {
     log_retention_check_interval_ms: i64 = long("log.retention.check.interval.ms");
     /// `log.cache.bytes`; 0 means no limit, and -1 sets a limit only on machines that need one.
     log_cache_bytes: i64 = long("log.cache.bytes");
+    /// Whether appended records are written to disk steadily.
+    #[doc(hidden)]
+    log_writeback_enable: bool = boolean("logbus.log.writeback.enable");
     /// Disk usage in percent above which the oldest segments are deleted; 100 disables this.
     log_retention_disk_usage_percent: i32 = int("log.retention.disk.usage.percent");
     /// Time in which a failed log directory must be reported to the controller, in milliseconds.

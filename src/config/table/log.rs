@@ -21,6 +21,7 @@ pub(super) const ROWS: &[Setting] = &[
     long("log.retention.bytes").default("-1").high().cluster_wide().doc("Partition size above which the oldest segments are deleted, in bytes; -1 means no limit."),
     long("log.retention.check.interval.ms").default("300000").at_least(1).doc("Interval between checks for segments that are past their retention, in milliseconds."),
     long("log.cache.bytes").default("-1").at_least(-1).doc("Amount of the most recent log data to keep in the page cache, in bytes. Older pages are written back and evicted. 0 leaves caching to the kernel. So does -1, except on a virtual machine that returns free memory to its host, where it means a quarter of the memory."),
+    boolean("logbus.log.writeback.enable").default("true").low().doc("Writes appended records to disk steadily, a few seconds after they arrive. Otherwise the kernel decides when to write them."),
     int("log.retention.disk.usage.percent").default("100").range(1, 100).cluster_wide().doc("Disk usage, in percent, above which the oldest closed segments on that disk are deleted, from any partition; 100 disables this."),
     long("log.segment.delete.delay.ms").default("60000").at_least(0).high().cluster_wide().doc("Delay between removing a segment from the log and deleting its files, in milliseconds."),
     list("log.cleanup.policy").default("delete").items(&["compact", "delete"]).cluster_wide().doc("How old segments are cleaned up: `delete`, `compact` (by key), or both. An empty list keeps everything."),

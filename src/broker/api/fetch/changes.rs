@@ -1,4 +1,4 @@
-//! Long polling for a follower's fetch session, which rereads only the partitions that changed.
+//! Long polling for a watched fetch session, which rereads only the partitions that changed.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,7 +10,11 @@ use super::super::call::Reply;
 use super::super::fetch_replicas::HIGH_WATERMARK_DELAY;
 use super::{Fetch, PartitionRead};
 use crate::runtime::session_changes::SessionChanges;
-use logbus_model::{Offset, TimestampMs};
+use logbus_model::TimestampMs;
+
+/// Replaces [`HIGH_WATERMARK_DELAY`] where no consumer is sent to a follower. A response with nothing but a high
+/// watermark costs both brokers as much as one with records, and a follower needs it only once it is elected.
+const DEFERRED_HIGH_WATERMARK_DELAY: Duration = Duration::from_millis(100);
 
 impl Fetch {
     /// Waits until there is enough data, a new high watermark must be sent without records, or the deadline passes.
@@ -23,9 +27,12 @@ impl Fetch {
         let index_by_slot = self.targets.iter().enumerate().map(|(at, target)| (target.slot, at));
         let mut index_by_slot: HashMap<usize, usize, RandomState> = index_by_slot.collect();
         let (mut end, mut was_throttled) = (deadline, self.targets.iter().any(|target| target.throttled));
+        if !self.broker.settings.rack_aware {
+            session_changes.defer_high_watermarks();
+        }
         loop {
-            if self.has_new_high_watermark(&reads) {
-                end = end.min(Instant::now() + HIGH_WATERMARK_DELAY);
+            if let Some(delay) = self.high_watermark_delay(&reads) {
+                end = end.min(Instant::now() + delay);
             }
             if self.is_satisfied(&reads) || Instant::now() >= end {
                 return self.respond(reads);
@@ -50,12 +57,17 @@ impl Fetch {
         }
     }
 
-    /// Returns whether a high watermark has advanced past the one last sent to the follower.
-    fn has_new_high_watermark(&self, reads: &[PartitionRead]) -> bool {
-        let has_advanced = |(target, read): (&super::Target, &PartitionRead)| {
-            read.data.error_code == 0 && Offset(read.data.high_watermark) > target.sent_high_watermark
-        };
-        self.targets.iter().zip(reads).any(has_advanced)
+    /// Returns how soon to respond to a follower, if it is owed a high watermark.
+    fn high_watermark_delay(&self, reads: &[PartitionRead]) -> Option<Duration> {
+        self.follower?;
+        let mut reads = self.targets.iter().zip(reads).filter(|(_, read)| read.data.error_code == 0);
+        if self.broker.settings.rack_aware {
+            let has_advanced = reads.any(|(target, read)| read.data.high_watermark > target.sent_high_watermark.get());
+            return has_advanced.then_some(HIGH_WATERMARK_DELAY);
+        }
+        // Nothing wakes the fetch for the high watermark, so expect it wherever the follower has records above it.
+        let is_expected = reads.any(|(target, _)| target.want.fetch_offset > target.sent_high_watermark.get());
+        is_expected.then_some(DEFERRED_HIGH_WATERMARK_DELAY)
     }
 
     /// Returns the replication throttle's remaining bytes, less what has already been read.
@@ -78,8 +90,9 @@ impl Fetch {
         }
         let planned = self.broker.fetch_sessions.lock().plan_changed(self.mode, changed);
         let mut buffered: usize = reads.iter().map(PartitionRead::bytes).sum();
-        let mut budget = self.throttle_budget(reads);
-        for target in self.authorized_targets(planned) {
+        let targets = self.authorized_targets(planned);
+        let mut budget = if targets.iter().any(|target| target.throttled) { self.throttle_budget(reads) } else { 0 };
+        for target in targets {
             let slot = target.slot;
             let at = index_by_slot.get(&slot).copied();
             // Subtract the previous read, so that the partition is counted once.

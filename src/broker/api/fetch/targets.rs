@@ -53,9 +53,11 @@ impl Fetch {
         } else {
             self.broker.replicas.by_name(&key.topic, key.partition)
         };
-        if let (true, Some(session_changes), Ok(partition)) = (is_fresh, &self.session_changes, &partition) {
-            // Watch before reading, so that no later append is missed.
-            partition.watch(session_changes, slot);
+        // Watch before reading, so that no later append is missed.
+        match (&self.session_changes, &partition, self.follower) {
+            (Some(session_changes), Ok(partition), Some(_)) if is_fresh => partition.watch(session_changes, slot),
+            (Some(session_changes), Ok(partition), None) => partition.watch_once(session_changes, slot),
+            _ => {}
         }
         let is_throttled =
             |follower: FetchingFollower| partition.as_ref().is_ok_and(|p| p.is_leader_throttled(follower.id()));

@@ -298,6 +298,11 @@ impl Partition {
         self.inner.lock().waiters.watch(session_changes, slot);
     }
 
+    /// Subscribes a consumer's fetch session to the next change of what it can read.
+    pub(crate) fn watch_once(&self, session_changes: &Arc<SessionChanges>, slot: usize) {
+        self.inner.lock().waiters.watch_once(session_changes, slot);
+    }
+
     /// Returns a copy of the batches from `offset` on, for coordinators that replay their log. It includes records
     /// above the high watermark, because a new leader commits its existing records before any new ones.
     ///

@@ -214,3 +214,41 @@ fn rejected_request_does_not_lose_changes() {
     let (_, plan) = sessions.plan(&request(42, 1, &[], &[]), 0, NOW + 1).unwrap();
     assert_eq!(partitions(&plan), [1]);
 }
+
+/// Sends an empty incremental fetch in session 42, and returns the partitions that it reads. None of them has records.
+fn read_by(
+    sessions: &mut FetchSessions,
+    epoch: i32,
+    is_watched: bool,
+    changed: &[usize],
+    now: TimestampMs,
+) -> Vec<i32> {
+    let request = SessionRequest { changed, ..request(42, epoch, &[], &[]) };
+    let (mode, plan) = sessions.plan_request(&request, is_watched, 0, now).unwrap();
+    sessions.settle(mode, plan.iter().map(|planned| (planned.slot, PartitionReadOutcome::Quiet)));
+    partitions(&plan)
+}
+
+#[test]
+fn consumer_fetch_reads_only_changed_partitions_once_all_are_watched() {
+    let mut sessions = consumer_session();
+    assert_eq!(read_by(&mut sessions, 1, true, &[], NOW), [0, 1], "the first fetch watched nothing");
+    assert_eq!(read_by(&mut sessions, 2, true, &[1], NOW), [1]);
+    assert_eq!(read_by(&mut sessions, 3, false, &[], NOW), [0, 1]);
+    assert_eq!(read_by(&mut sessions, 4, true, &[], NOW), [0, 1], "the last fetch watched nothing");
+    assert!(read_by(&mut sessions, 5, true, &[], NOW).is_empty());
+}
+
+#[test]
+fn full_scans_are_rare_until_the_metadata_changes() {
+    let mut sessions = follower_session().with_quiet_scans(4000);
+    let quiet = NOW + QUIET_AFTER_MS + 1;
+    sessions.metadata_changed(NOW);
+    assert_eq!(read_by(&mut sessions, 1, true, &[], quiet).len(), 4);
+    assert_eq!(read_by(&mut sessions, 2, true, &[], quiet + 3999).len(), 0);
+    assert_eq!(read_by(&mut sessions, 3, true, &[], quiet + 4000).len(), 4);
+    sessions.metadata_changed(quiet + 4001);
+    assert_eq!(read_by(&mut sessions, 4, true, &[], quiet + 4500).len(), 4);
+    let every = [30_000, 10_000, 2_000, 1_000].map(|lag| quiet_scan_interval_ms(lag, 500));
+    assert_eq!(every, [4000, 1583, 500, 250]);
+}
