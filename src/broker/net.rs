@@ -12,6 +12,7 @@ mod in_process;
 mod ip_limits;
 mod listener;
 mod outbox;
+mod read_ahead;
 mod stopwatch;
 mod tls;
 mod transport;

@@ -15,6 +15,8 @@ use logbus_log::{CachedRange, FileSlice};
 const THREADS: usize = 4;
 /// Maximum number of queued ranges. Further callers wait for a slot.
 const QUEUE_SLOTS: usize = 64;
+/// Number of threads that read ahead. They are separate, so that they never delay a range that a client waits for.
+const AHEAD_THREADS: usize = 2;
 /// Size of one read, in bytes. A large read becomes one large disk request, whatever the device's read-ahead setting.
 const CHUNK: usize = super::outbox::WRITE_QUANTUM;
 
@@ -28,21 +30,36 @@ struct Job {
 pub(super) struct ColdReads {
     workers: Workers<Job>,
     slots: Semaphore,
+    ahead: Workers<FileSlice>,
     page_cache: Option<Arc<PageCacheBound>>,
 }
 
 impl ColdReads {
     pub(super) fn new(page_cache: Option<Arc<PageCacheBound>>) -> ColdReads {
-        ColdReads { workers: Workers::new(THREADS, read), slots: Semaphore::new(QUEUE_SLOTS), page_cache }
+        // An error, such as the end of the file, is reported if a client asks for the range.
+        let ahead = Workers::new(AHEAD_THREADS, |slice| drop(warm(&slice)));
+        ColdReads { workers: Workers::new(THREADS, read), slots: Semaphore::new(QUEUE_SLOTS), ahead, page_cache }
+    }
+
+    /// Starts reading a range into the page cache, unless the disk is already behind.
+    pub(super) fn read_ahead(&self, slice: FileSlice) {
+        if self.ahead.waiting() < AHEAD_THREADS {
+            self.count_cached(&slice);
+            self.ahead.submit("read-ahead", slice);
+        }
+    }
+
+    fn count_cached(&self, slice: &FileSlice) {
+        if let Some(page_cache) = &self.page_cache {
+            page_cache.read(CachedRange::from(slice));
+        }
     }
 
     /// Reads the range into the page cache.
     pub(super) async fn warm(&self, slice: FileSlice) -> io::Result<()> {
         // The semaphore grants slots in FIFO order.
         let _slot = self.slots.acquire().await.map_err(io::Error::other)?;
-        if let Some(page_cache) = &self.page_cache {
-            page_cache.read(CachedRange::from(&slice));
-        }
+        self.count_cached(&slice);
         let (done, finished) = oneshot::channel();
         self.workers.submit("cold-read", Job { slice, done });
         finished.await.map_err(io::Error::other)?
@@ -50,17 +67,20 @@ impl ColdReads {
 }
 
 fn read(job: Job) {
+    // A closed channel means that the client disconnected.
+    if !job.done.is_closed() {
+        let _ = job.done.send(warm(&job.slice));
+    }
+}
+
+fn warm(slice: &FileSlice) -> io::Result<()> {
     thread_local! {
         static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
     }
-    if job.done.is_closed() {
-        return; // the client disconnected
-    }
-    let result = BUFFER.with_borrow_mut(|buffer| {
+    BUFFER.with_borrow_mut(|buffer| {
         buffer.resize(CHUNK, 0);
-        job.slice.warm(buffer)
-    });
-    let _ = job.done.send(result);
+        slice.warm(buffer)
+    })
 }
 
 #[cfg(test)]

@@ -21,10 +21,12 @@ use tokio::time::{Instant, sleep_until};
 use super::frames::{FrameError, Frames, SMALL_FRAME};
 use super::listener::NetContext;
 use super::outbox::{Outbox, Progress};
+use super::read_ahead::ReadAhead;
 use super::stopwatch::{RequestTiming, Stopwatch};
 use super::transport::Transport;
 use crate::api::call::{Dispatched, Reply};
 use crate::api::pipeline::{CompletedRequest, Session};
+use crate::api::response::{Chunk, Response};
 
 /// Maximum number of in-flight requests per connection.
 const MAX_IN_FLIGHT: usize = 64;
@@ -105,6 +107,7 @@ pub(super) struct Connection<T> {
     /// The latest request, if it blocks the dispatch of later ones.
     barrier: Option<Barrier>,
     outbox: Outbox,
+    read_ahead: ReadAhead,
     stopwatch: Stopwatch,
     /// End of the quota throttle. No requests are read until then (KIP-219).
     throttled_until: Option<Instant>,
@@ -130,6 +133,7 @@ impl<T: Transport> Connection<T> {
             in_flight: VecDeque::new(),
             barrier: None,
             outbox: Outbox::default(),
+            read_ahead: ReadAhead::default(),
             stopwatch: Stopwatch::new(),
             throttled_until: None,
             is_authenticating: bound.is_some(),
@@ -374,6 +378,7 @@ impl<T: Transport> Connection<T> {
                 Progress::Cold(slice) => {
                     // A disk read can take milliseconds, so it runs off the async worker.
                     let len = slice.len;
+                    self.read_ahead.missed(&slice);
                     self.context.cold_reads.warm(slice).await?;
                     self.outbox.warmed(len);
                 }
@@ -395,6 +400,16 @@ impl<T: Transport> Connection<T> {
         }
     }
 
+    fn read_ahead_of(&mut self, response: &Response) {
+        for chunk in &response.chunks {
+            if let Chunk::File(slice) = chunk
+                && let Some(next) = self.read_ahead.sending(slice)
+            {
+                self.context.cold_reads.read_ahead(next);
+            }
+        }
+    }
+
     fn queue_response(&mut self, mut reply: Reply, timing: RequestTiming) -> Result<(), CloseReason> {
         if self.session.has_quotas() {
             self.throttle_after(&mut reply, &timing);
@@ -407,6 +422,9 @@ impl<T: Transport> Connection<T> {
                     self.context.metrics.errors(timing.api(), errors.iter().copied());
                 }
                 self.context.metrics.network_bytes_out(response.len() as u64);
+                if !self.read_ahead.is_idle() {
+                    self.read_ahead_of(&response);
+                }
                 Ok(self.outbox.push(response)?)
             }
             Reply::Nothing | Reply::Held(None, _) => Ok(()),
