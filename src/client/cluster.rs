@@ -369,7 +369,12 @@ impl Cluster {
             cache.brokers.clone_from(&metadata.brokers);
         }
         cache.controller = metadata.controller;
-        cache.topics.extend(metadata.topics.iter().map(|(name, topic)| (name.clone(), topic.clone())));
+        for (name, topic) in &metadata.topics {
+            // Comparing costs far less than copying, which allocates twice per partition.
+            if cache.topics.get(name) != Some(topic) {
+                cache.topics.insert(name.clone(), topic.clone());
+            }
+        }
         Ok(metadata)
     }
 
@@ -396,14 +401,7 @@ impl Cluster {
 
     /// Returns the cached leader of a partition, or `None` if the partition is unknown or has no leader.
     pub fn leader(&self, topic: &str, partition: i32) -> Option<i32> {
-        let cache = self.inner.cache.lock();
-        let topic = cache.topics.get(topic)?;
-        // Partitions are sorted and nearly always contiguous, so try direct indexing first. A producer calls this
-        // repeatedly for thousands of partitions.
-        let at = usize::try_from(partition).ok()?;
-        let direct = topic.partitions.get(at).filter(|p| p.index == partition);
-        let found = direct.or_else(|| topic.partitions.iter().find(|p| p.index == partition))?;
-        (found.leader >= 0).then_some(found.leader)
+        leader_of(self.inner.cache.lock().topics.get(topic)?, partition)
     }
 
     /// Refreshes the leaders of these topics, ignoring per-topic errors.
@@ -435,9 +433,15 @@ impl Cluster {
     ) -> (BTreeMap<i32, Vec<T>>, Vec<T>) {
         let mut by_leader: BTreeMap<i32, Vec<T>> = BTreeMap::new();
         let mut leaderless = Vec::new();
+        // Collected first, because the iterator may itself use the cache.
+        let items = Vec::from_iter(items);
+        let cache = self.inner.cache.lock();
+        let mut topic: Option<&Topic> = None;
         for item in items {
-            let (topic, partition) = at(&item);
-            match self.leader(topic, partition) {
+            let (name, partition) = at(&item);
+            // A topic's partitions are usually adjacent.
+            topic = topic.filter(|topic| topic.name == name).or_else(|| cache.topics.get(name));
+            match topic.and_then(|topic| leader_of(topic, partition)) {
                 Some(leader) => by_leader.entry(leader).or_default().push(item),
                 None => leaderless.push(item),
             }
@@ -454,6 +458,14 @@ impl Cluster {
     pub async fn send_to<R: Request>(&self, broker: i32, request: &R, timeout: Duration) -> Result<R::Response> {
         self.broker(broker).await?.send_within(request, timeout).await
     }
+}
+
+fn leader_of(topic: &Topic, partition: i32) -> Option<i32> {
+    // Partitions are sorted and nearly always contiguous, so try direct indexing first. A producer calls this
+    // repeatedly for thousands of partitions.
+    let direct = topic.partitions.get(usize::try_from(partition).ok()?).filter(|p| p.index == partition);
+    let found = direct.or_else(|| topic.partitions.iter().find(|p| p.index == partition))?;
+    (found.leader >= 0).then_some(found.leader)
 }
 
 #[cfg(test)]

@@ -183,7 +183,13 @@ impl Connection {
             }
             (Stream::Tcp(stream), None) => {
                 let (read, write) = stream.into_split();
-                spawn_tasks(read, write, outgoing, &shared, config.max_frame)
+                spawn_tasks(
+                    BufReader::with_capacity(PLAINTEXT_READ_BYTES, read),
+                    write,
+                    outgoing,
+                    &shared,
+                    config.max_frame,
+                )
             }
             (Stream::Tcp(stream), Some(tls)) => {
                 let stream = BufReader::with_capacity(TLS_READ_BYTES, stream);
@@ -503,6 +509,8 @@ pub fn api_versions_request() -> ApiVersionsRequest {
     }
 }
 
+/// Size of the buffer that lets one system call read a small response with its length. Larger reads bypass it.
+const PLAINTEXT_READ_BYTES: usize = 8 * 1024;
 /// Size of one read from a TLS socket. Without a buffer, rustls makes a system call for every 4 KiB.
 const TLS_READ_BYTES: usize = 128 * 1024;
 /// Timeout for probing the protocol of a listener that closed the connection.

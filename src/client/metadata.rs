@@ -39,7 +39,7 @@ impl Broker {
 }
 
 /// A topic with its partitions in order.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     /// The name.
     pub name: String,
@@ -54,7 +54,7 @@ pub struct Topic {
 }
 
 /// One partition.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
     /// The partition index.
     pub index: i32,

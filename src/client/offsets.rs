@@ -94,8 +94,8 @@ impl Cluster {
         // Sort once at the end, which is cheaper than tens of thousands of map insertions.
         let mut found = Vec::with_capacity(pending.len());
         let mut backoff = self.backoff();
-        let unknown: BTreeSet<String> =
-            pending.keys().filter(|(t, p)| self.leader(t, *p).is_none()).map(|(t, _)| t.clone()).collect();
+        let (_, unknown) = self.by_leader(pending.keys(), |(topic, p)| (topic, *p));
+        let unknown: BTreeSet<String> = unknown.into_iter().map(|(topic, _)| topic.clone()).collect();
         self.refresh_leaders(&unknown.into_iter().collect::<Vec<_>>()).await?;
         for attempt in 0.. {
             let (by_leader, leaderless) = self.by_leader(std::mem::take(&mut pending), |((topic, p), _)| (topic, *p));
@@ -156,20 +156,21 @@ impl Cluster {
     }
 }
 
+/// Builds the request for items that are sorted by topic.
 fn request(items: &[(At, OffsetAt)], isolation: Isolation, timeout_ms: i32) -> ListOffsetsRequest {
-    let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for ((topic, partition), at) in items {
-        topics.entry(topic).or_default().push(ListOffsetsPartition {
-            partition_index: *partition,
-            timestamp: at.timestamp(),
-            ..Default::default()
-        });
-    }
-    let topic = |(name, partitions): (&str, _)| ListOffsetsTopic { name: name.to_owned(), partitions };
+    let partition = |((_, partition), at): &(At, OffsetAt)| ListOffsetsPartition {
+        partition_index: *partition,
+        timestamp: at.timestamp(),
+        ..Default::default()
+    };
+    let topic = |items: &[(At, OffsetAt)]| ListOffsetsTopic {
+        name: items[0].0.0.clone(),
+        partitions: items.iter().map(partition).collect(),
+    };
     ListOffsetsRequest {
         replica_id: -1,
         isolation_level: isolation as i8,
-        topics: topics.into_iter().map(topic).collect(),
+        topics: items.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(topic).collect(),
         timeout_ms,
     }
 }

@@ -34,10 +34,12 @@ impl Position {
 impl Consumer {
     /// Resolves the positions of manually assigned partitions. Each must exist and have a leader.
     pub(super) async fn resolve(&self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Position>> {
-        let topics: BTreeSet<&String> = wanted.iter().map(|((t, _), _)| t).collect();
-        for topic in topics {
-            let known = self.cluster.topic(topic, true).await?.partitions.len() as i32;
-            if let Some(((_, p), _)) = wanted.iter().find(|((t, p), _)| t == topic && !(0..known).contains(p)) {
+        let mut by_topic: BTreeMap<&String, Vec<i32>> = BTreeMap::new();
+        wanted.iter().for_each(|((topic, partition), _)| by_topic.entry(topic).or_default().push(*partition));
+        self.cluster.refresh_leaders(&Vec::from_iter(by_topic.keys().copied().cloned())).await?;
+        for (topic, partitions) in by_topic {
+            let known = self.cluster.topic(topic, false).await?.partitions.len() as i32;
+            if let Some(p) = partitions.iter().find(|p| !(0..known).contains(p)) {
                 let text =
                     format!("partition {p} does not exist: the topic has {}", logbus_model::plural(known, "partition"));
                 return Err(ClientError::refused(topic, ErrorCode::UnknownTopicOrPartition, Some(text)));
