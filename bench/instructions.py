@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Instructions that the broker spends on a request, counted by callgrind over a fixed replay (benches/replay.rs).
+"""Instructions that the broker spends on a request, counted by callgrind over a fixed replay (benches/replay/main.rs).
 
     bench/instructions.py             compare with bench/instructions.json; fails when a kind spends 5 % more
     bench/instructions.py --rewrite   make that the baseline

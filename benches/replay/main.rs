@@ -7,6 +7,8 @@
 
 #![allow(clippy::expect_used, missing_docs)]
 
+mod replicated;
+
 use std::hint::black_box;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -31,41 +33,65 @@ use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use logbus::wire::schema::{Message as _, Request};
 
+use self::replicated::{Replicated, Requests};
+
 /// Number of requests in the smaller replay. The larger one has twice as many.
 const SMALL_REPLAY: usize = 100;
+/// The first replay is a warm-up. It absorbs one-time costs, such as creating the first segment.
+const REPLAYS: [usize; 3] = [10, SMALL_REPLAY, 2 * SMALL_REPLAY];
 const VALUE_BYTES: usize = 1000;
 const PARTITIONS: i32 = 16;
 
 fn main() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(run(directory.path()));
+    // A replay never yields, so it would use up the task's budget, and ready futures would stay pending.
+    runtime.block_on(tokio::task::unconstrained(run(directory.path())));
 }
 
 async fn run(directory: &Path) {
     let server = start(directory).await;
-    let listener = Arc::from(server.addresses()[0].0.as_str());
-    let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 40_000));
-    let mut session = Session::new(Arc::clone(server.broker()), listener, peer, Principal::anonymous());
-    let topic = create_topic(&mut session).await;
+    let mut session = connect(&server, &server.addresses()[0].0);
+    let topic = CreatableTopic {
+        name: "replay".to_owned(),
+        num_partitions: PARTITIONS,
+        replication_factor: 1,
+        ..CreatableTopic::default()
+    };
+    let topic = create_topic(&mut session, topic).await;
 
     let batch = batch_of(100);
     let single = batch_of(1);
     let kinds: [(&str, Bytes, Check); 4] = [
-        ("produce-100-records", produce(topic, batch), no_produce_error),
-        ("produce-1-record", produce(topic, single), no_produce_error),
+        ("produce-100-records", produce(topic, batch, 1), no_produce_error),
+        ("produce-1-record", produce(topic, single, 1), no_produce_error),
         ("fetch-1-mib", fetch(topic), has_file_range),
         ("metadata", metadata(), is_not_empty),
     ];
     for (kind, frame, check) in kinds {
-        // The first replay is a warm-up. It absorbs one-time costs, such as creating the first segment.
-        for count in [10, SMALL_REPLAY, 2 * SMALL_REPLAY] {
+        for count in REPLAYS {
             let response = replayed(&mut session, copy_frames(&frame, count));
             check(&response, kind);
             println!("{kind} {count}");
         }
     }
+    let (kind, mut replicated) = ("replicated-produce-1-record", Replicated::start(&server, &mut session).await);
+    for count in REPLAYS {
+        let requests = (0..count).map(|_| replicated.requests()).collect();
+        no_produce_error(&replayed_with_followers(&mut replicated, &mut session, requests), kind);
+        println!("{kind} {count}");
+    }
     server.stop().await;
+}
+
+/// Like [`replayed`], for records that two followers fetch.
+#[inline(never)]
+fn replayed_with_followers(replicated: &mut Replicated, session: &mut Session, records: Vec<Requests>) -> Response {
+    let mut last = None;
+    for requests in records {
+        last = Some(black_box(replicated.exchange(session, requests)));
+    }
+    last.expect("a replay has requests")
 }
 
 /// Dispatches the requests one at a time and returns the last response. Callgrind finds this function by name.
@@ -109,27 +135,34 @@ fn copy_frames(frame: &Bytes, count: usize) -> Vec<Bytes> {
 async fn start(directory: &Path) -> Server {
     let mut properties = Properties::new();
     properties.set("log.dirs", &directory.join("data").display().to_string());
-    properties.set("listeners", "PLAINTEXT://127.0.0.1:0");
+    properties.set("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0");
+    properties.set("controller.listener.names", "CONTROLLER");
+    // The replayed followers send only one heartbeat.
+    properties.set("broker.session.timeout.ms", "600000");
     properties.set("logbus.admin.listener", "");
     let (config, _) = BrokerConfig::from_properties(&properties).expect("a valid config");
     format_if_new(&config).expect("a fresh directory");
     Server::start(config).await.expect("a broker")
 }
 
-async fn create_topic(session: &mut Session) -> Uuid {
-    let topic = CreatableTopic {
-        name: "replay".to_owned(),
-        num_partitions: PARTITIONS,
-        replication_factor: 1,
-        ..CreatableTopic::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let answer = match session.dispatch(encode_request(&request)) {
-        Dispatched::Now(answer) => answer,
+fn connect(server: &Server, listener: &str) -> Session {
+    let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 40_000));
+    Session::new(Arc::clone(server.broker()), Arc::from(listener), peer, Principal::anonymous())
+}
+
+/// Sends a request that is not counted.
+async fn send<R: Request>(session: &mut Session, request: &R) -> R::Response {
+    let reply = match session.dispatch(encode_request(request)) {
+        Dispatched::Now(reply) => reply,
         Dispatched::Later(future) => future.await,
         Dispatched::First(_) => panic!("only a transaction's first batch waits for a coordinator"),
     };
-    let created = &decode_response::<CreateTopicsRequest>(&into_response(answer)).topics[0];
+    decode_response::<R>(&into_response(reply))
+}
+
+async fn create_topic(session: &mut Session, topic: CreatableTopic) -> Uuid {
+    let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
+    let created = &send(session, &request).await.topics[0];
     assert_eq!(created.error_code, 0, "{:?}", created.error_message);
     created.topic_id
 }
@@ -144,10 +177,10 @@ fn batch_of(records: usize) -> Bytes {
     builder.build().expect("a batch within bounds").into()
 }
 
-fn produce(topic_id: Uuid, batch: Bytes) -> Bytes {
+fn produce(topic_id: Uuid, batch: Bytes, acks: i16) -> Bytes {
     let partition_data = vec![PartitionProduceData { index: 0, records: Some(batch) }];
     let topic_data = vec![TopicProduceData { name: String::new(), topic_id, partition_data }];
-    encode_request(&ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..ProduceRequest::default() })
+    encode_request(&ProduceRequest { acks, timeout_ms: 30_000, topic_data, ..ProduceRequest::default() })
 }
 
 fn fetch(topic_id: Uuid) -> Bytes {
