@@ -62,8 +62,6 @@ class LogbusNode(Node, brokers.Logbus):
 
 
 class KafkaNode(Node, brokers.KafkaTuned):
-    # Three heaps of a gigabyte would take what the page cache needs.
-    heap = ("-Xms512m", "-Xmx512m")
     more = brokers.KAFKA_SHIPPED + brokers.KAFKA_TUNED
 
 

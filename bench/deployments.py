@@ -30,6 +30,8 @@ SASL = {
 PROTOCOLS = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL"
 # Deletes the files of a run's topic at once, and not in the middle of a later run.
 NO_DELAY = {"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "100"}
+# At the default of five minutes, the sustained row would fill the disk first.
+RETENTION = {"log.retention.check.interval.ms": "10000"}
 
 
 class Deployment(enum.Enum):
@@ -117,7 +119,8 @@ CLASSES: dict[Deployment, dict[str, Any]] = {
 
 def kind(contestant: str) -> str:
     """Any contestant without a name of its own is the path of a logbus binary."""
-    return contestant if contestant in CLASSES[Deployment.ONE_NODE].keys() - {"logbus"} else "logbus"
+    name = contestant.split(",")[0]
+    return name if name in CLASSES[Deployment.ONE_NODE].keys() - {"logbus"} else "logbus"
 
 
 def supports(deployment: Deployment, contestant: str) -> bool:
@@ -126,9 +129,11 @@ def supports(deployment: Deployment, contestant: str) -> bool:
 
 def build(deployment: Deployment, contestant: str, tools: brokers.Tools, directory: str) -> brokers.Process:
     """Returns the broker or cluster. It starts when it is entered as a context."""
+    name, *overrides = contestant.split(",")
     if kind(contestant) == "logbus":
-        tools = brokers.Tools(contestant, tools.jars, tools.rdkafka, tools.group_commit)
-    broker: brokers.Process = CLASSES[deployment][kind(contestant)](tools, directory, NO_DELAY)
+        tools = brokers.Tools(name, tools.jars, tools.rdkafka, tools.group_commit)
+    settings = NO_DELAY | RETENTION | dict(override.split("=", 1) for override in overrides)
+    broker: brokers.Process = CLASSES[deployment][kind(contestant)](tools, directory, settings)
     if isinstance(broker, clusters.Cluster) and deployment is Deployment.THREE_NODES_SASL_SSL:
         secure(broker)
     return broker

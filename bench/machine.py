@@ -113,6 +113,10 @@ class Busy:
         busy, steal = (after - before for after, before in zip(self._read(), self.before))
         return seconds, busy, steal / (seconds * os.cpu_count())
 
+    def idle_percent(self):
+        seconds, busy, _ = self.stop()
+        return 100 * max(0, 1 - busy / (seconds * os.cpu_count()))
+
 
 def own_cpu_seconds():
     """This process and all its children that have ended."""

@@ -6,7 +6,7 @@
 
 All contestants keep running, and are loaded in the order A B B A. The table compares the last one with each of the
 others: the median ratio of adjacent runs, and its 95% confidence interval. A difference is sure if the interval does
-not include 1. CPU time is that of the broker processes.
+not include 1. CPU time is that of the broker processes. A JVM first runs each row's load until it is warm (warm_up.py).
 """
 
 import argparse
@@ -21,15 +21,18 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from dataclasses import asdict, dataclass, field, replace
 
 import artifacts
 import brokers
 import deployments
+import warm_up
 from deployments import Deployment
 from java_client import JavaClient
 from replicated_rows import REPLICATED_ROWS
-from rows import SINGLE_NODE_ROWS, Clients, Readings, Row
+from rows import SINGLE_NODE_ROWS, Clients, Measure, Readings, Row
+from services_rows import SERVICES_ROWS
 
 import machine
 
@@ -37,12 +40,22 @@ import machine
 clients = importlib.import_module("clients")
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-# On two cores, Kafka's rate more than doubles between its first minute and its fifth.
-JVM_WARM_UP_SECONDS = 300
-# Each burst of the warm-up has a topic of its own, so that the disk does not fill up.
-WARM_UP_BURST_RECORDS = 1_000_000
-WARM_UP_BURST_SECONDS = 20
-ROWS = SINGLE_NODE_ROWS + REPLICATED_ROWS
+ROWS = SINGLE_NODE_ROWS + SERVICES_ROWS + REPLICATED_ROWS
+CLIENT_WARM_UP_SECONDS = 20
+TOPIC_NUMBERS = itertools.count()
+
+
+@dataclass
+class Result:
+    """What was read of one side in one row."""
+
+    warm_up: list[float]
+    # The values of each figure, run by run.
+    figures: dict[str, list[float]] = field(default_factory=dict)
+
+    def add(self, readings: Readings) -> None:
+        for figure, value in readings.items():
+            self.figures.setdefault(figure, []).append(value)
 
 
 def interval(ratios: list[float]) -> tuple[float, float]:
@@ -58,10 +71,6 @@ def interval(ratios: list[float]) -> tuple[float, float]:
 def remove(side: brokers.Process, topic: str) -> None:
     """Deletes a topic, and waits until its files are gone."""
     side.delete(topic)
-    wait_for_removal(side, topic)
-
-
-def wait_for_removal(side: brokers.Process, topic: str) -> None:
     deadline = time.monotonic() + 300
     while any(glob.glob(os.path.join(log_dir, f"{topic}-*")) for log_dir in deployments.log_dirs(side)):
         if time.monotonic() > deadline:
@@ -69,65 +78,73 @@ def wait_for_removal(side: brokers.Process, topic: str) -> None:
         time.sleep(0.05)
 
 
-def compare(row: Row, by: Clients, sides: list[brokers.Process], pairs: int) -> list[list[Readings]]:
-    """Returns the readings of each side, run by run."""
-    read: list[list[Readings]] = [[] for _ in sides]
-    measure, warm_up_runs = row.measure, 1
-    if row.calibrate:
-        for side in sides:
-            side.create(row.name, row.partitions, **row.configs)
-        measure, warm_up_runs = row.calibrate(by, sides, row.name), 0
-        for side in sides:
-            remove(side, row.name)
+@contextlib.contextmanager
+def created(row: Row, by: Clients, side: brokers.Process, topic: str) -> Iterator[None]:
+    side.create(topic, row.partitions, **row.configs)
     if row.prepare:
-        for side in sides:
-            side.create(row.name, row.partitions, **row.configs)
-            row.prepare(by, side, row.name)
+        row.prepare(by, side, topic)
         os.sync()
-    for turn in range(warm_up_runs + pairs):
-        for side, readings in list(zip(sides, read, strict=True))[:: -1 if turn % 2 else 1]:
-            topic = row.name if row.prepare else f"{row.name}-{turn}"
-            if not row.prepare:
-                side.create(topic, row.partitions, **row.configs)
-            readings.append(measure(by, side, topic))
-            if not row.prepare:
-                remove(side, topic)
+    yield
+    if row.finish:
+        row.finish(by, side, topic)
+    remove(side, topic)
+
+
+def run(row: Row, measure: Measure, by: Clients, side: brokers.Process) -> Readings:
+    """Loads one side once. A prepared row keeps its topic, and any other gets a new one."""
     if row.prepare:
-        for side in sides:
-            remove(side, row.name)
-    return [readings[warm_up_runs:] for readings in read]
+        return measure(by, side, row.name)
+    topic = f"{row.name}-{next(TOPIC_NUMBERS)}"
+    with created(row, by, side, topic):
+        return measure(by, side, topic)
 
 
-def warm_up(side: brokers.Process, deployment: Deployment, by: Clients, seconds: float) -> None:
-    """Loads a JVM until its compiler has had this much time."""
-    deadline = time.monotonic() + seconds
-    for burst in itertools.count():
-        if time.monotonic() >= deadline:
-            return
-        if deployment is Deployment.ONE_NODE:
-            clients.warm_up(by.light, side, WARM_UP_BURST_SECONDS)
-            wait_for_removal(side, "warm-up")
-        else:
-            topic = f"warm-up-{burst}"
-            side.create(topic, deployment.nodes)
-            by.java.produce(side, topic, 1000, WARM_UP_BURST_RECORDS)
-            remove(side, topic)
+def warmed_up(row: Row, measure: Measure, by: Clients, side: brokers.Process) -> list[float]:
+    """Runs the row's own load until the side is warm. For a JVM, returns the cost of a run minute by minute."""
+
+    def cost() -> float:
+        before = side.cpu()
+        read = run(row, measure, by, side)
+        return next((value for figure, value in read.items() if figure.startswith("CPU")), side.cpu() - before)
+
+    if side.is_jvm:
+        return warm_up.until_steady(cost, side.title)
+    # The Java client, which the rows with three nodes use, has to warm up too.
+    end = time.monotonic() + (0 if row.deployment.nodes == 1 else CLIENT_WARM_UP_SECONDS)
+    run(row, measure, by, side)
+    while time.monotonic() < end:
+        run(row, measure, by, side)
+    return []
+
+
+def compare(row: Row, by: Clients, sides: list[brokers.Process], pairs: int) -> list[Result]:
+    """Returns the result of each side."""
+    with contextlib.ExitStack() as stack:
+        for side in sides if row.prepare else []:
+            stack.enter_context(created(row, by, side, row.name))
+        measure = row.measure
+        if row.calibrate:
+            for side in sides:
+                warmed_up(row, measure, by, side)
+            measure = row.calibrate(sides, lambda side, load: run(row, load, by, side))
+        results = [Result(warmed_up(row, measure, by, side)) for side in sides]
+        for turn in range(pairs):
+            for side, result in list(zip(sides, results, strict=True))[:: -1 if turn % 2 else 1]:
+                result.add(run(row, measure, by, side))
+        for side, result in zip(sides, results, strict=True):
+            if row.long_run:
+                result.add(run(row, row.long_run, by, side))
+    return results
 
 
 @contextlib.contextmanager
-def running(
-    deployment: Deployment, names: list[str], tools: brokers.Tools, by: Clients, warm_up_seconds: float
-) -> Iterator[list[brokers.Process]]:
-    """Starts the deployment for each contestant, and warms up the JVMs."""
+def running(deployment: Deployment, names: list[str], tools: brokers.Tools) -> Iterator[list[brokers.Process]]:
+    """Starts the deployment for each contestant."""
     with contextlib.ExitStack() as stack:
         sides = []
         for name in names:
             directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="logbus-bench-"))
-            side = stack.enter_context(deployments.build(deployment, name, tools, directory))
-            sides.append(side)
-            # The handshake rows warm up on their own load.
-            if side.is_jvm and deployment is not Deployment.ONE_NODE_TLS:
-                warm_up(side, deployment, by, warm_up_seconds)
+            sides.append(stack.enter_context(deployments.build(deployment, name, tools, directory)))
         yield sides
 
 
@@ -135,33 +152,39 @@ def rounded(value: float) -> str:
     return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
 
 
-def lines(row: Row, names: list[str], read: list[list[Readings]]) -> list[str]:
+def with_interval(values: list[float], shown: Callable[[float], str]) -> str:
+    median = shown(statistics.median(values))
+    return f"{median} ({'–'.join(map(shown, interval(values)))})" if len(values) > 1 else median
+
+
+def lines(row: Row, names: list[str], results: list[Result]) -> list[str]:
     said = []
-    for figure in read[-1][0]:
-        own = [reading[figure] for reading in read[-1]]
-        start = f"| {row.title}: {figure} | {rounded(statistics.median(own))} ({'–'.join(map(rounded, interval(own)))})"
-        others = [(name, its) for name, its in zip(names[:-1], read, strict=False) if figure in its[0]]
+    for figure, own in results[-1].figures.items():
+        start = f"| {row.title}: {figure} | {with_interval(own, rounded)}"
+        others = [(name, its) for name, its in zip(names[:-1], results, strict=False) if figure in its.figures]
         for name, its in others:
-            other = [reading[figure] for reading in its]
+            other = its.figures[figure]
             ratios = [b / a if a else math.inf for a, b in zip(other, own, strict=True)]
             low, high = interval(ratios)
-            ratio = f"{statistics.median(ratios):.2f} ({low:.2f}–{high:.2f})"
-            sure = "yes" if low > 1 or high < 1 else "no"
+            sure = "one run" if len(ratios) == 1 else "yes" if low > 1 or high < 1 else "no"
+            ratio = with_interval(ratios, "{:.2f}".format)
             said.append(f"{start} | {name}: {rounded(statistics.median(other))} | {ratio} | {sure} |")
         if not others:
             said.append(f"{start} | | | |")
+    for name, result in zip(names, results, strict=True):
+        if result.warm_up:
+            said.append(f"| {row.title}: warm-up cost by minute | | {name}: {', '.join(map(rounded, result.warm_up))} | | |")
     return said
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     who = "`kafka`, `kafka-tuned`, `null` (keeps nothing), `floor` (the bytes alone), or a logbus binary"
+    who += "; broker configs may follow, as in logbus,NAME=VALUE"
     parser.add_argument("contestants", nargs="+", help=who)
     parser.add_argument("--rows", help=f"(default: all that the contestants support) {', '.join(r.name for r in ROWS)}")
     parser.add_argument("--pairs", type=int, default=8, help="of each row; six at least (default: %(default)s)")
-    parser.add_argument(
-        "--warm-up", type=float, default=JVM_WARM_UP_SECONDS, help="seconds of load for a JVM (default: %(default)s)"
-    )
+    parser.add_argument("--pairs-only", action="store_true", help="leave out the runs that take minutes")
     parser.add_argument("--load", default=os.path.join(ROOT, "target/release/logbus"), help="the binary that loads both")
     parser.add_argument("--jars", default=os.path.join(ROOT, ".cache/kafka-libs"))
     parser.add_argument("--librdkafka", default=os.path.join(ROOT, ".cache/librdkafka/rdkafka_performance"))
@@ -174,6 +197,8 @@ def main() -> int:
             known = ", ".join(row.name for row in rows)
             parser.error(f"these contestants cannot run {', '.join(sorted(unknown))}; choose from {known}")
         rows = [row for row in rows if row.name in given.rows.split(",")]
+    if given.pairs_only:
+        rows = [replace(row, long_run=None) for row in rows]
     if given.pairs < 6:
         parser.error("a 95% confidence interval needs at least six pairs")
     machine.raise_file_limit()
@@ -183,17 +208,17 @@ def main() -> int:
     by = Clients(clients.Light(tools, clients.Meter()), clients.Librdkafka(tools, clients.Meter()), JavaClient(tools))
     if tools.missing("librdkafka") and any("librdkafka" in row.name for row in rows):
         parser.error("there is no librdkafka: scripts/setup-bench-env builds it")
-    kept: dict[str, list[list[Readings]]] = {}
+    kept: dict[str, list[Result]] = {}
     print(f"| figure | {given.contestants[-1]} | beside | ratio | sure |\n|---|---|---|---|---|", flush=True)
     with contextlib.closing(by.java):
         for deployment, its_rows in itertools.groupby(rows, lambda row: row.deployment):
-            with running(deployment, given.contestants, tools, by, given.warm_up) as sides:
+            with running(deployment, given.contestants, tools) as sides:
                 for row in its_rows:
                     kept[row.name] = compare(row, by, sides, given.pairs)
                     print("\n".join(lines(row, given.contestants, kept[row.name])), flush=True)
     if given.output:
         with open(given.output, "w", encoding="utf-8") as out:
-            json.dump(kept, out, indent=1)
+            json.dump(kept, out, indent=1, default=asdict)
     return 0
 
 

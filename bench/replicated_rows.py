@@ -1,7 +1,7 @@
 """The rows of bench/pairs.py for three nodes: 1 KB records, replication factor 3 and acks=all."""
 
+import functools
 import os
-import statistics
 import tempfile
 import time
 from collections.abc import Callable
@@ -9,7 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import brokers
 from deployments import Deployment
-from rows import Clients, Measure, Readings, Row, readings, settle
+from rows import Clients, Measure, Readings, Row, Run, readings, settle
+
+import machine
 
 SIZE = 1000
 REPLICAS = 3
@@ -18,9 +20,12 @@ PARTITIONS = 3
 RECORDS = 400_000
 # Enough for the disk to fall behind: the three replicas together are more than Linux lets become dirty on 24 GiB.
 SATURATING_RECORDS = 2_500_000
-LATENCY_SECONDS = 60
-# The client's JIT compiler takes half a core for about this long.
-LATENCY_WARM_UP_SECONDS = 20
+LATENCY_SECONDS = 10
+SUSTAINED_SECONDS = 300
+DISK_PROBE_SECONDS = 30
+SEGMENT_BYTES = 512 << 20
+# Retention deletes a segment every few seconds, but none before the kernel would have written it.
+SUSTAINED_TOPIC: dict[str, object] = {"segment_bytes": SEGMENT_BYTES, "retention_bytes": 3 * SEGMENT_BYTES}
 
 
 def java_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
@@ -37,25 +42,57 @@ def librdkafka_produce(by: Clients, cluster: brokers.Process, topic: str) -> Rea
     return readings(by.librdkafka.produce(cluster, topic, RECORDS, SIZE, acks=-1, partition=-1))
 
 
-def at_half_rate(by: Clients, clusters: list[brokers.Process], topic: str) -> Measure:
-    """Warms up every cluster, and returns a load at half of the first one's top rate."""
-    top_rates = [statistics.median(java_produce(by, each, topic)["MB/s"] for _ in range(3)) for each in clusters]
-    rate = top_rates[0] / 2 * 1e6 / SIZE
-    for each in clusters:
-        by.java.latency(each, topic, SIZE, rate, LATENCY_WARM_UP_SECONDS)
+def at_rate(megabytes_per_second: Callable[[], float], seconds: float, label: str = "") -> Measure:
+    """Returns a load at a fixed rate, which a consumer reads."""
 
     def measure(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+        rate = megabytes_per_second()
         settle(0)
-        report = by.java.latency(cluster, topic, SIZE, rate, LATENCY_SECONDS)
-        return {
-            "MB/s": rate * SIZE / 1e6,
+        busy, before = machine.Busy(), cluster.cpu()
+        report = by.java.latency(cluster, topic, SIZE, rate * 1e6 / SIZE, seconds)
+        read = {
+            "MB/s": rate,
+            "CPU s/GB": (cluster.cpu() - before) / (rate * seconds / 1e3),
             "produce p99 ms": report["ack"]["p99_ms"],
             "end-to-end p50 ms": report["end_to_end"]["p50_ms"],
             "end-to-end p99 ms": report["end_to_end"]["p99_ms"],
             "worst ms": max(report["ack"]["max_ms"], report["end_to_end"]["max_ms"]),
+            "machine idle %": busy.idle_percent(),
         }
+        return {f"{label}{figure}": value for figure, value in read.items()}
 
     return measure
+
+
+def a_third_idle(clusters: list[brokers.Process], run: Run) -> Measure:
+    """Returns a load at a rate that leaves the machine a third idle with every cluster."""
+    rate = min(run(each, java_produce)["MB/s"] for each in clusters) / 2
+    load = at_rate(lambda: rate, LATENCY_SECONDS)
+    # The first run compiles the consumer and the broker's path to it.
+    while any(max(run(each, load)["machine idle %"] for _ in range(2)) < 100 / 3 for each in clusters):
+        rate *= 0.8
+    return load
+
+
+def disk_rate() -> float:
+    """Returns the MB/s at which the disk takes segment files that are synced and deleted again.
+
+    Deleting is a large part of the work on a file system that discards freed blocks.
+    """
+    chunk, written = os.urandom(1 << 20), 0
+    settle(0)
+    started = time.monotonic()
+    while time.monotonic() - started < DISK_PROBE_SECONDS:
+        with tempfile.TemporaryFile(buffering=0) as file:
+            written += sum(file.write(chunk) for _ in range(SEGMENT_BYTES // len(chunk)))
+            os.fdatasync(file)
+    return written / 1e6 / (time.monotonic() - started)
+
+
+@functools.cache
+def sustained_rate() -> float:
+    """Returns the MB/s at which all replicas together write 70% of the disk's rate."""
+    return 0.7 * disk_rate() / REPLICAS
 
 
 def worst_sync_seconds(directory: str, is_done: Callable[[], bool]) -> float:
@@ -101,15 +138,24 @@ PLAINTEXT, SASL_SSL = Deployment.THREE_NODES, Deployment.THREE_NODES_SASL_SSL
 REPLICATED_ROWS = [
     row("replicated-java", "three nodes, Java client", java_produce, PLAINTEXT),
     row("replicated-librdkafka", "three nodes, librdkafka", librdkafka_produce, PLAINTEXT),
+    Row(
+        "sustained",
+        "three nodes at 70% of the disk's rate",
+        at_rate(sustained_rate, LATENCY_SECONDS),
+        partitions=PARTITIONS,
+        configs=SUSTAINED_TOPIC,
+        deployment=PLAINTEXT,
+        long_run=at_rate(sustained_rate, SUSTAINED_SECONDS, "five minutes, "),
+    ),
     row("replicated-saturated", "three nodes on a saturated disk", saturated, PLAINTEXT),
     row("secured-java", "three nodes, SASL_SSL, Java client", java_produce, SASL_SSL),
     row("secured-librdkafka", "three nodes, SASL_SSL, librdkafka", librdkafka_produce, SASL_SSL),
     Row(
         "secured-latency",
-        "three nodes, SASL_SSL, half of the top rate",
+        "three nodes, SASL_SSL, a third idle",
         java_produce,
         partitions=PARTITIONS,
         deployment=SASL_SSL,
-        calibrate=at_half_rate,
+        calibrate=a_third_idle,
     ),
 ]

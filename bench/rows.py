@@ -35,6 +35,8 @@ class Clients:
 
 
 Measure = Callable[[Clients, brokers.Process, str], Readings]
+# Puts a load on a broker once, with the row's topic.
+Run = Callable[[brokers.Process, Measure], Readings]
 
 
 @dataclass(frozen=True)
@@ -49,8 +51,12 @@ class Row:
     partitions: int = 1
     configs: dict[str, object] = field(default_factory=dict)
     deployment: Deployment = Deployment.ONE_NODE
-    # Replaces the warm-up run, for a load that depends on what the brokers can do. Returns the load to measure.
-    calibrate: Callable[[Clients, list[brokers.Process], str], Measure] | None = None
+    # For a load that depends on what the brokers or the machine can do. Returns the load that replaces `measure`.
+    calibrate: Callable[[list[brokers.Process], Run], Measure] | None = None
+    # Undoes `prepare`.
+    finish: Callable[[Clients, brokers.Process, str], None] | None = None
+    # A load of minutes, which each broker gets once after the pairs.
+    long_run: Measure | None = None
 
 
 def settle(writes: int) -> None:
@@ -200,16 +206,12 @@ def beside_few(by: Clients, broker: brokers.Process, topic: str) -> Readings:
 
 
 def handshake_row(name: str, group: str) -> Row:
-    def warm_up(by: Clients, broker: brokers.Process, topic: str) -> None:
-        """A JVM needs thousands of handshakes to compile its TLS code."""
-        handshakes.count(broker.client_address, group, 20 if broker.is_jvm else 1)
-
     def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
         seconds, before = 2, broker.cpu()
         count = handshakes.count(broker.client_address, group, seconds)
         return {"handshakes/s": count / seconds, "CPU ms": (broker.cpu() - before) / count * 1e3}
 
-    return Row(name, f"TLS handshakes with {group}", measure, warm_up, deployment=Deployment.ONE_NODE_TLS)
+    return Row(name, f"TLS handshakes with {group}", measure, deployment=Deployment.ONE_NODE_TLS)
 
 
 SINGLE_NODE_ROWS = [

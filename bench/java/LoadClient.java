@@ -3,7 +3,6 @@ import java.io.FileReader;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
 import java.util.Properties;
@@ -93,10 +92,9 @@ public class LoadClient {
             consumer.seekToEnd(partitions);
             partitions.forEach(consumer::position);
             var received = CompletableFuture.supplyAsync(() -> consume(consumer), task -> new Thread(task).start());
-            long[] acknowledged = new long[records];
+            var acknowledged = new Histogram();
             long started = System.nanoTime();
             for (int n = 0; n < records; n++) {
-                int index = n;
                 long due = started + (long) (n * 1e9 / rate);
                 while (System.nanoTime() < due) {
                     // One wake-up per millisecond costs far less CPU time than one per record.
@@ -106,30 +104,48 @@ public class LoadClient {
                 ByteBuffer.wrap(value).putLong(due);
                 producer.send(new ProducerRecord<>(topic, value), (metadata, error) -> {
                     check(error);
-                    acknowledged[index] = System.nanoTime() - due;
+                    acknowledged.add(System.nanoTime() - due);
                 });
             }
             producer.flush();
-            return "{\"ack\": " + percentiles(acknowledged) + ", \"end_to_end\": " + percentiles(received.get()) + "}";
+            return "{\"ack\": " + acknowledged.toJson() + ", \"end_to_end\": " + received.get().toJson() + "}";
         }
     }
 
-    private long[] consume(KafkaConsumer<byte[], byte[]> consumer) {
-        long[] latencies = new long[records];
+    private Histogram consume(KafkaConsumer<byte[], byte[]> consumer) {
+        var latencies = new Histogram();
         for (int n = 0; n < records && failure.get() == null; ) {
             var batch = consumer.poll(Duration.ofSeconds(1));
             long now = System.nanoTime();
             for (var record : batch) {
-                latencies[n++] = now - ByteBuffer.wrap(record.value()).getLong();
+                latencies.add(now - ByteBuffer.wrap(record.value()).getLong());
             }
+            n += batch.count();
         }
         return latencies;
     }
 
-    private static String percentiles(long[] nanos) {
-        Arrays.sort(nanos);
-        int last = nanos.length - 1;
-        return String.format(Locale.ROOT, "{\"p50_ms\": %f, \"p99_ms\": %f, \"max_ms\": %f}",
-            nanos[last / 2] / 1e6, nanos[(int) (last * 0.99)] / 1e6, nanos[last] / 1e6);
+    /** Latencies in steps of 1%. One thread writes it. */
+    private static final class Histogram {
+        private final long[] counts = new long[3000];
+        private long total;
+
+        void add(long nanos) {
+            counts[(int) (Math.log(Math.max(nanos, 1)) * 100)]++;
+            total++;
+        }
+
+        private double millisAt(double quantile) {
+            int step = 0;
+            for (long below = counts[0]; below < Math.ceil(total * quantile); below += counts[step]) {
+                step++;
+            }
+            return Math.exp((step + 1) / 100.0) / 1e6;
+        }
+
+        String toJson() {
+            return String.format(Locale.ROOT, "{\"p50_ms\": %f, \"p99_ms\": %f, \"max_ms\": %f}",
+                millisAt(0.5), millisAt(0.99), millisAt(1));
+        }
     }
 }
