@@ -7,6 +7,7 @@ pub mod faults;
 pub mod harness;
 pub mod http;
 pub mod local_cluster;
+pub mod memory;
 pub mod mock_connect;
 pub mod mutation;
 pub mod node;

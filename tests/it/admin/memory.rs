@@ -8,16 +8,11 @@ use serde_json::json;
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::Broker;
 use crate::support::http::{HttpResponse, cluster, get, request};
+use crate::support::memory::MemoryGrowth;
 use crate::support::test_client::TestClient;
 
-const LIMIT_MB: u64 = 128;
+const LIMIT_MB: usize = 128;
 const NUMBERS: &str = "WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers LIMIT";
-
-fn status_kib(pid: u32, field: &str) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
-    line.trim().trim_end_matches(" kB").parse().unwrap()
-}
 
 /// Sends a request to a new daemon, so that it reuses no memory of an earlier one.
 #[track_caller]
@@ -25,9 +20,9 @@ fn measure(broker: &Broker, path: &str, body: &str, status: u16) -> HttpResponse
     let daemon = AdminDaemon::start(&["-b", &broker.bootstrap()]);
     let name = daemon.get("/api/clusters").json()["clusters"][0]["name"].as_str().unwrap().to_owned();
     let full = path.replace("@rest", &cluster(broker)).replace("@console", &format!("/api/clusters/{name}"));
-    let before = status_kib(daemon.pid(), "VmRSS:");
+    let memory = MemoryGrowth::start(daemon.pid());
     let response = daemon.request(if body.is_empty() { "GET" } else { "POST" }, &full, body, "");
-    let added_mb = (status_kib(daemon.pid(), "VmHWM:").saturating_sub(before) << 10) / 1_000_000;
+    let added_mb = memory.peak() / 1_000_000;
     let what = format!("{path:.90} {:.110}", body.replace(NUMBERS, "…"));
     println!("{added_mb:>4} MB {} {what}", response.status);
     assert!(response.status == status && added_mb <= LIMIT_MB, "{what}: {added_mb} MB, {:.300}", response.body);
@@ -107,13 +102,13 @@ fn records_that_grow_when_they_are_decoded_stay_within_the_limit() {
     // Schema 1, and 400 items whose fields are all null.
     let record = [&[0, 0, 0, 0, 1, 0xa0, 0x06][..], &[0; 400 * 20 + 1]].concat();
     topic(&broker, "avro", 1, Codec::Zstd, 1_000, value(&record));
-    let before = status_kib(broker.pid(), "VmRSS:");
+    let memory = MemoryGrowth::start(broker.pid());
     let page = get(&broker, &format!("{}/topics/avro/partitions/0/records?limit=1000", cluster(&broker)));
     assert!(page.body.contains("optional_field_19"), "{:.300}", page.body);
     assert_eq!(get(&broker, "/api/clusters/local/topics/avro/records?limit=1000").status, 200);
     let body = json!({"statement": "SELECT * FROM avro"}).to_string();
     assert_eq!(request(&broker, "POST", &format!("{}/query", cluster(&broker)), &body).status, 200);
-    let added_mb = ((status_kib(broker.pid(), "VmHWM:") - before) << 10) / 1_000_000;
+    let added_mb = memory.peak() / 1_000_000;
     println!("{added_mb:>4} MB for Avro through all three routes of a broker");
     assert!(added_mb <= LIMIT_MB, "{added_mb} MB");
 }

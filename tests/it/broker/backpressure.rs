@@ -16,6 +16,7 @@ use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, Prod
 use logbus::wire::schema::Message as _;
 
 use crate::support::harness::{Broker, TEST_TIMEOUT, logbus};
+use crate::support::memory::MemoryGrowth;
 
 fn framed(key: ApiKey, version: i16, correlation_id: i32, body: &[u8]) -> Vec<u8> {
     let mut frame = Vec::new();
@@ -64,13 +65,6 @@ fn read_response(stream: &mut TcpStream) -> Vec<u8> {
 fn create(broker: &Broker, topic: &str) {
     let made = logbus(["topics", "create", topic, "-b", &broker.bootstrap()]).output().unwrap();
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-}
-
-/// Returns the peak resident memory of a process, in bytes.
-fn peak(pid: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
-    line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() * 1024
 }
 
 #[test]
@@ -124,7 +118,7 @@ fn concurrent_connections_to_one_partition_each_keep_their_order() {
 fn client_that_reads_no_responses_uses_bounded_memory() {
     const REQUESTS: i32 = 300_000;
     let broker = Broker::start();
-    let before = peak(broker.pid());
+    let memory = MemoryGrowth::start(broker.pid());
     let mut stream = connect(&broker);
     stream.set_write_timeout(Some(Duration::from_secs(1))).unwrap();
     let body = ApiVersionsRequest::default().to_bytes(0);
@@ -137,7 +131,7 @@ fn client_that_reads_no_responses_uses_bounded_memory() {
     {
         sent += n;
     }
-    let grown = peak(broker.pid()).saturating_sub(before);
+    let grown = memory.peak();
     assert!(grown <= 16 << 20, "memory grew by {grown} bytes for {} unread responses", sent / size);
     for n in 0..sent / size {
         assert_eq!(read_correlation_id(&mut stream), n as i32);
@@ -147,10 +141,10 @@ fn client_that_reads_no_responses_uses_bounded_memory() {
 #[test]
 fn concurrent_large_requests_stay_within_queued_max_request_bytes() {
     const CLIENTS: usize = 60;
-    const BUDGET: u64 = 16 << 20;
+    const BUDGET: usize = 16 << 20;
     let budget = format!("queued.max.request.bytes={BUDGET}");
     let broker = Broker::with(&[&budget, "socket.request.max.bytes=4194304"]);
-    let before = peak(broker.pid());
+    let memory = MemoryGrowth::start(broker.pid());
     let all_began = Barrier::new(CLIENTS);
     std::thread::scope(|scope| {
         for n in 0..CLIENTS {
@@ -169,6 +163,6 @@ fn concurrent_large_requests_stay_within_queued_max_request_bytes() {
             });
         }
     });
-    let grown = peak(broker.pid()).saturating_sub(before);
+    let grown = memory.peak();
     assert!(grown <= BUDGET + (16 << 20), "memory grew by {grown} bytes");
 }

@@ -8,6 +8,7 @@ use logbus::wire::batch::{Attributes, BatchHeader, HEADER_LEN, LOG_OVERHEAD, Tim
 use logbus::wire::compression::Codec;
 
 use crate::support::harness::Broker;
+use crate::support::memory::MemoryGrowth;
 use crate::support::test_client::{TestClient, code};
 
 const MIB: usize = 1 << 20;
@@ -106,18 +107,6 @@ fn snappy(prefix: &[u8], mib: usize) -> Vec<u8> {
     [header, block(prefix), block(&vec![0; MIB]).repeat(mib)].concat()
 }
 
-/// Returns the peak resident memory of a process since [`reset_peak`], in bytes.
-fn peak(pid: u32) -> usize {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
-    line.split_ascii_whitespace().nth(1).unwrap().parse::<usize>().unwrap() * 1024
-}
-
-/// Resets the peak to the current resident size (proc(5), clear_refs).
-fn reset_peak(pid: u32) {
-    std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
-}
-
 /// Starts a broker with topics that require decompression and one that does not.
 fn broker() -> (Broker, TestClient) {
     let broker = Broker::start();
@@ -132,10 +121,9 @@ fn broker() -> (Broker, TestClient) {
 
 /// Produces a batch and returns the error code. Fails if the broker's memory grew by more than the limit.
 fn produce_measured(broker: &Broker, client: &TestClient, topic: &str, label: &str, batch: &[u8]) -> ErrorCode {
-    reset_peak(broker.pid());
-    let before = peak(broker.pid());
+    let memory = MemoryGrowth::start(broker.pid());
     let error = code(&client.produce(topic, 0, batch.to_vec()));
-    let grown = peak(broker.pid()).saturating_sub(before);
+    let grown = memory.peak();
     println!("{label} of {} bytes to {topic}: {error}, {grown} bytes more", batch.len());
     assert!(
         grown <= MAX_OVERHEAD + batch.len(),
