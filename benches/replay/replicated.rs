@@ -10,12 +10,12 @@ use logbus::broker::api::pipeline::Session;
 use logbus::broker::api::response::Response;
 use logbus::broker::server::Server;
 use logbus::model::Uuid;
+use logbus::state::metadata::SUPPORTED_FEATURES;
 use logbus::wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus::wire::messages::broker_registration::{BrokerRegistrationRequest, Feature, Listener};
 use logbus::wire::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic};
 use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
 use logbus::wire::messages::metadata::MetadataRequest;
-use logbus_state::metadata::SUPPORTED_FEATURES;
 
 use super::{PARTITIONS, batch_of, connect, create_topic, encode_request, produce, ready_response, send};
 
