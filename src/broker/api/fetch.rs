@@ -351,7 +351,19 @@ impl Fetch {
         let urgent = |r: &PartitionRead| r.data.error_code != 0 || r.has_urgent_fields();
         // A watched session may have unchanged partitions that are not among the targets.
         let is_empty = self.targets.is_empty() && self.session_changes.is_none();
-        is_empty || bytes >= self.min_bytes.max(1) || self.min_bytes == 0 || reads.iter().any(urgent)
+        is_empty
+            || bytes >= self.min_bytes.max(1)
+            || self.min_bytes == 0
+            || reads.iter().any(urgent)
+            || bytes > 0 && self.has_backlog_in_later_segment(reads)
+    }
+
+    /// A read never continues into the next segment, so waiting would add nothing to it.
+    fn has_backlog_in_later_segment(&self, reads: &[PartitionRead]) -> bool {
+        self.targets.iter().zip(reads).any(|(target, read)| match (&target.partition, &read.records) {
+            (Ok(partition), Some(slice)) => partition.is_past_segment(read.readable_end, slice.segment_base),
+            _ => false,
+        })
     }
 
     async fn wait(self, mut reads: Vec<PartitionRead>, deadline: Instant) -> Reply {

@@ -218,6 +218,13 @@ impl Waiters {
         }
     }
 
+    /// Wakes the followers' sessions, even those that defer high watermarks.
+    pub(crate) fn wake_follower_sessions(&self) {
+        if let Some(lists) = &self.0 {
+            lists.notify_sessions();
+        }
+    }
+
     /// Wakes all fetches, after a truncation or a leader epoch change.
     pub fn wake_fetches(&mut self) {
         if let Some(lists) = &mut self.0 {

@@ -215,6 +215,13 @@ impl PartitionState {
         min_insync.min(self.assignment.replicas.len())
     }
 
+    /// Returns whether the ISR would be below the minimum without its leader. The next leader could then not advance the
+    /// high watermark, so the followers must learn it promptly, or committed records would stay hidden.
+    #[doc(hidden)]
+    pub fn needs_every_isr_member(&self, min_insync: usize) -> bool {
+        self.assignment.isr.len() <= self.effective_min_isr(min_insync)
+    }
+
     /// Validates an append before it is written, and returns the leader epoch.
     ///
     /// # Errors

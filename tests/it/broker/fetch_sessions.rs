@@ -108,3 +108,16 @@ fn a_session_without_partitions_does_not_wait() {
     let (_broker, _producer, mut consumer) = start();
     assert!(consumer.fetch(1, i32::MAX, (0..PARTITIONS as i32).collect()).is_empty());
 }
+
+#[test]
+fn min_bytes_does_not_delay_the_end_of_a_segment_before_a_backlog() {
+    let broker = Broker::with(&[]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &["segment.bytes=1048576"]);
+    for _ in 0..4 {
+        assert_eq!(client.produce("t", 0, batch_of(&vec![0; 400_000], TimestampMs::now())).error_code, 0);
+    }
+    let mut consumer = Consumer { client, session_id: 0, session_epoch: 0, offsets: [0; PARTITIONS], listed: vec![0] };
+    assert_eq!(consumer.fetch(900_000, i32::MAX, Vec::new()), [0]);
+    assert_eq!(consumer.offsets[0], 2);
+}

@@ -12,8 +12,8 @@ use super::{Fetch, PartitionRead};
 use crate::runtime::session_changes::SessionChanges;
 use logbus_model::TimestampMs;
 
-/// Replaces [`HIGH_WATERMARK_DELAY`] where no consumer is sent to a follower. A response with nothing but a high
-/// watermark costs both brokers as much as one with records, and a follower needs it only once it is elected.
+/// Replaces [`HIGH_WATERMARK_DELAY`] where no consumer is sent to a follower, and the next leader could advance the high
+/// watermark by itself. A response with nothing but a high watermark costs both brokers as much as one with records.
 const DEFERRED_HIGH_WATERMARK_DELAY: Duration = Duration::from_millis(100);
 
 impl Fetch {
@@ -60,14 +60,20 @@ impl Fetch {
     /// Returns how soon to respond to a follower, if it is owed a high watermark.
     fn high_watermark_delay(&self, reads: &[PartitionRead]) -> Option<Duration> {
         self.follower?;
-        let mut reads = self.targets.iter().zip(reads).filter(|(_, read)| read.data.error_code == 0);
-        if self.broker.settings.rack_aware {
-            let has_advanced = reads.any(|(target, read)| read.data.high_watermark > target.sent_high_watermark.get());
-            return has_advanced.then_some(HIGH_WATERMARK_DELAY);
+        let mut delay = None;
+        for (target, read) in self.targets.iter().zip(reads).filter(|(_, read)| read.data.error_code == 0) {
+            let (sent, is_rack_aware) = (target.sent_high_watermark.get(), self.broker.settings.rack_aware);
+            if read.data.high_watermark > sent
+                && (is_rack_aware || target.partition.as_ref().is_ok_and(|p| p.needs_every_isr_member()))
+            {
+                return Some(HIGH_WATERMARK_DELAY);
+            }
+            // Nothing may wake the fetch for the high watermark, so expect it wherever the follower has records above it.
+            if !is_rack_aware && target.want.fetch_offset > sent {
+                delay = Some(DEFERRED_HIGH_WATERMARK_DELAY);
+            }
         }
-        // Nothing wakes the fetch for the high watermark, so expect it wherever the follower has records above it.
-        let is_expected = reads.any(|(target, _)| target.want.fetch_offset > target.sent_high_watermark.get());
-        is_expected.then_some(DEFERRED_HIGH_WATERMARK_DELAY)
+        delay
     }
 
     /// Returns the replication throttle's remaining bytes, less what has already been read.

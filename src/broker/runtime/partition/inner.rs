@@ -82,6 +82,9 @@ impl Inner {
         let alone = self.state.is_leader() && self.state.followers().is_empty();
         self.waiters.readable(if alone { i64::try_from(appended).unwrap_or(i64::MAX).max(1) } else { i64::MAX });
         self.waiters.high_watermark_moved();
+        if !alone && self.state.needs_every_isr_member(self.config.min_insync) {
+            self.waiters.wake_follower_sessions();
+        }
     }
 
     /// Handles a successful sync. Returns the waiters that are now durable, and whether another sync is needed.

@@ -276,6 +276,17 @@ impl Partition {
         Ok(())
     }
 
+    /// Returns whether the followers need a new high watermark promptly.
+    pub(crate) fn needs_every_isr_member(&self) -> bool {
+        let inner = self.inner.lock();
+        inner.state.needs_every_isr_member(inner.config.min_insync)
+    }
+
+    /// Returns whether `offset` is in a later segment than the one that starts at `segment`.
+    pub(crate) fn is_past_segment(&self, offset: Offset, segment: Offset) -> bool {
+        self.inner.lock().log.segments().any(|(base, _)| segment < base && base <= offset)
+    }
+
     /// Registers a fetch that is waiting for more data. Wakes it immediately if there already is more.
     pub fn wait_for_bytes(&self, waiter: &Arc<FetchWaiter>, wait: &FetchWait) {
         let mut inner = self.inner.lock();

@@ -97,6 +97,14 @@ fn too_few_in_sync_replicas_stop_acks_all_and_the_high_watermark() {
 }
 
 #[test]
+fn an_isr_at_its_minimum_needs_every_member() {
+    assert!(leader(&[1, 2]).needs_every_isr_member(2));
+    assert!(leader(&[1, 2, 3]).needs_every_isr_member(9), "the minimum is capped at three replicas");
+    assert!(!leader(&[1, 2, 3]).needs_every_isr_member(2));
+    assert!(!leader(&[1, 2]).needs_every_isr_member(1));
+}
+
+#[test]
 fn reports_fenced_or_unknown_leader_epoch() {
     let state = leader(&[1]);
     assert_eq!(state.check_leader(LeaderEpoch(3)), Err(ErrorCode::FencedLeaderEpoch));
