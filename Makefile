@@ -8,6 +8,9 @@ NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout
 # scripts/skip collects the skipped tests in this file.
 export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 
+# No test may request credentials from the instance metadata service of the machine that runs it.
+export AWS_EC2_METADATA_DISABLED := true
+
 .DEFAULT_GOAL := help
 .PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-alerts test-restart test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 

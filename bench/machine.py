@@ -9,6 +9,9 @@ import socket
 import subprocess
 import time
 
+# No test may request credentials from the instance metadata service of the machine that runs it.
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+
 TICK = os.sysconf("SC_CLK_TCK")
 PAGE = os.sysconf("SC_PAGE_SIZE")
 

@@ -44,7 +44,7 @@ def isolate():
         print("chaos: namespaces are not allowed here: run it as root", file=sys.stderr)
         sys.exit(CANNOT)
     words = [sys.executable, os.path.abspath(sys.argv[0]), *sys.argv[1:]]
-    os.execvpe("unshare", [*spaces, *words], {**os.environ, INSIDE: "1"})
+    os.execvpe("unshare", [*spaces, *words], {**os.environ, INSIDE: "1", "AWS_EC2_METADATA_DISABLED": "true"})
 
 
 def options():

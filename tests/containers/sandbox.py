@@ -48,7 +48,7 @@ def enter_namespaces() -> Path:
         # The mounts, the network and all processes end with these namespaces.
         with tempfile.TemporaryDirectory() as directory:
             isolate = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-            environment = {**os.environ, "LOGBUS_SANDBOX": directory}
+            environment = {**os.environ, "LOGBUS_SANDBOX": directory, "AWS_EC2_METADATA_DISABLED": "true"}
             code = subprocess.run([*isolate, sys.executable, *sys.argv], env=environment, check=False).returncode
         sys.exit(code)
     work = Path(os.environ["LOGBUS_SANDBOX"])

@@ -29,6 +29,7 @@ def isolate(directory: str) -> None:
     for name in [name for name in os.environ if name.startswith("LOGBUS_")]:
         del os.environ[name]
     os.environ.update(XDG_CONFIG_HOME=f"{directory}/config", XDG_STATE_HOME=f"{directory}/state")
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 
 def run(*command: str, stdin: str = "") -> str:

@@ -31,7 +31,7 @@ export class Sandbox {
   #cleanups = [];
   #options = {
     cwd: this.directory,
-    env: { PATH: process.env.PATH, HOME: this.directory },
+    env: { PATH: process.env.PATH, HOME: this.directory, AWS_EC2_METADATA_DISABLED: "true" },
   };
 
   constructor() {

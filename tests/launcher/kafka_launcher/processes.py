@@ -1,11 +1,15 @@
 """Child processes that cannot outlive the test, and ports for them."""
 
+import os
 import random
 import signal
 import socket
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+
+# No test may request credentials from the instance metadata service of the machine that runs it.
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 # Below Linux's ephemeral range, so that no outgoing connection takes the port of a stopped server.
 PORTS = range(20000, 32000)

@@ -16,7 +16,7 @@ TIMEOUT_S = 60
 
 def environment(home: Path) -> dict[str, str]:
     """Returns an environment in which logbus neither reads nor writes the files of the user who runs the suite."""
-    return {"PATH": os.environ["PATH"], "HOME": str(home), "LANG": "C.UTF-8"}
+    return {"PATH": os.environ["PATH"], "HOME": str(home), "LANG": "C.UTF-8", "AWS_EC2_METADATA_DISABLED": "true"}
 
 
 class Daemon:
