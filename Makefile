@@ -12,7 +12,7 @@ export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 export AWS_EC2_METADATA_DISABLED := true
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-alerts test-restart test-versions versions-smoke test-sql test-ktls screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-alerts test-kerberos test-routes test-restart test-versions versions-smoke test-sql test-ktls test-portable cross-check screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -42,7 +42,7 @@ lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory test-api lint
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-alerts test-restart test-versions test-sql test-ktls parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
+test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-alerts test-kerberos test-routes test-restart test-versions test-sql test-ktls test-portable cross-check parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
 	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories
@@ -102,6 +102,14 @@ test-mirror: setup release ## Cut over and fail over from Kafka 3.6 with logbus 
 test-alerts: setup release ## Send the alerts of Apache Kafka and Connect to Alertmanager and a webhook
 	.cache/venv/bin/python tests/alerts/incidents.py --logbus $(RELEASE)
 
+test-routes: setup release ## Reach Apache Kafka through sshd and a SOCKS proxy, as root
+	.cache/venv/bin/python tests/routes/bastion.py --logbus $(RELEASE)
+
+test-kerberos: setup release ## Authenticate the tools to Apache Kafka, and Java and kcat to logbus, with an MIT KDC
+	tests/kerberos/setup
+	.cache/venv/bin/python tests/kerberos/tools_on_kafka.py --logbus $(RELEASE)
+	.cache/venv/bin/python tests/kerberos/clients_on_logbus.py --logbus $(RELEASE)
+
 test-restart: setup release ## Roll logbus, Kafka 3.6 and Kafka 4.4 under load (RESTART="--cluster logbus" for less)
 	.cache/venv/bin/python tests/restart/rolling_restart.py --logbus $(RELEASE) $(RESTART)
 
@@ -124,6 +132,15 @@ test-sql: setup release ## Compare SQL results with DuckDB's, kill continuous qu
 
 test-ktls: setup release ## Test kernel TLS on three Debian kernels under QEMU (KTLS=trixie for one)
 	tests/ktls/run $(RELEASE) $(KTLS)
+
+# Its own directory, because the build would replace the binary that the other tests run.
+test-portable: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
+test-portable: setup ## Run the Rust tests on Linux with the code for macOS (PORTABLE="--test it bench" for less)
+	cargo clippy --profile quick --target-dir $(TARGET)/portable -p logbus-platform --features portable --all-targets -- -D warnings
+	cargo test --profile quick --target-dir $(TARGET)/portable --features portable $(PORTABLE)
+
+cross-check: ## Compile for macOS and Linux on ARM, without linking (CROSS=aarch64-apple-darwin for one)
+	scripts/cross-check $(or $(CROSS),aarch64-apple-darwin aarch64-unknown-linux-gnu)
 
 screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js

@@ -23,7 +23,7 @@ LABEL org.opencontainers.image.title="logbus" \
 
 # Health checks and `command:` lines written for Kafka's Alpine image use these programs, and syntax that dash lacks.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends busybox ca-certificates netcat-openbsd procps \
+    && apt-get install -y --no-install-recommends busybox ca-certificates libgssapi-krb5-2 netcat-openbsd procps \
     && rm -rf /var/lib/apt/lists/* \
     && for name in netstat nslookup wget; do ln -s /usr/bin/busybox "/usr/local/bin/$name"; done \
     && ln -sf bash /bin/sh

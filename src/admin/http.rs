@@ -7,6 +7,7 @@ pub(crate) mod idempotency;
 pub(crate) mod listen;
 pub(crate) mod middleware;
 pub(crate) mod public_url;
+mod send_timeout;
 pub(crate) mod server;
 pub(crate) mod tls_files;
 

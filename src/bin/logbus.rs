@@ -1,14 +1,24 @@
 //! The `logbus` binary. The `cli` crate selects the tool or command.
 
 fn main() -> std::process::ExitCode {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    use_one_arena_for_admin();
+    if logbus_platform::process::HAS_MALLOC_ARENAS {
+        use_one_arena_for_admin();
+    }
+    use_javas_krb5_conf();
     logbus::cli::main(std::env::args_os())
+}
+
+/// Applies `-Djava.security.krb5.conf` in `KAFKA_OPTS`. The Kerberos library takes that path only from the environment.
+#[allow(unsafe_code)]
+fn use_javas_krb5_conf() {
+    if let Some(path) = logbus::config::system_property("java.security.krb5.conf") {
+        // SAFETY: The process has no other thread yet.
+        unsafe { std::env::set_var("KRB5_CONFIG", path) };
+    }
 }
 
 /// Restarts `logbus admin` with a single malloc arena, which glibc configures only from the environment or through
 /// unsafe code. Each poll replaces the data of the last one on another thread, so every arena would grow to the peak.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn use_one_arena_for_admin() {
     use std::os::unix::process::CommandExt as _;
 
@@ -20,7 +30,7 @@ fn use_one_arena_for_admin() {
         && std::env::var_os(ARENAS).is_none()
         // glibc removes that variable from a program with file capabilities, which would then restart forever.
         && std::env::var_os(RESTARTED).is_none()
-        && let Ok(program) = std::env::current_exe()
+        && let Ok(program) = logbus_platform::process::executable()
     {
         // If this fails, the daemon only uses more memory.
         let _ =

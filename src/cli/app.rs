@@ -238,7 +238,7 @@ pub fn command() -> clap::Command {
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.into_iter().collect();
     // A tool may connect to a thousand brokers. If it runs out of files after all, that error names the cause.
-    let _ = crate::open_files::raise_limit();
+    let _ = logbus_platform::process::raise_file_limit();
     // Kafka's tools have their own option syntax, so dispatch to them before clap parses anything.
     for at in 0..2 {
         if let Some(name) = args.get(at).and_then(|arg| arg.to_str()).filter(|name| kafka::is_tool(name)) {

@@ -91,7 +91,7 @@ impl Broker {
     /// Fails if the configuration is invalid, or if the broker cannot start or hits a fatal error.
     pub fn run(self) -> Result<Exit, CliError> {
         log::start(self.log_format);
-        if let Err(error) = crate::open_files::raise_limit() {
+        if let Err(error) = logbus_platform::process::raise_file_limit() {
             tracing::warn!(%error, "cannot raise the open file limit");
         }
         let variables = Variables::of_process();
@@ -104,6 +104,12 @@ impl Broker {
         }
         if self.write_config.is_some() {
             return Ok(Exit::Done);
+        }
+        if logbus_platform::IS_PORTABLE {
+            tracing::warn!(
+                "this broker is for development only, because it was built without Linux's disk and network calls; use \
+                 a Linux build in production"
+            );
         }
         if self.from_env {
             container::storage::format_if_new(&config, &variables)?;

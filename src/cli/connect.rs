@@ -1,7 +1,7 @@
 //! Connection options, and helpers that run an operation against the cluster.
 
 use std::future::Future;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 
 use super::error::{CliError, Exit};
 use super::partial_result::PartialResult;
-use super::{display, note, progress};
+use super::route::RouteOptions;
+use super::{client_file, display, note, progress};
 use logbus_actions::{Action, Context, Report, preview_or_run};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Guard, Properties, parse_bootstrap};
@@ -33,22 +34,17 @@ pub struct Connect {
     /// Connection profile to use; see `logbus profiles` [env: LOGBUS_PROFILE]
     #[arg(short = 'C', long, value_name = "NAME", help_heading = "Cluster")]
     profile: Option<String>,
-    /// Client properties file, in Kafka's format
+    /// Properties file of the Java client, librdkafka or kcat
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     command_config: Option<PathBuf>,
     /// Timeout for the whole operation; each slow broker gets a quarter of it [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration, help_heading = "Cluster")]
     timeout: Option<Duration>,
+    #[command(flatten)]
+    route: RouteOptions,
     /// The cluster that was queried since evidence was last gathered. Clones share it.
     #[arg(skip)]
     unverified: Arc<Mutex<Option<ClientConfig>>>,
-}
-
-/// Loads a client properties file and warns about properties that have no effect.
-pub fn load_properties(path: &Path) -> Result<Properties, CliError> {
-    let properties = Properties::load(path).map_err(|e| CliError::file("read", path, &e))?;
-    note::warn_about_properties(&path.display().to_string(), &properties);
-    Ok(properties)
 }
 
 /// The default for `--timeout`. An unresponsive broker uses up a second or two of it.
@@ -57,13 +53,43 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 impl Connect {
     /// Creates the options for one of several clusters.
     pub fn new(bootstrap: Option<String>, profile: Option<String>, command_config: Option<PathBuf>) -> Connect {
-        Connect { bootstrap, profile, command_config, timeout: None, unverified: Arc::default() }
+        Connect {
+            bootstrap,
+            profile,
+            command_config,
+            timeout: None,
+            route: RouteOptions::default(),
+            unverified: Arc::default(),
+        }
+    }
+
+    /// Sets the options that say how the cluster is reached.
+    pub(crate) fn with_route(self, route: &RouteOptions) -> Connect {
+        Connect { route: route.clone(), ..self }
     }
 
     /// Returns the client config and the effective properties. In order of precedence, the sources are the command
     /// line, an explicitly named profile, LOGBUS_BOOTSTRAP_SERVER and the current profile.
     pub fn settings(&self) -> Result<(ClientConfig, Properties), CliError> {
-        let properties = self.properties()?;
+        let (config, properties) = self.settings_without_login()?;
+        config.route().prepare();
+        Ok((config, properties))
+    }
+
+    /// Like [`Connect::settings`], but does not start `ssh`.
+    pub(crate) fn settings_without_login(&self) -> Result<(ClientConfig, Properties), CliError> {
+        self.read_settings(self.bootstrap.is_some() || self.profile.is_some())
+    }
+
+    /// Unless the command line names the cluster, refuses a file that seems to name it in an unknown way.
+    fn read_settings(&self, is_cluster_named: bool) -> Result<(ClientConfig, Properties), CliError> {
+        let file = self.file_properties()?;
+        if let Some(path) = self.command_config.as_ref().filter(|_| !is_cluster_named) {
+            let is_in_environment = env_var("LOGBUS_BOOTSTRAP_SERVER").or_else(|| env_var("LOGBUS_PROFILE")).is_some();
+            logbus_client_files::check_names_cluster(&file, is_in_environment)
+                .map_err(|problem| client_file::invalid(&path.display().to_string(), problem))?;
+        }
+        let properties = self.properties_with(file)?;
         let known = properties.get("bootstrap.servers").map(str::to_owned);
         let list = self.bootstrap.clone().or(known).or_else(|| env_var("LOGBUS_BOOTSTRAP_SERVER"));
         let list = list.unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
@@ -75,10 +101,19 @@ impl Connect {
         Ok((config, properties))
     }
 
-    /// Returns the properties of `--command-config` over those of the profile.
+    /// Returns the properties of the options, over those of `--command-config`, over those of the profile.
     pub(crate) fn properties(&self) -> Result<Properties, CliError> {
-        let file = self.file_properties()?;
-        let Some(name) = self.profile_name(&file)? else { return Ok(file.resolved()?) };
+        self.properties_with(self.file_properties()?)
+    }
+
+    fn properties_with(&self, file: Properties) -> Result<Properties, CliError> {
+        let mut properties = self.over_profile(file)?;
+        self.route.apply(&mut properties)?;
+        Ok(properties.resolved()?)
+    }
+
+    fn over_profile(&self, file: Properties) -> Result<Properties, CliError> {
+        let Some(name) = self.profile_name(&file)? else { return Ok(file) };
         let mut profile = Profiles::of_user()?.load(&name)?;
         note::warn_about_properties(&format!("profile {name}"), &profile);
         // The profile's credentials for a service are for its own servers only.
@@ -87,7 +122,7 @@ impl Connect {
             let keys: Vec<String> = profile.iter().map(|(key, _)| key.to_owned()).collect();
             keys.iter().filter(|key| registry::is_credential(key)).for_each(|key| profile.remove(key));
         }
-        Ok(file.over(&profile).resolved()?)
+        Ok(file.over(&profile))
     }
 
     /// Returns the Connect cluster that a name or a URL selects, or else all that are configured.
@@ -143,7 +178,7 @@ impl Connect {
     }
 
     fn file_properties(&self) -> Result<Properties, CliError> {
-        self.command_config.as_deref().map_or_else(|| Ok(Properties::default()), load_properties)
+        self.command_config.as_deref().map_or_else(|| Ok(Properties::default()), client_file::load)
     }
 
     /// Returns options that select this cluster in a script, which may run with a different current profile.
@@ -157,7 +192,7 @@ impl Connect {
             let path = std::path::absolute(path).map_err(|e| CliError::file("find", path, &e))?;
             words.push_str(&format!(" --command-config {}", shell_quoted(&path.display().to_string())));
         }
-        Ok(words)
+        Ok(words + &self.route.words())
     }
 
     /// Returns the connection options as the user typed them, for use in a suggested command.
@@ -165,7 +200,7 @@ impl Connect {
         let file = self.command_config.as_ref().map(|path| path.display().to_string());
         let options = [("-b", &self.bootstrap), ("-C", &self.profile), ("--command-config", &file)];
         let given = options.iter().filter_map(|(name, value)| Some(format!(" {name} {}", shell_word(value.as_ref()?))));
-        given.collect()
+        given.collect::<String>() + &self.route.words()
     }
 
     /// Returns the name of the profile that [`Connect::settings`] uses.
@@ -282,7 +317,9 @@ pub struct Controllers {
 impl Connect {
     /// Returns a cluster handle, and whether it connects to brokers or controllers.
     pub fn cluster_or_controllers(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
-        let (mut config, _) = self.settings()?;
+        let is_named = self.bootstrap.is_some() || self.profile.is_some() || controllers.bootstrap_controller.is_some();
+        let (mut config, _) = self.read_settings(is_named)?;
+        config.route().prepare();
         match &controllers.bootstrap_controller {
             None => {
                 *self.unverified.lock() = Some(config.clone());

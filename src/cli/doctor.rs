@@ -28,7 +28,7 @@ pub struct Args {
     #[arg(long, value_name = "GROUP")]
     group: Option<String>,
     /// Check a node's connections to the controllers and other brokers, using its server.properties
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "group", "bootstrap", "profile", "command_config"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "group", "bootstrap", "profile", "command_config", "ssh", "proxy", "map_address"])]
     node: Option<PathBuf>,
     #[command(flatten)]
     output: Output,

@@ -269,7 +269,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("profiles list", "logbus profiles list"),
     ("profiles show", "logbus profiles show prod"),
     ("profiles delete", "logbus profiles delete test"),
-    ("profiles import", "logbus profiles import client.properties --name staging"),
+    (
+        "profiles import",
+        "logbus profiles import client.properties --name staging\nlogbus profiles import rpk.yaml --only eu --read-only",
+    ),
     ("links install", "logbus links install ./bin\nlogbus links install ./bin --dry-run"),
     ("links list", "logbus links list ./bin"),
     ("links remove", "logbus links remove ./bin"),

@@ -56,7 +56,7 @@ impl Verb {
 }
 
 fn program() -> Result<PathBuf, CliError> {
-    Ok(fs::canonicalize(std::env::current_exe()?)?)
+    Ok(fs::canonicalize(logbus_platform::process::executable()?)?)
 }
 
 fn inspect(folder: &Path, program: &Path) -> Result<Vec<Link>, CliError> {

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::connect::{self, block_on};
+use super::connect::block_on;
 use super::display;
 use super::error::{CliError, Exit};
+use crate::route::RouteOptions;
 use logbus_ops::metrics::{self, Family, MetricsError, Sample};
 
 /// Subcommands of `logbus metrics`.
@@ -59,13 +60,16 @@ struct AdminOptions {
     /// Request timeout
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = display::parse_duration, help_heading = "Cluster")]
     timeout: Duration,
+    #[command(flatten)]
+    route: RouteOptions,
 }
 
 impl AdminOptions {
     fn scrape(&self) -> Result<Vec<Family>, CliError> {
-        let settings =
-            self.command_config.as_deref().map(connect::load_properties).transpose()?.unwrap_or_default().resolved()?;
-        Ok(block_on(metrics::get(&self.admin, &settings, self.timeout))??)
+        let mut settings =
+            self.command_config.as_deref().map(crate::client_file::load).transpose()?.unwrap_or_default();
+        self.route.apply(&mut settings)?;
+        Ok(block_on(metrics::get(&self.admin, &settings.resolved()?, self.timeout))??)
     }
 }
 

@@ -1,6 +1,7 @@
 //! `logbus migrate`.
 
 mod check;
+mod kerberos;
 mod node_file;
 mod plan;
 pub(crate) mod runbook;
@@ -97,7 +98,12 @@ impl Nodes {
 
 /// Describes the nodes. Without an active controller, it also returns the error with which the command must end.
 async fn describe(cluster: &Cluster, files: &[NodeConfig]) -> Result<(Status, Option<CliError>), CliError> {
-    let controllers: Option<(String, ClientConfig)> = files.iter().find_map(|file| file.controllers(cluster.config()));
+    let mut controllers: Option<(String, ClientConfig)> = None;
+    for file in files {
+        if controllers.is_none() {
+            controllers = file.controllers(cluster.config()).await;
+        }
+    }
     let exit = match migration::status(cluster, controllers.as_ref()).await {
         Ok(status) => return Ok((status, None)),
         Err(OpsError::Client(error)) if error.code() == Some(ErrorCode::NotController) => CliError::from(error).exit(),

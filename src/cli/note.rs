@@ -34,8 +34,13 @@ pub fn warn(messages: &[String]) {
 /// Warns about client properties that will not have the intended effect. Each warning is printed once, because a
 /// command may load the same file several times.
 pub fn warn_about_properties(source: &str, properties: &Properties) {
+    warn_once(source, &properties.remarks());
+}
+
+/// Prints each of the warnings about `source` that has not been printed yet.
+pub(crate) fn warn_once(source: &str, remarks: &[String]) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    for remark in properties.remarks() {
+    for remark in remarks {
         let remark = format!("warning: {source}: {remark}");
         if PRINTED.lock().insert(remark.clone()) {
             note!("{remark}");

@@ -32,6 +32,9 @@ impl PartialResult {
     pub fn from_evidence(evidence: &Evidence) -> PartialResult {
         let missing = evidence.missing.iter().map(|missing| {
             let error = CliError::failed(missing.to_string()).with_exit(Exit::Unreachable);
+            if missing.is_unreachable_from_here() {
+                return error.with_hint(logbus_client::ROUTE_HINT);
+            }
             error.with_hint(format!("`{}` shows more", missing.next()))
         });
         PartialResult(missing.collect())

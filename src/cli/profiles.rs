@@ -3,6 +3,7 @@
 mod create;
 mod import;
 mod list;
+mod save;
 mod show;
 
 use clap::Subcommand;
@@ -24,7 +25,7 @@ pub enum Verb {
     Show(show::Args),
     /// Delete profiles
     Delete(DeleteArgs),
-    /// Create a profile from a Java client properties file
+    /// Create profiles from a file of the Java client, librdkafka, kcat, rpk, kaf or kafkactl
     Import(import::Args),
 }
 
@@ -85,11 +86,16 @@ impl DeleteArgs {
                 }
             }
         }
-        Ok(match failed {
-            0 => Exit::Done,
-            n if n == self.names.len() => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        Ok(exit_after(failed, self.names.len()))
+    }
+}
+
+/// Returns the exit code of a command that failed for some of its profiles.
+const fn exit_after(failed: usize, total: usize) -> Exit {
+    match failed {
+        0 => Exit::Done,
+        n if n == total => Exit::Failed,
+        _ => Exit::Partly,
     }
 }
 

@@ -1,6 +1,7 @@
 //! A handle to a cluster: one connection per broker, request routing and retries.
 
 mod connections;
+mod reachability;
 mod retries;
 mod zookeeper;
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use self::reachability::Advertised;
 use self::retries::{Failure, Retries};
 use self::zookeeper::ZooKeeperProbe;
 use super::denials::{Denials, Permission};
@@ -70,6 +72,7 @@ struct Inner {
     dedicated: Mutex<HashMap<String, Connection>>,
     cache: Mutex<MetadataCache>,
     unresponsive: UnresponsiveBrokers,
+    advertised: tokio::sync::Mutex<Advertised>,
     expects_no_elections: AtomicBool,
     zookeeper: tokio::sync::Mutex<ZooKeeperProbe>,
     denials: Denials,
@@ -91,6 +94,17 @@ impl std::fmt::Debug for Cluster {
 impl Cluster {
     /// Creates a handle that connects on first use.
     pub fn new(config: ClientConfig) -> Cluster {
+        Cluster::with_config(config.with_origin())
+    }
+
+    /// Creates a handle that starts from one node, at an address that a cluster reported. `config` comes from the handle
+    /// of that cluster, to which the node must belong.
+    #[doc(hidden)]
+    pub fn of_node(config: ClientConfig, address: String) -> Cluster {
+        Cluster::with_config(ClientConfig { bootstrap: vec![address], ..config })
+    }
+
+    fn with_config(config: ClientConfig) -> Cluster {
         let cache = Mutex::new(MetadataCache { controller: -1, ..MetadataCache::default() });
         Cluster {
             inner: Arc::new(Inner {
@@ -99,6 +113,7 @@ impl Cluster {
                 dedicated: Mutex::default(),
                 cache,
                 unresponsive: UnresponsiveBrokers::default(),
+                advertised: tokio::sync::Mutex::default(),
                 expects_no_elections: AtomicBool::new(false),
                 zookeeper: tokio::sync::Mutex::default(),
                 denials: Denials::default(),
@@ -108,10 +123,11 @@ impl Cluster {
     }
 
     /// Returns a handle for background polls, which shares this one's connections. It does not repeat a denied request
-    /// for some minutes, but fails it at once.
+    /// for some minutes, but fails it at once. From now on, both accept a new cluster at the bootstrap server.
     #[doc(hidden)]
     #[must_use]
     pub fn for_polling(&self) -> Cluster {
+        self.inner.config.guard.origin.iter().for_each(|origin| origin.follow_new_cluster());
         Cluster { inner: Arc::clone(&self.inner), is_polling: true }
     }
 

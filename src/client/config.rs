@@ -5,9 +5,13 @@ use std::time::Duration;
 
 use tokio::io::DuplexStream;
 
+use super::known_configs::is_known_config;
+use super::origin::Origin;
 use super::unresponsive::{DEFAULT_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT};
 use super::{BoxFuture, ClientError, Guard, Properties, Result, Security};
 use logbus_config::is_provider_setting;
+use logbus_config::table::nearest_of;
+use logbus_route::Route;
 
 /// Default time that a metadata change waits for an active controller. An election takes about three seconds.
 const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,6 +33,20 @@ pub fn effective(properties: &Properties) -> Result<Properties> {
 pub(crate) fn resolve_own(properties: &Properties) -> Result<Properties> {
     let providers = BASE.get().into_iter().flat_map(Properties::iter).filter(|(key, _)| is_provider_setting(key));
     properties.over(&providers.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()).resolved()
+}
+
+/// Reads the way to a cluster and its services from client properties.
+pub fn route(properties: &Properties) -> Result<Route> {
+    // Without its route, a command could reach another cluster at the same address.
+    for (key, _) in properties.iter().filter(|(key, _)| !is_known_config(key)) {
+        let name = key.to_ascii_lowercase().replace("map.address", "address.map");
+        let Some(word) = name.strip_prefix("logbus.") else { continue };
+        let words = logbus_route::CONFIGS.map(|config| config.trim_start_matches("logbus."));
+        if let Some(meant) = nearest_of(word, words) {
+            return Err(ClientError::Config(format!("unknown setting {key}: did you mean logbus.{meant}?")));
+        }
+    }
+    Route::from_configs(|key| properties.get(key)).map_err(ClientError::Config)
 }
 
 /// The configuration for connecting to a cluster.
@@ -122,6 +140,7 @@ impl ClientConfig {
         let mut config = ClientConfig::new(parse_bootstrap(list)?).impatient();
         config.security = Security::from_properties(properties)?;
         config.guard = Guard::from_properties(properties)?;
+        config.guard.route = route(properties)?;
         if let Some(id) = properties.get("client.id").filter(|id| !id.is_empty()) {
             config.client_id = id.to_owned();
         }
@@ -136,6 +155,20 @@ impl ClientConfig {
         take("retry.backoff.ms", &mut config.retry_backoff)?;
         take("retry.backoff.max.ms", &mut config.retry_backoff_max)?;
         Ok(config)
+    }
+
+    /// Returns the way to the cluster's addresses.
+    #[doc(hidden)]
+    pub const fn route(&self) -> &Route {
+        &self.guard.route
+    }
+
+    /// Starts to track the cluster ID of the bootstrap servers, unless the config already does.
+    pub(crate) fn with_origin(mut self) -> ClientConfig {
+        if self.guard.origin.as_ref().is_none_or(|origin| origin.bootstrap() != self.bootstrap) {
+            self.guard.origin = Some(Arc::new(Origin::new(self.bootstrap.clone())));
+        }
+        self
     }
 
     /// Enables detection of unresponsive brokers, so that interactive commands do not wait for them.

@@ -1,6 +1,7 @@
 //! A connection to one broker, with version negotiation and pipelined requests.
 
 mod frames;
+mod node_id;
 mod versions;
 
 use std::collections::VecDeque;
@@ -13,15 +14,15 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::io::{BufReader, DuplexStream};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
 use self::frames::{UnexpectedTls, spawn_tasks};
 pub use self::versions::BrokerVersions;
 use self::versions::max_version_with_topic_names;
-use super::security::{Carrier, TlsFailure, speaks_plain};
+use super::security::{Carrier, TlsFailure, speaks_plain_over};
 use super::{BoxFuture, ClientConfig, ClientError, Guard, Result, capabilities};
 use logbus_model::ErrorCode;
+use logbus_route::{Stream, Timeouts, io_error_text};
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::header::{RequestHeader, read_response_header};
@@ -68,6 +69,8 @@ struct Shared {
     probe_config: Option<Box<ClientConfig>>,
     /// The time at which the broker stopped responding, set when the connection is abandoned.
     unresponsive_since: OnceLock<Instant>,
+    /// The broker ID that the peer has not contradicted.
+    node_id: OnceLock<i32>,
 }
 
 impl Shared {
@@ -88,25 +91,9 @@ impl Shared {
     }
 }
 
-/// Connects to the first resolved address that accepts the connection, or returns the reason for the failure.
-async fn connect(address: &str, resolve_timeout: Duration, step_timeout: Duration) -> Result<TcpStream, String> {
-    let timed_out = |what: &str, time| format!("{what} timed out after {}", humantime::format_duration(time));
-    let found = tokio::time::timeout(resolve_timeout, tokio::net::lookup_host(address)).await;
-    let found = found.map_err(|_| timed_out("DNS lookup", resolve_timeout))?.map_err(|e| io_error_text(&e))?;
-    let mut reason = "the host name resolves to no address".to_owned();
-    for socket_address in found {
-        match tokio::time::timeout(step_timeout, TcpStream::connect(socket_address)).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(e)) => reason = io_error_text(&e),
-            Err(_) => reason = timed_out("connection", step_timeout),
-        }
-    }
-    Err(reason)
-}
-
 /// The transport to a broker.
-enum Stream {
-    Tcp(TcpStream),
+enum Transport {
+    Socket(Stream),
     InProcess(DuplexStream),
 }
 
@@ -151,16 +138,15 @@ impl Connection {
             sasl.check_not_rejected(address)?;
         }
         let connector = config.in_process.as_ref().and_then(|own| own.reach.as_ref());
-        let stream = match (own, connector) {
-            (Some(own), _) => Stream::InProcess((own.connect)()),
-            (None, Some(connector)) => Stream::InProcess(connector(address.to_owned()).await?),
+        let transport = match (own, connector) {
+            (Some(own), _) => Transport::InProcess((own.connect)()),
+            (None, Some(connector)) => Transport::InProcess(connector(address.to_owned()).await?),
             (None, None) => {
-                let stream = connect(address, config.connect_timeout, step_timeout)
-                    .await
-                    .map_err(|reason| ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] })?;
-                // Requests are written whole, so waiting to fill a packet only adds latency.
-                let _ = stream.set_nodelay(true);
-                Stream::Tcp(stream)
+                let timeouts = Timeouts { lookup: config.connect_timeout, step: step_timeout };
+                let opened = config.route().connect(address, timeouts).await;
+                Transport::Socket(
+                    opened.map_err(|e| ClientError::Unreachable { tried: vec![(address.to_owned(), e.reason)] })?,
+                )
             }
         };
         let (frames, outgoing) = mpsc::unbounded_channel();
@@ -175,13 +161,14 @@ impl Connection {
             expires: OnceLock::new(),
             probe_config: config.patience.map(|_| Box::new(config.clone())),
             unresponsive_since: OnceLock::new(),
+            node_id: OnceLock::new(),
         });
-        let reader = match (stream, &config.security.tls) {
-            (Stream::InProcess(stream), _) => {
+        let reader = match (transport, &config.security.tls) {
+            (Transport::InProcess(stream), _) => {
                 let (read, write) = tokio::io::split(stream);
                 spawn_tasks(read, write, outgoing, &shared, config.max_frame)
             }
-            (Stream::Tcp(stream), None) => {
+            (Transport::Socket(Stream::Tcp(stream)), None) => {
                 let (read, write) = stream.into_split();
                 spawn_tasks(
                     BufReader::with_capacity(PLAINTEXT_READ_BYTES, read),
@@ -191,12 +178,16 @@ impl Connection {
                     config.max_frame,
                 )
             }
-            (Stream::Tcp(stream), Some(tls)) => {
+            (Transport::Socket(Stream::Unix(stream)), None) => {
+                let (read, write) = stream.into_split();
+                spawn_tasks(read, write, outgoing, &shared, config.max_frame)
+            }
+            (Transport::Socket(stream), Some(tls)) => {
                 let stream = BufReader::with_capacity(TLS_READ_BYTES, stream);
                 let handshake = tokio::time::timeout(step_timeout, tls.connect_over(address, stream)).await;
                 let failure = match handshake {
                     Ok(Ok(stream)) => Ok(stream),
-                    Ok(Err(TlsFailure::Closed)) if speaks_plain(address, PROBE_TIMEOUT).await => {
+                    Ok(Err(TlsFailure::Closed)) if speaks_plain_over(config.route(), address, PROBE_TIMEOUT).await => {
                         Err(TlsFailure::NotTls)
                     }
                     Ok(Err(failure)) => Err(failure),
@@ -219,6 +210,9 @@ impl Connection {
         {
             // Expire a little early, so that no request arrives just after the broker has expired the session.
             let _ = connection.shared.expires.set(Instant::now() + lifetime * 9 / 10);
+        }
+        if let Some(origin) = config.guard.origin.as_ref().filter(|_| config.in_process.is_none()) {
+            origin.check(&connection).await?;
         }
         Ok(connection)
     }
@@ -363,6 +357,9 @@ impl Connection {
     pub(super) fn response_to<R: Request>(&self, request: &R, frame: Bytes, version: i16) -> Result<R::Response> {
         let mut response = self.decode::<R>(frame, version)?;
         super::old_formats::convert(request, &mut response);
+        if let (ApiKey::Metadata | ApiKey::DescribeCluster, Some(origin)) = (R::KEY, &self.shared.guard.origin) {
+            origin.learn(self.address(), &response);
+        }
         self.shared.guard.redact(request, &mut response);
         Ok(response)
     }
@@ -482,21 +479,6 @@ impl Carrier for Connection {
 
     fn send<R: Request + Sync>(&self, request: &R) -> impl Future<Output = Result<R::Response>> + Send {
         Connection::send(self, request)
-    }
-}
-
-/// Returns the OS error message without its error number.
-fn io_error_text(error: &std::io::Error) -> String {
-    match error.kind() {
-        std::io::ErrorKind::ConnectionRefused => "connection refused".into(),
-        std::io::ErrorKind::ConnectionReset => "connection reset".into(),
-        std::io::ErrorKind::UnexpectedEof => "end of stream".into(),
-        // A custom error from this crate or from TLS.
-        _ if error.get_ref().is_some() => error.to_string(),
-        _ => {
-            let text = error.to_string();
-            text.split(" (os error").next().unwrap_or(&text).to_lowercase()
-        }
     }
 }
 

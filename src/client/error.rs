@@ -140,6 +140,23 @@ impl From<StoreError> for ClientError {
 /// Ends the reason of a disconnect after a response in another protocol. The released variant has only a string.
 pub(crate) const NOT_KAFKA: &str = "not a Kafka listener?";
 
+/// Marks the reason of a failure that lies in the way from this machine. The released variants have only strings.
+pub(crate) const FROM_HERE: &str = "from this machine";
+
+/// The hint for a broker that is unreachable only from this machine.
+pub const ROUTE_HINT: &str = "brokers are reached at their advertised addresses: pass --ssh [USER@]HOST, --proxy \
+                              socks5h://HOST:PORT or --map-address ADVERTISED=LOCAL";
+
+/// Adds to the reason for a failed connection that the broker is not down.
+pub fn unreachable_from_here(why: &str) -> String {
+    format!("{why}; the cluster is up, but this address does not work {FROM_HERE}")
+}
+
+/// Returns whether the reason for a failed connection says that the broker is not down.
+pub fn is_unreachable_from_here(why: &str) -> bool {
+    why.contains(FROM_HERE)
+}
+
 impl ClientError {
     /// The detail of [`ClientError::Unsupported`] when the broker supports no version of the request.
     pub const REQUEST_UNKNOWN: &str = "the API is unknown to the broker";
@@ -171,6 +188,19 @@ impl ClientError {
         )
     }
 
+    /// Returns whether the cluster is up, but an advertised address does not lead to it from this machine.
+    #[doc(hidden)]
+    pub fn is_unreachable_from_here(&self) -> bool {
+        matches!(self, ClientError::Unreachable { tried }
+            if !tried.is_empty() && tried.iter().all(|(_, why)| is_unreachable_from_here(why)))
+    }
+
+    /// Returns whether a node is down or does not respond, so that waiting can help.
+    #[doc(hidden)]
+    pub fn is_outage(&self) -> bool {
+        self.is_unreachable() && !self.is_unreachable_from_here()
+    }
+
     /// Returns the cause alone, for output that already shows the broker's address.
     pub fn reason(&self) -> String {
         match self {
@@ -185,7 +215,7 @@ impl ClientError {
 
     /// Returns whether the same request may succeed on a new connection.
     pub fn is_transport(&self) -> bool {
-        matches!(self, ClientError::Disconnected { .. } | ClientError::Unreachable { .. })
+        matches!(self, ClientError::Disconnected { .. } | ClientError::Unreachable { .. }) && self.is_outage()
     }
 
     /// Returns the protocol error code, if there is one.
@@ -199,6 +229,11 @@ impl ClientError {
     /// Returns a hint on what the operator can do.
     pub fn hint(&self) -> Option<String> {
         Some(match self {
+            _ if self.is_unreachable_from_here() => ROUTE_HINT.into(),
+            ClientError::Unreachable { tried } if tried.iter().any(|(_, why)| logbus_route::is_about_route(why)) => {
+                "check the tunnel or the mapped address, and that the broker is running; `logbus doctor` tries each step"
+                    .into()
+            }
             ClientError::Unreachable { .. } => {
                 "check that the broker is running and the address is right: set -b HOST:PORT or \
                  LOGBUS_BOOTSTRAP_SERVER, or start a local broker with `logbus broker`"
@@ -259,6 +294,11 @@ impl ClientError {
                 format!("choose another profile with -C, or change this one: `{show}`")
             }
             ClientError::Tls { failure, .. } => failure.hint(),
+            ClientError::Sasl { mechanism: "AWS_MSK_IAM", failure: SaslFailure::Refused(_), .. } => {
+                "check that this AWS identity may use kafka-cluster:Connect on the cluster; `aws sts get-caller-identity` \
+                 shows the default one"
+                    .into()
+            }
             ClientError::Sasl { failure, .. } => failure.hint(),
             ClientError::Security(_) => "check the security configs in the --command-config file".into(),
             _ => return None,

@@ -9,9 +9,11 @@ use std::any::Any;
 use std::sync::Arc;
 
 use self::data_loss::possible_losses;
+use super::origin::Origin;
 use super::{ClientError, Properties, Result};
 use logbus_grants::{Grants, Privilege, Resource, glob_matches};
 use logbus_model::ErrorCode;
+use logbus_route::Route;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages as m;
 use logbus_wire::schema::Request;
@@ -56,6 +58,9 @@ pub struct Guard {
     read_only: bool,
     protected: Vec<String>,
     grants: Option<Arc<Grants>>,
+    // These two belong to `ClientConfig`, which has their accessors. It is released and can take no new field.
+    pub(crate) route: Route,
+    pub(crate) origin: Option<Arc<Origin>>,
 }
 
 impl Guard {
@@ -75,7 +80,7 @@ impl Guard {
             profile: properties.get(Guard::PROFILE).unwrap_or_default().to_owned(),
             read_only: properties.flag(Guard::READ_ONLY)?.unwrap_or(false),
             protected: protected_globs(properties.get(Guard::PROTECT).unwrap_or_default()),
-            grants: None,
+            ..Guard::default()
         })
     }
 
@@ -84,6 +89,13 @@ impl Guard {
     #[must_use]
     pub fn with_grants(self, grants: Grants) -> Guard {
         Guard { grants: Some(Arc::new(grants)), ..self }
+    }
+
+    /// Returns the guard without the profile's restrictions, for a client of another cluster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_profile(&self) -> Guard {
+        Guard { profile: String::new(), read_only: false, protected: Vec::new(), ..self.clone() }
     }
 
     pub(crate) fn without_grants(self) -> Guard {

@@ -52,10 +52,14 @@ const JAVA_CONFIGS: &[&str] = &[
 ];
 
 /// Configs that only logbus has.
-const LOGBUS_CONFIGS: [&str; 6] = [
+const LOGBUS_CONFIGS: [&str; 10] = [
+    logbus_route::PROXY_CONFIG,
+    logbus_route::SSH_CONFIG,
+    logbus_route::ADDRESS_MAP_CONFIG,
     Guard::PROFILE,
     Guard::READ_ONLY,
     Guard::PROTECT,
+    "logbus.oauth.token.command",
     "logbus.mask.fields",
     "logbus.key.formats",
     "logbus.value.formats",
@@ -66,12 +70,18 @@ const LOGBUS_CONFIGS: [&str; 6] = [
 const CONNECT_CONFIGS: [&str; 3] = ["logbus.connect.url", "logbus.connect.username", "logbus.connect.password"];
 
 /// The configs for a Schema Registry, which are also valid with the prefix `schema.registry.`, as `ssl.*` configs are.
-const REGISTRY_CONFIGS: [&str; 5] = [
+const REGISTRY_CONFIGS: [&str; 11] = [
     "schema.registry.url",
     "basic.auth.credentials.source",
     "basic.auth.user.info",
     "bearer.auth.credentials.source",
     "bearer.auth.token",
+    "bearer.auth.issuer.endpoint.url",
+    "bearer.auth.client.id",
+    "bearer.auth.client.secret",
+    "bearer.auth.scope",
+    "bearer.auth.logical.cluster",
+    "bearer.auth.identity.pool.id",
 ];
 
 fn is_service_config(name: &str) -> bool {
@@ -84,16 +94,19 @@ fn is_service_config(name: &str) -> bool {
         || name.strip_prefix("schema.registry.").is_some_and(|name| is_ssl(name) || REGISTRY_CONFIGS.contains(&name))
 }
 
+/// Returns whether the Java client or logbus has a config of this name.
+pub fn is_known_config(name: &str) -> bool {
+    JAVA_CONFIGS.contains(&name)
+        || LOGBUS_CONFIGS.contains(&name)
+        || is_service_config(name)
+        || is_provider_setting(name)
+}
+
 impl Properties {
     /// Returns warnings about likely mistakes: one for each unknown config name, with the closest known name, and one
     /// for each value that Java would decode incorrectly.
     pub fn remarks(&self) -> Vec<String> {
-        let unknown = self.iter().filter(|(name, _)| {
-            !JAVA_CONFIGS.contains(name)
-                && !LOGBUS_CONFIGS.contains(name)
-                && !is_service_config(name)
-                && !is_provider_setting(name)
-        });
+        let unknown = self.iter().filter(|(name, _)| !is_known_config(name));
         let remark = |(name, _): (&str, &str)| match nearest_of(
             name,
             JAVA_CONFIGS.iter().copied().chain(CONNECT_CONFIGS).chain(REGISTRY_CONFIGS).chain(LOGBUS_CONFIGS),

@@ -3,7 +3,7 @@
 //!
 //! [`Connection`] is one socket with many requests in flight. [`Cluster`] routes requests to the right broker and
 //! retries them when that can help. [`Producer`], [`Consumer`] and [`ShareConsumer`] write and read records. This crate
-//! does not print. Its only background tasks are two per connection and those that refresh OAuth tokens and JWKS keys.
+//! does not print. Its only background work is two tasks per connection, and the renewal of credentials and JWKS keys.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -26,6 +26,7 @@ mod known_configs;
 mod metadata;
 mod offsets;
 mod old_formats;
+mod origin;
 mod outage;
 mod peek;
 mod producer;
@@ -71,9 +72,12 @@ pub use unresponsive::describe_quorum_request;
 #[doc(hidden)]
 pub use {
     capabilities::Capability,
+    config::route,
     denials::Permission,
+    error::{ROUTE_HINT, is_unreachable_from_here, unreachable_from_here},
     error_kind::{ErrorKind, error_text},
     guard::check_grant,
+    known_configs::is_known_config,
     secret::Secret,
     visibility::Visibility,
 };

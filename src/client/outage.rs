@@ -27,7 +27,7 @@ impl Outage {
             (self.was_reached, self.since) = (true, None);
             return Ok(false);
         };
-        let is_retriable = error.is_unreachable() || error.code().is_some_and(is_transient);
+        let is_retriable = error.is_outage() || error.code().is_some_and(is_transient);
         let lasted = now - *self.since.get_or_insert(now);
         if self.was_reached && is_retriable && self.limit.is_none_or(|limit| lasted < limit) {
             Ok(true)

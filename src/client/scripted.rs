@@ -34,7 +34,7 @@ pub struct MockRequest {
     pub key: ApiKey,
     version: i16,
     frame: Bytes,
-    local_address: SocketAddr,
+    pub(crate) local_address: SocketAddr,
 }
 
 impl MockRequest {

@@ -3,11 +3,13 @@
 //! [`Security`] holds the configured protocol. `tls` performs the handshake. `sasl` authenticates with the credentials
 //! that `jaas` reads, using SCRAM or `oauth`.
 
+mod cache;
 mod jaas;
 mod oauth;
 mod peer;
 mod probe;
 mod sasl;
+mod shell;
 mod tls;
 
 use std::sync::Arc;
@@ -16,8 +18,9 @@ pub use jaas::JaasFile;
 pub use logbus_credentials::{Certificate, format_time};
 // For the admin daemon. Not part of the library's stable API.
 #[doc(hidden)]
-pub use oauth::Http as ProviderEndpoint;
+pub use oauth::{Http as ProviderEndpoint, TokenProvider};
 pub use peer::PeerInfo;
+pub(crate) use probe::speaks_plain_over;
 pub use probe::{is_tls_record, speaks_plain};
 pub use sasl::{Carrier, Sasl, SaslFailure};
 pub use tls::{CertificateProblem, ProblemKind, Tls, TlsFailure, host_of};

@@ -181,6 +181,8 @@ fn probe(
     timeout: Duration,
     needs_controller: bool,
 ) -> Pin<Box<dyn Future<Output = ProbeResult> + Send>> {
+    // The address has been checked, and the probe may not be authenticated.
+    config.guard.origin = None;
     config.patience = None;
     config.connect_timeout = timeout;
     config.request_timeout = timeout;

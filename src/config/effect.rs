@@ -181,7 +181,9 @@ fn without_mechanism(name: &str) -> &str {
     let Some((mechanism, setting)) = name.split_once('.') else { return name };
     let is_per_mechanism = match mechanism {
         "oauthbearer" if setting.starts_with("sasl.") || setting.starts_with("ssl.") => true,
-        "oauthbearer" | "plain" | "scram-sha-256" | "scram-sha-512" => setting == "connections.max.reauth.ms",
+        "gssapi" | "oauthbearer" | "plain" | "scram-sha-256" | "scram-sha-512" => {
+            setting == "connections.max.reauth.ms"
+        }
         _ => false,
     };
     if is_per_mechanism { setting } else { name }

@@ -27,7 +27,7 @@ pub fn from_properties(url_override: Option<&str>, properties: &Properties) -> R
         let is_trusted = is_unbound || configured.iter().any(|known| known.origin() == url.origin());
         let allowed = properties.iter().filter(|(key, _)| is_trusted || !is_credential(key));
         let tls = allowed.filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?.to_owned(), value.to_owned())));
-        let mut worker = Server::new(url, &tls.collect())?;
+        let mut worker = Server::new(url, &tls.collect(), properties)?;
         worker.authorization = authorization(properties)?.filter(|_| is_trusted);
         worker.credentials_withheld = !is_trusted && properties.iter().any(|(key, _)| is_credential(key));
         Ok(worker)

@@ -1,13 +1,16 @@
 //! AWS credentials, and authentication to Amazon MSK with the `AWS_MSK_IAM` mechanism.
 //!
-//! [`Sources`] finds credentials locally, in the environment and in the profiles of `~/.aws`. This module never uses
-//! the network.
+//! [`Sources`] selects an identity from the environment and the profiles of `~/.aws`. This module never uses the
+//! network: the crate `logbus-aws` gets temporary credentials.
 
+mod chain;
 mod msk;
 mod profiles;
 mod signing;
 mod sources;
 
+#[doc(hidden)]
+pub use chain::{Identity, Role};
 pub use msk::{bearer_token, is_acknowledged, payload, region_of};
 pub use profiles::{Profile, Profiles};
 pub use signing::{AwsKey, Scope, presigned};

@@ -27,6 +27,16 @@ pub(crate) mod oauth {
     pub use crate::oauth::JwtParseError as Unreadable;
 }
 
+impl crate::aws::Sources<'_> {
+    #[deprecated(note = "finds only credentials that need no request to AWS")]
+    pub fn find(&self, option: impl Fn(&str) -> Option<String>) -> Result<crate::aws::CredentialSource, String> {
+        match self.identity(&option)? {
+            crate::aws::Identity::Local(source) => Ok(source),
+            _ => Err("no local AWS credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".into()),
+        }
+    }
+}
+
 impl crate::ListenerTls {
     #[deprecated(note = "use `ensure_compatible`")]
     pub fn may_follow(

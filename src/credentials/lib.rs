@@ -31,6 +31,8 @@ pub use certificate::{Certificate, format_time};
 pub use der::Damaged;
 pub use listener_tls::{LISTENER_SETTINGS, ListenerTls};
 pub use plain::{PlainRefusal, PlainUsers};
+#[doc(hidden)]
+pub use principal_mapping::KerberosMapping;
 pub use principal_mapping::PrincipalMapping;
 pub use scram::Scram;
 pub use scram_server::{ClientFirst, ScramCredential, ScramServer};

@@ -1,7 +1,11 @@
 //! `ssl.principal.mapping.rules`, which map a certificate's distinguished name to a username (KIP-371,
-//! `SslPrincipalMapper.java`).
+//! `SslPrincipalMapper.java`). `kerberos` has the rules for Kerberos principals, which replace text in the same way.
+
+mod kerberos;
 
 use fancy_regex::{Captures, Regex};
+
+pub use self::kerberos::KerberosMapping;
 
 /// The pattern with which Kafka splits a list of rules.
 const RULE: &str = r"(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?).*?|.*?";
@@ -35,6 +39,31 @@ enum Case {
     Upper,
 }
 
+impl Case {
+    fn of_flag(flag: Option<&str>) -> Case {
+        match flag {
+            Some("L") => Case::Lower,
+            Some("U") => Case::Upper,
+            _ => Case::Kept,
+        }
+    }
+
+    fn apply(self, name: String) -> String {
+        match self {
+            Case::Kept => name,
+            Case::Lower => name.to_lowercase(),
+            Case::Upper => name.to_uppercase(),
+        }
+    }
+}
+
+/// The meaning of `$7` in a replacement if the pattern has groups, but fewer than seven.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MissingGroup {
+    IsText,
+    IsError,
+}
+
 /// A piece of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
@@ -64,15 +93,11 @@ impl PrincipalMapping {
             if part(1).is_some() {
                 rules.push(Rule::Default);
             } else if let (Some(pattern), Some(replacement)) = (part(2), part(3)) {
-                let case = match part(4) {
-                    Some("L") => Case::Lower,
-                    Some("U") => Case::Upper,
-                    _ => Case::Kept,
-                };
+                let case = Case::of_flag(part(4));
                 let invalid = |error: String| format!("Invalid rule: `{rule}`, {error}");
                 let whole = regex(&format!(r"\A(?:{pattern})\z")).map_err(invalid)?;
                 let pattern = regex(pattern).map_err(invalid)?;
-                let with = replacement_parts(replacement, &pattern).map_err(invalid)?;
+                let with = replacement_parts(replacement, &pattern, MissingGroup::IsText).map_err(invalid)?;
                 rules.push(Rule::Replace(Box::new(Replacement { whole, pattern, with, case })));
             }
         }
@@ -92,26 +117,27 @@ impl Rule {
         if !whole.is_match(name).unwrap_or(false) {
             return None;
         }
-        let (mut out, mut copied) = (String::new(), 0);
-        for found in matches(pattern, name).ok()? {
-            let Some(all) = found.get(0) else { continue };
-            out.push_str(&name[copied..all.start()]);
-            copied = all.end();
-            for part in with {
-                out.push_str(match part {
-                    Part::Text(text) => text,
-                    Part::Group(group) => found.get(*group).map_or("", |group| group.as_str()),
-                    Part::Named(group) => found.name(group).map_or("", |group| group.as_str()),
-                });
-            }
-        }
-        out.push_str(&name[copied..]);
-        Some(match case {
-            Case::Kept => out,
-            Case::Lower => out.to_lowercase(),
-            Case::Upper => out.to_uppercase(),
-        })
+        Some(case.apply(replace(pattern, with, name, usize::MAX).ok()?))
     }
+}
+
+/// Replaces the first `max_matches` matches of a pattern.
+fn replace(pattern: &Regex, with: &[Part], name: &str, max_matches: usize) -> Result<String, String> {
+    let (mut out, mut copied) = (String::new(), 0);
+    for found in matches(pattern, name)?.into_iter().take(max_matches) {
+        let Some(all) = found.get(0) else { continue };
+        out.push_str(&name[copied..all.start()]);
+        copied = all.end();
+        for part in with {
+            out.push_str(match part {
+                Part::Text(text) => text,
+                Part::Group(group) => found.get(*group).map_or("", |group| group.as_str()),
+                Part::Named(group) => found.name(group).map_or("", |group| group.as_str()),
+            });
+        }
+    }
+    out.push_str(&name[copied..]);
+    Ok(out)
 }
 
 /// Returns all matches as Java finds them, including an empty match directly after another match.
@@ -129,9 +155,8 @@ fn matches<'t>(pattern: &Regex, text: &'t str) -> Result<Vec<Captures<'t, str>>,
     Ok(found)
 }
 
-/// Parses a replacement as `Matcher.appendReplacement` does. `$7` is literal text if the pattern has groups, but fewer
-/// than seven.
-fn replacement_parts(text: &str, pattern: &Regex) -> Result<Vec<Part>, String> {
+/// Parses a replacement as `Matcher.appendReplacement` does.
+fn replacement_parts(text: &str, pattern: &Regex, missing_group: MissingGroup) -> Result<Vec<Part>, String> {
     let groups = pattern.captures_len() - 1;
     let mut parts = Vec::new();
     let mut plain = String::new();
@@ -155,7 +180,7 @@ fn replacement_parts(text: &str, pattern: &Regex) -> Result<Vec<Part>, String> {
                 };
                 let mut group = first as usize;
                 if group > groups {
-                    if groups == 0 {
+                    if groups == 0 || missing_group == MissingGroup::IsError {
                         return Err(format!("No group {group}"));
                     }
                     plain.push_str(&format!("${group}"));

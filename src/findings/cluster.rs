@@ -79,11 +79,16 @@ pub fn evaluate(
     disk_limit: f64,
 ) -> Vec<Finding> {
     let with_failed_dirs = storage.iter().filter(|s| s.offline_dirs > 0).map(|s| s.broker);
-    let mut failed: Vec<i32> = down.iter().map(|broker| broker.cause.broker).chain(with_failed_dirs).collect();
+    let is_down = |broker: &&DownBroker| broker.state != Outage::UnreachableFromHere;
+    let mut failed: Vec<i32> =
+        down.iter().filter(is_down).map(|broker| broker.cause.broker).chain(with_failed_dirs).collect();
     failed.sort_rows();
     let (mut impacts, unexplained) = attribute(partitions, &failed);
     let mut take = |broker: i32| impacts.remove(&broker).unwrap_or_default();
-    let mut found: Vec<Finding> = down.iter().map(|broker| broker_down(broker, take(broker.cause.broker))).collect();
+    let mut found: Vec<Finding> = down
+        .iter()
+        .map(|broker| broker_down(broker, if is_down(&broker) { take(broker.cause.broker) } else { Impact::default() }))
+        .collect();
     for &Storage { broker, offline_dirs, used_percent } in storage {
         let finding = |kind, cause| {
             let next = SuggestedCommand::new("brokers log-dirs").arg(broker);
@@ -137,6 +142,7 @@ fn broker_down(broker: &DownBroker, attributed: Impact) -> Finding {
     let (Cause { broker: id, replicas, offline, groups, .. }, state) = (&broker.cause, broker.state);
     let impact = Impact { replicas: *replicas, offline: *offline, groups: *groups, ..attributed };
     let word = match state {
+        Outage::UnreachableFromHere => return unreachable_from_here(&broker.cause),
         Outage::Unreachable => "unreachable",
         Outage::Fenced => "fenced",
         Outage::NotRegistered => "down",
@@ -148,6 +154,15 @@ fn broker_down(broker: &DownBroker, attributed: Impact) -> Finding {
         effects: effects(impact, "unavailable"),
         evidence: Evidence::Broker { state, impact },
         ..Finding::new(Kind::BrokerDown, Subject::Broker(*id), severity, cause, broker.cause.next())
+    }
+}
+
+fn unreachable_from_here(broker: &Cause) -> Finding {
+    let cause = format!("broker {} is unreachable from this machine, but not down", broker.broker);
+    Finding {
+        effects: vec!["its advertised address needs --ssh, --proxy or --map-address".to_owned()],
+        evidence: Evidence::Broker { state: Outage::UnreachableFromHere, impact: Impact::default() },
+        ..Finding::new(Kind::BrokerDown, Subject::Broker(broker.broker), Severity::Fail, cause, broker.next())
     }
 }
 

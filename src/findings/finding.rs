@@ -68,10 +68,17 @@ impl Finding {
         Finding { id, severity, cause, effects: Vec::new(), next: next.into(), evidence: Evidence::None }
     }
 
+    /// Returns whether it is about a broker that is down, and not only unreachable from this machine.
+    pub fn is_broker_down(&self) -> bool {
+        matches!(self.evidence, Evidence::Broker { state, .. } if state != Outage::UnreachableFromHere)
+    }
+
     /// Returns whether the problem makes other data unavailable.
     pub const fn hides_data(&self) -> bool {
         match &self.evidence {
-            Evidence::Broker { state, impact } => matches!(state, Outage::Unreachable) || impact.offline > 0,
+            Evidence::Broker { state, impact } => {
+                matches!(state, Outage::Unreachable | Outage::UnreachableFromHere) || impact.offline > 0
+            }
             Evidence::LogDirs { impact, .. } | Evidence::Partitions { impact } => impact.offline > 0,
             _ => matches!(self.id.kind, Kind::ClusterUnreachable | Kind::NoController),
         }
@@ -91,6 +98,8 @@ impl fmt::Display for Finding {
 pub enum Outage {
     /// The cluster lists it as live, but it does not respond.
     Unreachable,
+    /// It is not down: its advertised address does not work from this machine.
+    UnreachableFromHere,
     /// It is registered, but fenced.
     Fenced,
     /// Only the replica lists name it.

@@ -163,6 +163,7 @@ fn of_cluster(Inspection { facts, unregistered, .. }: &Inspection, limits: &Limi
     });
     let down = |cause: &Cause| {
         let state = match cause.broker {
+            _ if cause.is_unreachable_from_here() => Outage::UnreachableFromHere,
             id if facts.evidence.silent().any(|silent| silent == id) => Outage::Unreachable,
             id if unregistered.contains(&id) => Outage::NotRegistered,
             _ => Outage::Fenced,

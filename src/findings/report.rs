@@ -71,7 +71,9 @@ impl Report {
 fn check_of(finding: &Finding) -> CheckId {
     match (finding.id.kind, &finding.evidence) {
         (Kind::NoController, _) => CheckId::Controller,
-        (_, Evidence::Broker { state: Outage::Unreachable, .. }) => CheckId::UnreachableBrokers,
+        (_, Evidence::Broker { state: Outage::Unreachable | Outage::UnreachableFromHere, .. }) => {
+            CheckId::UnreachableBrokers
+        }
         (Kind::BrokerDown, _) => CheckId::FencedBrokers,
         (Kind::LogDirOffline, _) => CheckId::OfflineDirs,
         (Kind::DiskFull, _) => CheckId::Disk,

@@ -1,6 +1,7 @@
 //! HTTP requests to a service that runs on several servers, such as Kafka Connect or a Schema Registry: TLS, failover,
 //! timeouts and a response size limit.
 
+mod exchange;
 mod server;
 mod webhook;
 
@@ -10,10 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use hyper::body::Incoming;
 use logbus_client::security::TlsFailure;
 use logbus_model::format;
 use parking_lot::RwLock;
-use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap};
 use tokio::time::Instant;
 
 pub use reqwest::header::HeaderValue;
@@ -23,6 +25,8 @@ pub use webhook::{Reply, Webhook};
 
 /// Maximum size of a response body.
 pub const MAX_RESPONSE_BYTES: usize = 32 << 20;
+
+const USER_AGENT: &str = concat!("logbus/", env!("CARGO_PKG_VERSION"));
 
 /// A request to any of the servers.
 pub struct Request {
@@ -132,10 +136,17 @@ impl Servers {
         let mut tried = Vec::new();
         for index in (first..count).chain(0..first) {
             let server = &servers[index];
+            let bearer = match server.bearer(deadline.saturating_duration_since(Instant::now())).await {
+                Ok(bearer) => bearer,
+                Err(why) => {
+                    tried.push((server.url.clone(), format!("{TOKEN_FAILURE}: {why}")));
+                    continue;
+                }
+            };
             // A hung server must leave time for the others.
             let shares = if request.is_repeatable { count - tried.len() } else { 1 };
             let timeout = deadline.saturating_duration_since(Instant::now()) / u32::try_from(shares).unwrap_or(1);
-            let result = tokio::time::timeout(timeout, exchange(server, request)).await.unwrap_or_else(|_| {
+            let result = tokio::time::timeout(timeout, exchange(server, request, bearer)).await.unwrap_or_else(|_| {
                 Err(ServerError::NoResponse(format!("no response within {}", format::duration(rounded(timeout)))))
             });
             let url = server.url.clone();
@@ -162,12 +173,17 @@ fn rounded(time: Duration) -> Duration {
     Duration::from_secs_f64((time.as_secs_f64() * 10.0).round() / 10.0)
 }
 
-async fn exchange(server: &Server, request: &Request) -> Result<Response, ServerError> {
-    let mut builder = server.request(request.method.clone(), &request.path).header(ACCEPT, "application/json");
+async fn exchange(server: &Server, request: &Request, bearer: Option<HeaderValue>) -> Result<Response, ServerError> {
+    let json = || HeaderValue::from_static("application/json");
+    let mut headers = server.headers();
+    headers.extend(bearer.map(|bearer| (AUTHORIZATION, bearer)));
+    headers.insert(ACCEPT, json());
+    let mut body = String::new();
     if request.method != Method::GET {
-        builder = builder.header(CONTENT_TYPE, "application/json").body(request.body.clone().unwrap_or_default());
+        body = request.body.clone().unwrap_or_default();
+        headers.extend([(CONTENT_TYPE, json()), (CONTENT_LENGTH, body.len().into())]);
     }
-    let response = builder.send().await.map_err(|error| classify(&error))?;
+    let response = server.send(request.method.clone(), &request.path, headers, body).await?;
     let status = response.status().as_u16();
     // These come from a proxy whose server is down, or from a server that is starting.
     if matches!(status, 502..=504) {
@@ -176,31 +192,32 @@ async fn exchange(server: &Server, request: &Request) -> Result<Response, Server
     read(server, response, MAX_RESPONSE_BYTES).await
 }
 
-async fn read(server: &Server, mut response: reqwest::Response, max_bytes: usize) -> Result<Response, ServerError> {
-    let (status, mut body) = (response.status().as_u16(), Vec::new());
-    while let Some(chunk) = response.chunk().await.map_err(|error| classify(&error))? {
-        if body.len() + chunk.len() > max_bytes {
-            return Err(ServerError::TooLarge);
-        }
-        body.extend_from_slice(&chunk);
-    }
+async fn read(server: &Server, response: hyper::Response<Incoming>, max_bytes: usize) -> Result<Response, ServerError> {
+    let status = response.status().as_u16();
+    let body = exchange::read_body(response.into_body(), max_bytes).await?;
     Ok(Response { url: server.url.clone(), status, body, credentials_withheld: server.credentials_withheld })
 }
 
 impl Server {
     /// Fetches a document of any type from this server alone. The caller sets the timeout.
     pub async fn get(&self, path: &str, max_bytes: usize) -> Result<Response, ServerError> {
-        let response = self.request(Method::GET, path).send().await.map_err(|error| classify(&error))?;
-        read(self, response, max_bytes).await
+        let mut headers = self.headers();
+        headers.insert(ACCEPT, HeaderValue::from_static("*/*"));
+        read(self, self.send(Method::GET, path, headers, String::new()).await?, max_bytes).await
     }
 
-    fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
-        let builder = self.http.request(method, format!("{}{path}", self.url));
-        match &self.authorization {
-            Some(authorization) => builder.header(AUTHORIZATION, authorization),
-            None => builder,
-        }
+    fn headers(&self) -> HeaderMap {
+        let mut headers = self.identity_headers.clone();
+        headers.extend(self.authorization.clone().map(|authorization| (AUTHORIZATION, authorization)));
+        headers
     }
+}
+
+const TOKEN_FAILURE: &str = "no request was sent";
+
+/// Returns whether one of the servers in [`Failure::Unreachable`] was skipped because there was no token for it.
+pub fn has_token_failure(tried: &[(String, String)]) -> bool {
+    tried.iter().any(|(_, why)| why.starts_with(TOKEN_FAILURE))
 }
 
 const TLS_FAILURE: &str = "TLS handshake failed";
@@ -211,27 +228,23 @@ pub fn has_tls_failure(tried: &[(String, String)]) -> bool {
     tried.iter().any(|(_, why)| why.starts_with(TLS_FAILURE))
 }
 
-/// Reports the innermost cause. The outer ones say only that a request failed.
-fn classify(error: &reqwest::Error) -> ServerError {
-    let mut cause: &(dyn Error + 'static) = error;
+fn tls_failure_text(failure: &TlsFailure) -> String {
+    match failure {
+        TlsFailure::Refused(alert) => format!("{TLS_FAILURE}: the server sent the alert \"{alert}\""),
+        failure => format!("{TLS_FAILURE}: {failure}"),
+    }
+}
+
+/// Returns the innermost cause. The outer ones say only that a request failed.
+fn cause_text(mut cause: &(dyn Error + 'static)) -> String {
     while let Some(inner) = inner_error(cause) {
         cause = inner;
     }
-    let tls = cause.downcast_ref::<rustls::Error>().map(|tls| TlsFailure::of(&std::io::Error::other(tls.clone())));
-    let why = match &tls {
-        Some(TlsFailure::Refused(alert)) => format!("{TLS_FAILURE}: the server sent the alert \"{alert}\""),
-        Some(failure) => format!("{TLS_FAILURE}: {failure}"),
-        None if error.is_timeout() => "connection timed out".to_owned(),
-        None => {
-            let text = cause.to_string();
-            text.split(" (os error").next().unwrap_or(&text).to_lowercase()
-        }
-    };
-    match (error.is_connect(), tls) {
-        (true, Some(_)) => ServerError::Handshake(why),
-        (true, None) => ServerError::NotSent(why),
-        (false, _) => ServerError::NoResponse(why),
+    if let Some(tls) = cause.downcast_ref::<rustls::Error>() {
+        return tls_failure_text(&TlsFailure::of(&std::io::Error::other(tls.clone())));
     }
+    let text = cause.to_string();
+    text.split(" (os error").next().unwrap_or(&text).to_lowercase()
 }
 
 /// Like `source`, but does not skip the error that an I/O error wraps.

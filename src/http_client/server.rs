@@ -2,53 +2,51 @@
 
 use std::time::Duration;
 
-use logbus_client::security::Tls;
+use logbus_client::security::{Tls, TokenProvider};
 use logbus_client::{ClientError, Properties};
 use logbus_model::base64_encode;
-use reqwest::header::HeaderValue;
-use reqwest::{Client, ClientBuilder, Url, redirect};
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+use logbus_route::Route;
+use reqwest::Url;
+use reqwest::header::{HeaderMap, HeaderValue};
 
 /// A server.
 pub struct Server {
     /// The base URL, without a trailing slash.
     pub(crate) url: String,
-    pub(crate) http: Client,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) route: Route,
     /// The `Authorization` header.
     pub authorization: Option<HeaderValue>,
+    /// The source of bearer tokens, which take the place of `authorization` in the requests of [`crate::Servers`].
+    pub tokens: Option<TokenProvider>,
+    /// Further headers that select the identity.
+    pub identity_headers: HeaderMap,
     /// Whether credentials are configured, but not for this server.
     pub credentials_withheld: bool,
 }
 
 impl Server {
-    /// Creates a server without credentials. `tls` has Kafka's `ssl.*` configs.
-    pub fn new(url: &Url, tls: &Properties) -> Result<Server, ClientError> {
-        // Servers are reached directly, as brokers are.
-        let http = build(client_builder(url, tls)?.no_proxy())?;
-        let url = url.as_str().trim_end_matches('/').to_owned();
-        Ok(Server { url, http, authorization: None, credentials_withheld: false })
+    /// Creates a server without credentials. `tls` has Kafka's `ssl.*` configs, and `cluster` has the route, which is the
+    /// same as to the brokers.
+    pub fn new(url: &Url, tls: &Properties, cluster: &Properties) -> Result<Server, ClientError> {
+        let tls = (url.scheme() == "https").then(|| Tls::from_properties(tls)).transpose()?;
+        let (url, route) = (url.as_str().trim_end_matches('/').to_owned(), logbus_client::route(cluster)?);
+        Ok(Server {
+            url,
+            tls,
+            route,
+            authorization: None,
+            tokens: None,
+            identity_headers: HeaderMap::new(),
+            credentials_withheld: false,
+        })
     }
-}
 
-pub(crate) fn client_builder(url: &Url, tls: &Properties) -> Result<ClientBuilder, ClientError> {
-    let tls = if url.scheme() == "https" {
-        Tls::from_properties(tls)?.rustls_config()
-    } else {
-        trust_nothing().map_err(|error| ClientError::Security(format!("cannot set up TLS: {error}")))?
-    };
-    Ok(Client::builder()
-        .tls_backend_preconfigured(tls)
-        .user_agent(concat!("logbus/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(CONNECT_TIMEOUT)
-        // Servers forward requests to their leader themselves. A redirect could carry secrets elsewhere.
-        .redirect(redirect::Policy::none())
-        // The client may outlive the runtime that opened a connection, and a change must not fail on a stale one.
-        .pool_max_idle_per_host(0))
-}
-
-pub(crate) fn build(builder: ClientBuilder) -> Result<Client, ClientError> {
-    builder.build().map_err(|error| ClientError::Config(format!("cannot create an HTTP client: {error}")))
+    /// Returns the `Authorization` header with the current token, if the server takes tokens.
+    pub(crate) async fn bearer(&self, timeout: Duration) -> Result<Option<HeaderValue>, String> {
+        let Some(tokens) = &self.tokens else { return Ok(None) };
+        authorization("Bearer", &tokens.token_within(timeout).await?).map(Some).map_err(|error| error.to_string())
+    }
 }
 
 /// Parses a base URL. The error does not quote it.
@@ -77,11 +75,4 @@ pub fn authorization(scheme: &str, credentials: &str) -> Result<HeaderValue, Cli
     let mut value = HeaderValue::from_str(&format!("{scheme} {credentials}")).map_err(invalid)?;
     value.set_sensitive(true);
     Ok(value)
-}
-
-/// `reqwest` needs a TLS configuration even if it never uses it.
-fn trust_nothing() -> Result<rustls::ClientConfig, rustls::Error> {
-    let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let builder = builder.with_safe_default_protocol_versions()?;
-    Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth())
 }

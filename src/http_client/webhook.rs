@@ -3,13 +3,15 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use logbus_client::security::Tls;
 use logbus_client::{ClientError, Properties};
 use logbus_model::format;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{Client, ClientBuilder, StatusCode, Url, redirect};
 
-use crate::server::{build, client_builder};
-use crate::{ServerError, classify};
+use crate::{ServerError, TLS_FAILURE, USER_AGENT, cause_text};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A URL that accepts JSON. Its errors quote neither the URL nor a header.
 pub struct Webhook {
@@ -63,4 +65,40 @@ impl Webhook {
         let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
         Ok(Reply { status: response.status(), retry_after: seconds.map(Duration::from_secs) })
     }
+}
+
+fn client_builder(url: &Url, tls: &Properties) -> Result<ClientBuilder, ClientError> {
+    let tls = if url.scheme() == "https" {
+        Tls::from_properties(tls)?.rustls_config()
+    } else {
+        trust_nothing().map_err(|error| ClientError::Security(format!("cannot set up TLS: {error}")))?
+    };
+    Ok(Client::builder()
+        .tls_backend_preconfigured(tls)
+        .user_agent(USER_AGENT)
+        .connect_timeout(CONNECT_TIMEOUT)
+        // A redirect could carry secrets elsewhere.
+        .redirect(redirect::Policy::none())
+        // A delivery must not fail on a stale connection.
+        .pool_max_idle_per_host(0))
+}
+
+fn build(builder: ClientBuilder) -> Result<Client, ClientError> {
+    builder.build().map_err(|error| ClientError::Config(format!("cannot create an HTTP client: {error}")))
+}
+
+fn classify(error: &reqwest::Error) -> ServerError {
+    let why = if error.is_timeout() { "connection timed out".to_owned() } else { cause_text(error) };
+    match error.is_connect() {
+        true if why.starts_with(TLS_FAILURE) => ServerError::Handshake(why),
+        true => ServerError::NotSent(why),
+        false => ServerError::NoResponse(why),
+    }
+}
+
+/// `reqwest` needs a TLS configuration even if it never uses it.
+fn trust_nothing() -> Result<rustls::ClientConfig, rustls::Error> {
+    let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let builder = builder.with_safe_default_protocol_versions()?;
+    Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth())
 }

@@ -6,8 +6,6 @@ use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
-use rustix::fs::Advice;
-
 use super::error::LogError;
 use super::files::FileKind;
 use super::handle::Log;
@@ -48,7 +46,7 @@ impl CachedRange {
         let Some(file) = self.file() else { return };
         let len = NonZeroU64::new(self.position - from + self.len);
         // This is only advice. A file system that ignores it keeps its pages.
-        let _ = rustix::fs::fadvise(&*file, from, len, Advice::DontNeed);
+        let _ = logbus_platform::file::evict(&file, from, len);
     }
 
     fn file(&self) -> Option<Arc<File>> {

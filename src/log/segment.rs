@@ -161,7 +161,7 @@ impl Segment {
         // Preallocation must neither fill the disk nor fail the directory of a file system that lacks it.
         let free = || rustix::fs::fstatvfs(&*file).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         if let Some(bytes) = preallocate.filter(|bytes| *bytes <= free() / 2)
-            && rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes).is_err()
+            && logbus_platform::file::preallocate(&file, 0, bytes).is_err()
         {
             // A failed call keeps the blocks that it got.
             file.set_len(self.size).at("truncate", &self.path(FileKind::Log))?;
@@ -211,7 +211,7 @@ impl Segment {
             let file = self.file()?;
             self.preallocated_until = self.size + bytes;
             // Neither a lack of file system support nor a full disk is an error here.
-            let _ = rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, self.size, bytes);
+            let _ = logbus_platform::file::preallocate(&file, self.size, bytes);
         }
         Ok(())
     }

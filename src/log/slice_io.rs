@@ -3,9 +3,10 @@
 use std::io;
 use std::os::unix::fs::FileExt as _;
 
-use rustix::io::{Errno, ReadWriteFlags};
+use rustix::io::Errno;
 
 use super::read::FileSlice;
+use logbus_platform::file::read_cached;
 
 /// Distance between page cache probes within a range. Read-ahead arrives in larger chunks, and a worker that sends a
 /// chunk that is still being read blocks all of its connections.
@@ -30,8 +31,7 @@ impl FileSlice {
     /// file system has no non-blocking reads.
     pub fn read_if_resident(&self) -> io::Result<Option<Vec<u8>>> {
         let mut out = vec![0; self.len];
-        let buffers = &mut [io::IoSliceMut::new(&mut out)];
-        match rustix::io::preadv2(&*self.file, buffers, self.position, ReadWriteFlags::NOWAIT) {
+        match read_cached(&self.file, &mut out, self.position) {
             Ok(n) if n == self.len => Ok(Some(out)),
             Ok(_) | Err(Errno::AGAIN) => Ok(None),
             Err(_) => self.read_exact_at(&mut out, 0).map(|()| Some(out)),
@@ -43,11 +43,7 @@ impl FileSlice {
     /// It probes the middle as well as both ends, because a lookup may just have read the ends. If the file system has
     /// no non-blocking reads, the range counts as resident.
     pub fn is_resident(&self) -> bool {
-        let probe = |position: u64| {
-            let mut byte = [0u8; 1];
-            let buffers = &mut [io::IoSliceMut::new(&mut byte)];
-            !matches!(rustix::io::preadv2(&*self.file, buffers, position, ReadWriteFlags::NOWAIT), Err(Errno::AGAIN))
-        };
+        let probe = |position: u64| !matches!(read_cached(&self.file, &mut [0], position), Err(Errno::AGAIN));
         if self.hot || self.len == 0 {
             return true;
         }

@@ -1,13 +1,13 @@
 //! Non-blocking reads. A reader that waited for the disk while holding a log's lock would also block its producers.
 
 use std::fs::File;
-use std::io::IoSliceMut;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::io::{Errno, ReadWriteFlags, preadv2};
+use rustix::io::Errno;
 
 use super::error::{IoContext, LogError};
+use logbus_platform::file::read_cached;
 
 /// Number of bytes that [`warm`] reads, enough for a scan from one index entry to the next.
 const WARM_BYTES: usize = 16 << 10;
@@ -32,7 +32,7 @@ impl Source {
         path: impl Fn() -> PathBuf,
     ) -> Result<(), LogError> {
         if self == Source::PageCache {
-            match preadv2(file, &mut [IoSliceMut::new(out)], position, ReadWriteFlags::NOWAIT) {
+            match read_cached(file, out, position) {
                 Ok(n) if n == out.len() => return Ok(()),
                 Ok(1..) | Err(Errno::AGAIN) => return Err(LogError::NotCached { path: path(), position }),
                 // The read below reports the error.

@@ -1,8 +1,6 @@
 //! Writes appended ranges to disk ahead of the next sync. The policy that paces these writes is elsewhere.
 
 use std::fs::File;
-use std::io;
-use std::os::fd::AsRawFd as _;
 use std::path::PathBuf;
 
 use super::error::{IoContext as _, LogError};
@@ -30,27 +28,17 @@ impl DirtyRange {
         let (mut position, end) = (self.position, self.position + self.len);
         while position < end {
             let len = (end - position).min(max_bytes.max(1));
-            match write_and_wait(&file, position, len) {
+            match logbus_platform::file::write_back(&file, position, len) {
                 Err(error) if matches!(error.raw_os_error(), Some(libc::EIO | libc::ENOSPC)) => {
                     return Err(error).at("write back", &self.path);
                 }
-                // The file system or a sandbox does not support the call.
+                // The operating system, the file system or a sandbox does not support the call.
                 Err(_) => return Ok(()),
                 Ok(()) => position += len,
             }
         }
         Ok(())
     }
-}
-
-/// Calls `sync_file_range`, which neither rustix nor nix wraps.
-#[allow(unsafe_code)]
-fn write_and_wait(file: &File, position: u64, len: u64) -> io::Result<()> {
-    let (position, len) = (position.try_into().map_err(io::Error::other)?, len.try_into().map_err(io::Error::other)?);
-    let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-    // SAFETY: the call takes no pointers, and `file` keeps the descriptor open.
-    let result = unsafe { libc::sync_file_range(file.as_raw_fd(), position, len, flags) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 impl Log {

@@ -1,16 +1,18 @@
 //! Finds the current user's brokers on this machine, reads their startup options and sends them signals.
 //!
-//! Brokers are discovered through `/proc`, so they need no pid file.
+//! Brokers are discovered in the process table, so they need no pid file.
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use logbus_model::{Properties, SortRows as _};
+use logbus_platform::{Program, process, procfs};
 
 /// The mount point of procfs.
-pub const PROC: &str = "/proc";
+pub const PROC: &str = procfs::ROOT;
 /// The file name of the executable.
 const PROGRAM: &str = "logbus";
 /// The subcommand that runs a broker.
@@ -44,34 +46,31 @@ pub struct UnreadableConfig(pub PathBuf);
 /// # Errors
 /// If `proc` cannot be read, for example on a system without procfs.
 pub fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
-    let user = rustix::process::geteuid().as_raw();
-    let mut found = Vec::new();
-    for entry in fs::read_dir(proc)? {
-        let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
-        // A process that exits in the meantime is skipped.
-        if let Some(broker) = inspect_process(&proc.join(pid.to_string()), pid, user) {
-            found.push(broker);
-        }
-    }
-    found.sort_rows_by_key(|broker| broker.pid);
-    Ok(found)
+    procfs::programs(proc, PROGRAM).map(brokers)
 }
 
-fn inspect_process(process: &Path, pid: i32, user: u32) -> Option<LocalBroker> {
-    let program = fs::read_link(process.join("exe")).ok()?;
-    // The kernel adds a suffix if the executable has been replaced.
-    let name = program.file_name()?.to_str()?;
-    if name.strip_suffix(" (deleted)").unwrap_or(name) != PROGRAM || fs::metadata(process).ok()?.uid() != user {
-        return None;
-    }
-    let line = fs::read(process.join("cmdline")).ok()?;
-    let words: Vec<String> = line.split(|&b| b == 0).map(|word| String::from_utf8_lossy(word).into_owned()).collect();
-    let options = words.get(1).filter(|word| *word == COMMAND).map(|_| &words[2..])?;
-    Some(LocalBroker { pid, role: role(options, &process.join("cwd")) })
+/// Like [`find`], on any operating system.
+#[doc(hidden)]
+pub fn find_running() -> io::Result<Vec<LocalBroker>> {
+    process::programs(PROGRAM).map(brokers)
+}
+
+fn brokers(programs: Vec<Program>) -> Vec<LocalBroker> {
+    let broker = |program: &Program| {
+        Some(LocalBroker { pid: program.pid, role: role(broker_options(program)?, program.directory.as_deref()) })
+    };
+    let mut found: Vec<LocalBroker> = programs.iter().filter_map(broker).collect();
+    found.sort_rows_by_key(|broker| broker.pid);
+    found
+}
+
+/// Returns the options after the subcommand, or `None` if the program runs another one.
+fn broker_options(program: &Program) -> Option<&[String]> {
+    program.args.get(1).filter(|word| *word == COMMAND).map(|_| &program.args[2..])
 }
 
 /// Reads the node ID and roles from a broker's options, which override its config file.
-fn role(options: &[String], directory: &Path) -> Result<Role, UnreadableConfig> {
+fn role(options: &[String], directory: Option<&Path>) -> Result<Role, UnreadableConfig> {
     let mut settings = Properties::new();
     let mut overrides = Vec::new();
     let mut node_id = None;
@@ -84,9 +83,9 @@ fn role(options: &[String], directory: &Path) -> Result<Role, UnreadableConfig> 
         let Some(value) = inline.or_else(|| words.next().map(String::as_str)) else { continue };
         match name {
             "--config" => {
-                let path = directory.join(value);
-                let bytes = fs::read(&path).map_err(|_| UnreadableConfig(PathBuf::from(value)))?;
-                settings = Properties::read_of_node(&bytes).map_err(|_| UnreadableConfig(PathBuf::from(value)))?;
+                let unreadable = || UnreadableConfig(PathBuf::from(value));
+                let bytes = fs::read(directory.ok_or_else(unreadable)?.join(value)).map_err(|_| unreadable())?;
+                settings = Properties::read_of_node(&bytes).map_err(|_| unreadable())?;
             }
             "--node-id" => node_id = Some(value.to_owned()),
             _ => overrides.extend(value.split_once('=')),
@@ -108,35 +107,45 @@ fn role(options: &[String], directory: &Path) -> Result<Role, UnreadableConfig> 
 }
 
 /// Parses a signal name or number, such as `TERM`, `SIGTERM` or `15`.
-pub fn signal(name: &str) -> Option<rustix::process::Signal> {
-    use rustix::process::Signal;
+pub fn signal(name: &str) -> Option<Signal> {
     let upper = name.to_ascii_uppercase();
-    Some(match upper.strip_prefix("SIG").unwrap_or(&upper) {
-        "HUP" | "1" => Signal::HUP,
-        "INT" | "2" => Signal::INT,
-        "QUIT" | "3" => Signal::QUIT,
-        "ABRT" | "6" => Signal::ABORT,
-        "KILL" | "9" => Signal::KILL,
-        "USR1" | "10" => Signal::USR1,
-        "USR2" | "12" => Signal::USR2,
-        "TERM" | "15" => Signal::TERM,
-        "CONT" | "18" => Signal::CONT,
-        "STOP" | "19" => Signal::STOP,
-        "TSTP" | "20" => Signal::TSTP,
-        _ => return None,
-    })
+    let name = upper.strip_prefix("SIG").unwrap_or(&upper);
+    let known = [
+        ("HUP", Signal::HUP),
+        ("INT", Signal::INT),
+        ("QUIT", Signal::QUIT),
+        ("ABRT", Signal::ABORT),
+        ("KILL", Signal::KILL),
+        ("USR1", Signal::USR1),
+        ("USR2", Signal::USR2),
+        ("TERM", Signal::TERM),
+        ("CONT", Signal::CONT),
+        ("STOP", Signal::STOP),
+        ("TSTP", Signal::TSTP),
+    ];
+    // The numbers differ between operating systems.
+    let found = known.into_iter().find(|(word, signal)| *word == name || signal.as_raw().to_string() == name);
+    found.map(|(_, signal)| signal)
 }
 
 /// Sends a signal to a broker, unless its process ID now belongs to another program.
 ///
 /// # Errors
 /// If the process has exited or belongs to another user.
-pub fn send(proc: &Path, broker: &LocalBroker, signal: rustix::process::Signal) -> io::Result<()> {
-    let user = rustix::process::geteuid().as_raw();
-    let gone = || io::Error::from(rustix::io::Errno::SRCH);
-    inspect_process(&proc.join(broker.pid.to_string()), broker.pid, user).ok_or_else(gone)?;
-    let pid = rustix::process::Pid::from_raw(broker.pid).ok_or_else(gone)?;
-    Ok(rustix::process::kill_process(pid, signal)?)
+pub fn send(proc: &Path, broker: &LocalBroker, signal: Signal) -> io::Result<()> {
+    send_if_broker(procfs::program(proc, PROGRAM, broker.pid), signal)
+}
+
+/// Like [`send`], on any operating system.
+#[doc(hidden)]
+pub fn send_to_running(broker: &LocalBroker, signal: Signal) -> io::Result<()> {
+    send_if_broker(process::program(PROGRAM, broker.pid), signal)
+}
+
+fn send_if_broker(program: Option<Program>, signal: Signal) -> io::Result<()> {
+    let broker = program.filter(|program| broker_options(program).is_some());
+    let pid = broker.and_then(|broker| Pid::from_raw(broker.pid)).ok_or(rustix::io::Errno::SRCH)?;
+    Ok(kill_process(pid, signal)?)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 //! DIR/node-1/pid                  the process ID
 //! ```
 //!
-//! There is no other state. `server.properties` defines a node, and `pid` and `/proc` show whether it is running.
+//! There is no other state. `server.properties` defines a node, and `pid` identifies its running process.
 
 mod error;
 mod layout;

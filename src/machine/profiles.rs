@@ -182,11 +182,14 @@ fn write(path: &Path, text: &str) -> Result<()> {
     replace_file(path, text.as_bytes(), FileClass::Private).map_err(failed)
 }
 
+/// The parts of a config's name that mark its value as a secret.
+const SECRET_PARTS: [&str; 8] =
+    ["password", "passphrase", "secret", "jaas", "token", "keystore.key", "key.pem", "user.info"];
+
 /// Returns whether a config's value is a secret that must not be displayed.
 pub fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    ["password", "secret", "jaas", "token", "keystore.key", "user.info"].iter().any(|part| key.contains(part))
-        && !key.ends_with("endpoint.url")
+    SECRET_PARTS.iter().any(|part| key.contains(part)) && !key.ends_with("endpoint.url")
 }
 
 #[cfg(test)]
@@ -220,7 +223,8 @@ mod tests {
 
     #[test]
     fn secrets_are_detected_by_key() {
-        for key in ["sasl.jaas.config", "ssl.key.password", "ssl.keystore.key"] {
+        for key in ["sasl.jaas.config", "ssl.key.password", "ssl.keystore.key", "ssl.key.pem", "private.key.passphrase"]
+        {
             assert!(is_secret(key), "{key}");
         }
         assert!(!is_secret("bootstrap.servers") && !is_secret("ssl.keystore.location"));

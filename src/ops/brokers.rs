@@ -159,9 +159,8 @@ pub async fn api_versions(cluster: &Cluster, side: Side, only: Option<i32>) -> R
     nodes.sort_rows_by_key(|node| node.id);
     for node in nodes.into_iter().filter(|node| is_wanted(node.id)) {
         // Metadata does not list controllers, so each one gets its own client.
-        let mut config = cluster.config().clone();
-        config.bootstrap = vec![node.address()];
-        let versions = Cluster::new(config).connection(Target::Any).await.map(|c| c.versions().clone());
+        let controller = Cluster::of_node(cluster.config().clone(), node.address());
+        let versions = controller.connection(Target::Any).await.map(|c| c.versions().clone());
         all.push(BrokerApis { id: node.id, address: node.address(), rack: node.rack, versions });
     }
     Ok(all)

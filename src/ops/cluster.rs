@@ -144,9 +144,7 @@ pub async fn administrator(cluster: &Cluster, side: Side) -> Result<Cluster> {
     }
     let nodes = nodes(cluster, side, false).await?;
     let Some(active) = nodes.nodes.iter().find(|node| node.id == nodes.controller) else { return Ok(cluster.clone()) };
-    let mut config = cluster.config().clone();
-    config.bootstrap = vec![active.address()];
-    Ok(Cluster::new(config))
+    Ok(Cluster::of_node(cluster.config().clone(), active.address()))
 }
 
 /// Unregisters a node that is permanently gone. `node` is its role, and `side` is the endpoint type that receives the

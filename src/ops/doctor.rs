@@ -6,6 +6,7 @@
 //! connection settings.
 
 mod advertised;
+mod authentication;
 mod controller_listener;
 mod membership;
 pub mod node;

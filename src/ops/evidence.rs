@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::Result;
 use logbus_client::{Broker, ClientError, Cluster, ErrorKind, Metadata, Target, Topics};
+use logbus_client::{is_unreachable_from_here, unreachable_from_here};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
@@ -35,6 +36,8 @@ pub(crate) const NO_ZOOKEEPER: &str = "ZooKeeper does not respond to the brokers
 const LIVENESS_RECHECKS: usize = 3;
 /// Maximum number of other brokers through which to look for the controller.
 const MAX_CONTROLLER_LOOKUPS: usize = 32;
+/// Time in which a running node fetches from the controller at least once. A fetch waits for up to 500 ms.
+const FETCH_INTERVAL: Duration = Duration::from_millis(600);
 /// Delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -79,6 +82,13 @@ impl fmt::Display for Missing {
 }
 
 impl Missing {
+    const fn broker(&self) -> Option<i32> {
+        match self {
+            Missing::Broker { id, .. } => Some(*id),
+            Missing::Controller { .. } => None,
+        }
+    }
+
     /// Returns whether it is ZooKeeper that the controller is missing.
     #[doc(hidden)]
     pub fn is_zookeeper(&self) -> bool {
@@ -90,8 +100,15 @@ impl Missing {
         match self {
             Missing::Controller { .. } if self.is_zookeeper() => "logbus brokers list".to_owned(),
             Missing::Controller { .. } => "logbus quorum describe".to_owned(),
+            _ if self.is_unreachable_from_here() => "logbus doctor".to_owned(),
             Missing::Broker { id, .. } => format!("logbus brokers describe {id}"),
         }
+    }
+
+    /// Returns whether it is a broker that only this machine cannot reach. It is not down, and must not be treated so.
+    #[doc(hidden)]
+    pub fn is_unreachable_from_here(&self) -> bool {
+        matches!(self, Missing::Broker { why, .. } if is_unreachable_from_here(why))
     }
 }
 
@@ -107,11 +124,17 @@ impl Evidence {
     #[doc(hidden)]
     pub async fn gather_with_responders(cluster: &Cluster) -> Result<(Evidence, Vec<i32>)> {
         let metadata = cluster.metadata(Topics::None).await?;
-        let (silent, controller) = tokio::join!(silent(cluster, &metadata), controller(cluster, &metadata));
+        let ((silent, unconnected), controller) =
+            tokio::join!(silent(cluster, &metadata), controller(cluster, &metadata));
         let is_silent =
             |broker: &i32| silent.iter().any(|node| matches!(node, Missing::Broker { id, .. } if id == broker));
         let responders = metadata.brokers.keys().copied().filter(|id| !is_silent(id)).collect();
-        let silent = if silent.is_empty() || controller.is_err() { silent } else { still_live(cluster, silent).await };
+        let silent = if silent.is_empty() || controller.is_err() {
+            silent
+        } else {
+            let (silent, running) = tokio::join!(still_live(cluster, silent), still_fetching(cluster, &unconnected));
+            silent.into_iter().map(|missing| mark_if_running(missing, &running)).collect()
+        };
         let (controller, why) = match controller {
             Ok(id) => (id, None),
             Err(why) => {
@@ -161,10 +184,13 @@ impl Evidence {
 
     /// Returns the live brokers that did not respond.
     pub fn silent(&self) -> impl Iterator<Item = i32> {
-        self.missing.iter().filter_map(|missing| match missing {
-            Missing::Broker { id, .. } => Some(*id),
-            Missing::Controller { .. } => None,
-        })
+        self.missing.iter().filter_map(Missing::broker)
+    }
+
+    /// Returns the live brokers that did not respond, but are not down: only this machine cannot reach them.
+    #[doc(hidden)]
+    pub fn unreachable_from_here(&self) -> impl Iterator<Item = i32> {
+        self.missing.iter().filter(|missing| missing.is_unreachable_from_here()).filter_map(Missing::broker)
     }
 }
 
@@ -182,19 +208,55 @@ async fn still_live(cluster: &Cluster, mut silent: Vec<Missing>) -> Vec<Missing>
     silent
 }
 
-async fn silent(cluster: &Cluster, metadata: &Metadata) -> Vec<Missing> {
+/// Returns those of `brokers` that go on fetching metadata from the controller after they were found unreachable.
+async fn still_fetching(cluster: &Cluster, brokers: &[i32]) -> Vec<i32> {
+    let last_fetches = async || {
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, cluster.describe_quorum(Target::Any)).await.ok()?.ok()?;
+        let quorum = response.topics.into_iter().next()?.partitions.into_iter().next()?;
+        let replicas = quorum.current_voters.into_iter().chain(quorum.observers);
+        Some(replicas.map(|replica| (replica.replica_id, replica.last_fetch_timestamp)).collect::<Vec<_>>())
+    };
+    if brokers.is_empty() {
+        return Vec::new();
+    }
+    let Some(before) = last_fetches().await else { return Vec::new() };
+    sleep(FETCH_INTERVAL).await;
+    let Some(after) = last_fetches().await else { return Vec::new() };
+    // A node can be listed twice, with an old and a new directory.
+    let latest = |all: &[(i32, i64)], id| all.iter().filter(|(node, _)| *node == id).map(|(_, at)| *at).max();
+    brokers
+        .iter()
+        .copied()
+        .filter(|id| latest(&before, *id).is_some_and(|then| latest(&after, *id) > Some(then)))
+        .collect()
+}
+
+fn mark_if_running(missing: Missing, running: &[i32]) -> Missing {
+    match missing {
+        Missing::Broker { id, address, why } if running.contains(&id) => {
+            Missing::Broker { id, address, why: unreachable_from_here(&why) }
+        }
+        other => other,
+    }
+}
+
+/// Returns the brokers that do not respond, and the IDs of those that accept no connection for an unknown reason.
+async fn silent(cluster: &Cluster, metadata: &Metadata) -> (Vec<Missing>, Vec<i32>) {
     let mut requests = JoinSet::new();
     for broker in metadata.brokers.values().cloned() {
         let cluster = cluster.clone();
         requests.spawn(async move {
             let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
-            let why = cluster.request(Target::Broker(broker.id), &request).await.err()?;
-            Some(Missing::Broker { id: broker.id, address: broker.address(), why: why.reason() })
+            let error = cluster.request(Target::Broker(broker.id), &request).await.err()?;
+            Some((broker, error))
         });
     }
-    let mut silent: Vec<Missing> = requests.join_all().await.into_iter().flatten().collect();
-    silent.sort_rows_by_key(|missing| if let Missing::Broker { id, .. } = missing { *id } else { -1 });
-    silent
+    let mut failed: Vec<(Broker, ClientError)> = requests.join_all().await.into_iter().flatten().collect();
+    failed.sort_rows_by_key(|(broker, _)| broker.id);
+    let missing =
+        |(b, error): &(Broker, ClientError)| Missing::Broker { id: b.id, address: b.address(), why: error.reason() };
+    let unconnected = failed.iter().filter(|(_, e)| matches!(e, ClientError::Unreachable { .. }) && e.is_outage());
+    (failed.iter().map(missing).collect(), unconnected.map(|(broker, _)| broker.id).collect())
 }
 
 /// Returns the active controller, `None` if the cluster has one but does not name it, or the reason why there seems to

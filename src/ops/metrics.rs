@@ -126,7 +126,7 @@ fn parse_address(admin: &str) -> Option<Url> {
 
 async fn fetch(url: &Url, address: &str, settings: &Properties) -> Result<Response, MetricsError> {
     let insecure = |why: String| MetricsError::Security { address: address.to_owned(), why };
-    let mut server = Server::new(url, settings).map_err(|e| insecure(e.to_string()))?;
+    let mut server = Server::new(url, settings, settings).map_err(|e| insecure(e.to_string()))?;
     if settings.get("sasl.mechanism").is_some() {
         let sasl = Sasl::from_properties(settings).map_err(|e| insecure(e.to_string()))?;
         let header = sasl.authorization().await.map_err(|e| insecure(e.to_string()))?;

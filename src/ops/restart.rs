@@ -131,8 +131,11 @@ pub async fn check(cluster: &Cluster, id: i32) -> Result<(Verdict, Vec<Blocker>)
     let mut evidence = Evidence::gather(cluster).await?;
     let metadata = cluster.metadata(Topics::All).await?;
     evidence.check_zookeeper(cluster).await;
-    let others =
-        evidence.missing.iter().filter(|who| !matches!(who, Missing::Broker { id: silent, .. } if *silent == id));
+    // A hung broker may need the restart. One that works for everybody else does not, and could not be watched.
+    let is_hung = |who: &&Missing| {
+        matches!(who, Missing::Broker { id: silent, .. } if *silent == id) && !who.is_unreachable_from_here()
+    };
+    let others = evidence.missing.iter().filter(|who| !is_hung(who));
     let mut reasons: Vec<Reason> = others.map(|who| Reason::Unanswered { who: who.to_string() }).collect();
     if !evidence.has_controller() {
         let blockers = blockers::group(&reasons, &[], 0);

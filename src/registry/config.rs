@@ -1,5 +1,6 @@
 //! The registry's URLs and the credentials that each may receive, from the client configs of Confluent's serializers.
 
+use logbus_client::security::TokenProvider;
 use logbus_client::{ClientError, Guard, Properties};
 use logbus_http_client::{HeaderValue, Server, Url, authorization, basic_authorization, parse_url};
 
@@ -8,6 +9,8 @@ pub const URL_CONFIG: &str = "schema.registry.url";
 /// The environment variable with the registry's URLs.
 pub const URL_VARIABLE: &str = "LOGBUS_SCHEMA_REGISTRY";
 const PREFIX: &str = "schema.registry.";
+const BEARER_SOURCE: &str = "bearer.auth.credentials.source";
+const ISSUER_URL: &str = "bearer.auth.issuer.endpoint.url";
 
 /// Returns whether a client config identifies the user to the registry.
 pub fn is_credential(key: &str) -> bool {
@@ -30,8 +33,12 @@ pub fn servers(url_override: Option<&str>, properties: &Properties) -> Result<Ve
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .collect();
         let tls = allowed.iter().filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?.into(), value.into())));
-        let mut server = Server::new(&url, &tls.collect())?;
-        server.authorization = if in_url.is_some() { in_url } else { credentials(&allowed)? };
+        let tls: Properties = tls.collect();
+        let mut server = Server::new(&url, &tls, properties)?;
+        match in_url {
+            Some(_) => server.authorization = in_url,
+            None => set_credentials(&mut server, &allowed, &tls)?,
+        }
         server.credentials_withheld = !is_trusted && properties.iter().any(|(key, _)| is_credential(key));
         Ok(server)
     };
@@ -55,21 +62,51 @@ fn parse_urls(list: &str) -> Result<Vec<(Url, Option<HeaderValue>)>, ClientError
     list.split(',').map(str::trim).filter(|text| !text.is_empty()).map(parse).collect()
 }
 
-fn credentials(properties: &Properties) -> Result<Option<HeaderValue>, ClientError> {
+fn set_credentials(server: &mut Server, properties: &Properties, tls: &Properties) -> Result<(), ClientError> {
     let get = |key: &str| properties.get(&format!("{PREFIX}{key}")).or(properties.get(key)).filter(|v| !v.is_empty());
+    let invalid = |text: &str| ClientError::Config(text.to_owned());
     for (key, supported) in [
         ("basic.auth.credentials.source", &["USER_INFO", "URL"][..]),
-        ("bearer.auth.credentials.source", &["STATIC_TOKEN"]),
+        (BEARER_SOURCE, &["STATIC_TOKEN", "OAUTHBEARER", "SASL_OAUTHBEARER_INHERIT"]),
     ] {
-        if let Some(source) = get(key).filter(|source| !supported.contains(&source.trim())) {
-            return Err(ClientError::Config(format!("{key}={source} is not supported: use {}", supported[0])));
+        if let Some(source) = get(key).filter(|source| !supported.contains(source)) {
+            return Err(invalid(&format!("{key}={source} is not supported: use {}", supported.join(" or "))));
         }
     }
-    match (get("basic.auth.user.info"), get("bearer.auth.token")) {
-        (Some(user_info), _) if user_info.contains(':') => basic_authorization(user_info.as_bytes()).map(Some),
-        (Some(_), _) => Err(ClientError::Config("basic.auth.user.info must have the form USER:PASSWORD".to_owned())),
-        (None, token) => token.map(|token| authorization("Bearer", token.trim())).transpose(),
+    let required = |key: &str| get(key).ok_or_else(|| invalid(&format!("{BEARER_SOURCE}=OAUTHBEARER needs {key}")));
+    match (get(BEARER_SOURCE), get("basic.auth.user.info")) {
+        (Some("OAUTHBEARER" | "SASL_OAUTHBEARER_INHERIT"), Some(_)) => {
+            return Err(invalid(&format!("set either basic.auth.user.info or {BEARER_SOURCE}, not both")));
+        }
+        (Some("OAUTHBEARER"), None) => {
+            let url = (ISSUER_URL, required(ISSUER_URL)?);
+            let client = (required("bearer.auth.client.id")?, required("bearer.auth.client.secret")?);
+            server.tokens = Some(TokenProvider::with_client_secret(url, client, get("bearer.auth.scope"), tls)?);
+        }
+        (Some("SASL_OAUTHBEARER_INHERIT"), None) => server.tokens = Some(TokenProvider::inherited(properties)?),
+        (_, Some(user_info)) if user_info.contains(':') => {
+            server.authorization = Some(basic_authorization(user_info.as_bytes())?);
+        }
+        (_, Some(_)) => return Err(invalid("basic.auth.user.info must have the form USER:PASSWORD")),
+        (None, None) if get(ISSUER_URL).is_some() && get("bearer.auth.token").is_none() => {
+            return Err(invalid(&format!("{ISSUER_URL} needs {BEARER_SOURCE}=OAUTHBEARER")));
+        }
+        (_, None) => {
+            server.authorization = get("bearer.auth.token").map(|token| authorization("Bearer", token)).transpose()?;
+        }
     }
+    let inherited_pool = server.tokens.as_ref().and_then(|tokens| tokens.extension("identityPoolId"));
+    for (header, key, inherited) in [
+        ("target-sr-cluster", "bearer.auth.logical.cluster", None),
+        ("confluent-identity-pool-id", "bearer.auth.identity.pool.id", inherited_pool),
+    ] {
+        if let Some(value) = get(key).or(inherited) {
+            let value =
+                HeaderValue::from_str(value).map_err(|_| invalid(&format!("{key} has an invalid character")))?;
+            server.identity_headers.insert(header, value);
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -87,8 +87,13 @@ impl RegistryError {
     /// Returns a hint on what the operator can do.
     pub fn hint(&self) -> Option<String> {
         let hint = match self {
-            RegistryError::Client(ClientError::Security(_)) => "check the schema.registry.ssl.* configs",
+            RegistryError::Client(ClientError::Security(_)) => {
+                "check the schema.registry.ssl.* and bearer.auth.* configs"
+            }
             RegistryError::Client(error) => return error.hint(),
+            RegistryError::Unreachable(tried) if logbus_http_client::has_token_failure(tried) => {
+                "check the bearer.auth.* configs and the source of the tokens"
+            }
             RegistryError::Unreachable(tried) if logbus_http_client::has_tls_failure(tried) => {
                 "check the URL's scheme and schema.registry.ssl.truststore.location"
             }
@@ -99,7 +104,9 @@ impl RegistryError {
             RegistryError::Denied { credentials_withheld: true, .. } => {
                 "the configured credentials are sent only to the servers in schema.registry.url; add this URL there"
             }
-            RegistryError::Denied { .. } => "check basic.auth.user.info in the profile or the --command-config file",
+            RegistryError::Denied { .. } => {
+                "check basic.auth.user.info or bearer.auth.* in the profile or the --command-config file"
+            }
             RegistryError::Unreadable(..) => "check the path and its permissions with `ls -l`",
             RegistryError::Malformed { .. } => "check that the URL is that of a Schema Registry",
             RegistryError::Refused { code: 40401 | 40403, .. } => "`logbus schemas list` shows the subjects",

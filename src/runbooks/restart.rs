@@ -127,7 +127,7 @@ async fn prepare(
     let mut unavoidable = Vec::new();
     for step in progress.steps.iter_mut().filter(|step| step.state == State::Pending) {
         plan::check_host(step, &options.hook)?;
-        survey.check_observable(step.id).await?;
+        survey.check_observable(cluster, step.id).await?;
         let blockers = survey.blockers(cluster, step.id, options.allow_downtime).await?;
         let permanent = blockers.iter().filter(|blocker| blocker.is_permanent);
         unavoidable.extend(permanent.map(|blocker| format!("broker {}: {}", step.id, blocker.text)));

@@ -150,6 +150,7 @@ fn down_broker(brokers: &[BrokerSample], cause: Cause) -> DownBroker {
     let broker = brokers.iter().find(|b| b.id == cause.broker);
     let out = broker.and_then(|b| b.out.as_ref());
     let state = match out {
+        _ if cause.is_unreachable_from_here() => Outage::UnreachableFromHere,
         _ if broker.is_some_and(|b| b.standing == BrokerStatus::Silent) => Outage::Unreachable,
         Some(since) if since.why == NOT_LISTED => Outage::NotRegistered,
         _ => Outage::Fenced,
@@ -190,7 +191,8 @@ fn broker_causes(cluster: &ClusterSnapshot) -> Vec<Cause> {
         return Vec::new();
     }
     let with_status = |standing| snapshot.brokers.iter().filter(move |b| b.standing == standing);
-    let missing = |b: &BrokerSample| Missing::Broker { id: b.id, address: b.endpoint.clone(), why: String::new() };
+    let why = |b: &BrokerSample| b.out.as_ref().map(|out| out.why.clone()).unwrap_or_default();
+    let missing = |b: &BrokerSample| Missing::Broker { id: b.id, address: b.endpoint.clone(), why: why(b) };
     let evidence =
         Evidence { controller: snapshot.controller, missing: with_status(BrokerStatus::Silent).map(missing).collect() };
     let fenced: BTreeSet<i32> = with_status(BrokerStatus::Fenced).map(|b| b.id).collect();

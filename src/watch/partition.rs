@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 
 use super::parts::Part;
-use super::samples::{BrokerStatus, PartitionSample, Snapshot};
+use super::samples::{BrokerSample, BrokerStatus, PartitionSample, Snapshot};
 use super::snapshot::ClusterSnapshot;
+use logbus_client::is_unreachable_from_here;
 use logbus_ops::in_sync;
 
 /// The state of a partition, from best to worst.
@@ -57,8 +58,9 @@ impl Trust {
     pub fn of(snapshot: &ClusterSnapshot) -> Trust {
         let is_fresh = |part| snapshot.seen.failing(part).is_none() && snapshot.is_fresh(part);
         let Snapshot { brokers, leaderless, .. } = &snapshot.snapshot;
+        let is_up = |b: &BrokerSample| b.out.as_ref().is_some_and(|out| is_unreachable_from_here(&out.why));
         Trust {
-            away: brokers.iter().filter(|b| b.standing != BrokerStatus::Serves).map(|b| b.id).collect(),
+            away: brokers.iter().filter(|b| b.standing != BrokerStatus::Serves && !is_up(b)).map(|b| b.id).collect(),
             is_vouched: leaderless.is_none() && is_fresh(Part::Brokers) && is_fresh(Part::Partitions),
         }
     }

@@ -19,6 +19,7 @@ mod malformed_requests;
 mod metadata_apis;
 mod offsets;
 mod partitions;
+mod platform;
 mod quotas;
 mod rebalances;
 mod share_delivery;

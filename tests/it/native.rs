@@ -30,6 +30,7 @@ mod profiles;
 mod rebalance;
 mod reports;
 mod rest;
+mod routes;
 mod schemas;
 mod security;
 mod sql;

@@ -4,6 +4,7 @@ mod acls;
 mod admin;
 mod anonymous;
 mod audit;
+mod client_files;
 mod clients;
 mod doctor;
 mod guide;

@@ -205,7 +205,14 @@ impl ListenerAuthenticator {
     fn problem(&self, what: &str) -> Problem {
         if self.methods().is_empty() {
             // HTTP has no challenge scheme for client certificates.
-            let text = format!("{what}: the admin daemon requires a client certificate");
+            let text = match self.rules() {
+                None => format!("{what}: the admin daemon requires a client certificate"),
+                Some(_) => format!(
+                    "{what}: listener {} enables only GSSAPI, which the admin daemon does not support; use a client \
+                     certificate, or enable another SASL mechanism",
+                    self.listener
+                ),
+            };
             return Problem::new(StatusCode::FORBIDDEN, 403, text);
         }
         unauthorized(format!("{what}: the admin daemon accepts the credentials of listener {}", self.listener))

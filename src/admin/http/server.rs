@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
+use std::os::fd::AsFd as _;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -30,10 +31,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::connections::{Connections, Slot};
 use super::listen::{ConnectionInfo, TlsProvider, accept_tls};
 use super::middleware::REQUEST_ID;
+use super::send_timeout::SendTimeout;
 use crate::Problem;
 
-/// How long a client may leave a response unread before the kernel closes the connection (`TCP_USER_TIMEOUT`).
-const SEND_TIMEOUT_MS: u32 = 60_000;
+/// How long a client may leave a response unread before its connection is closed.
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Limits on client connections.
 #[derive(Clone, Copy, Debug)]
@@ -111,17 +113,20 @@ pub(crate) async fn run(
 
 impl Shared {
     async fn serve(self, stream: TcpStream, info: ConnectionInfo, slot: &Arc<Slot>) {
-        // Without the option, only the cap closes a client that stops reading.
-        let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, SEND_TIMEOUT_MS);
+        let has_kernel_timeout = logbus_platform::socket::set_send_timeout(stream.as_fd(), SEND_TIMEOUT).is_ok();
+        let send_timeout = (!has_kernel_timeout).then_some(SEND_TIMEOUT);
         // Otherwise a small piece of a streamed response waits for the acknowledgement of the one before.
         let _ = stream.set_nodelay(true);
-        let Some(keys) = self.tls.clone() else { return self.serve_http(stream, info, slot).await };
+        let Some(keys) = self.tls.clone() else {
+            return self.serve_http(SendTimeout::new(stream, send_timeout), info, slot).await;
+        };
         let limit = self.limits.handshake_timeout;
         let timed_out = |_| Err(format!("the TLS handshake timed out after {} s", limit.as_secs()));
         match timeout(limit, accept_tls(stream, keys.config())).await.unwrap_or_else(timed_out) {
             Ok(Some(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let certificate = chain.and_then(|chain| Some(chain.first()?.as_ref().into()));
+                let stream = SendTimeout::new(stream, send_timeout);
                 self.serve_http(stream, ConnectionInfo { is_tls: true, certificate, ..info }, slot).await;
             }
             Ok(None) => {}

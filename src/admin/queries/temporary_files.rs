@@ -10,7 +10,7 @@ pub(super) fn usable_bytes(max_bytes: u64) -> u64 {
     let problem = if max_bytes == 0 {
         return 0;
     } else if !logbus_sql::can_limit_temporary_files() {
-        "their temporary files cannot be limited without /proc"
+        "their temporary files cannot be limited without Linux's /proc"
     } else if !has_directory() {
         "no directory for temporary files is writable; set TMPDIR"
     } else {

@@ -1,7 +1,7 @@
 //! SaslHandshake (17) and SaslAuthenticate (36): SASL authentication of a connection (`SaslServerAuthenticator`).
 //!
 //! Each connection to a SASL listener has an [`Authenticator`], which sees every frame before the API table does. Until
-//! the client has authenticated, it lets only ApiVersions through. `exchange` implements the mechanisms.
+//! the client has authenticated, it lets only ApiVersions through. `exchange` and `kerberos` implement the mechanisms.
 //!
 //! # Security overview
 //!
@@ -19,6 +19,7 @@
 
 mod bearer_message;
 mod exchange;
+mod kerberos;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,10 +30,11 @@ use smallvec::smallvec;
 use tokio::time::Instant;
 
 use self::exchange::{AuthFailure, Exchange, Identity, Step};
+use self::kerberos::KerberosExchange;
 use super::call::{Call, Dispatched, Reply, Service, close, now, unsupported_version};
 use super::response::{Chunk, Response};
 use crate::runtime::audit;
-use crate::runtime::authentication::{Outcome, Refused, Rules};
+use crate::runtime::authentication::{GSSAPI, KerberosRules, ListenerRules, Outcome, Refused};
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::{ListenerRole, Origin};
 use logbus_model::{ErrorCode, Principal, TimestampMs};
@@ -53,7 +55,7 @@ const MIN_REAUTH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The SASL state of one connection.
 pub struct Authenticator {
-    rules: Arc<Rules>,
+    rules: ListenerRules,
     stage: Stage,
     /// Whether SASL messages are wrapped in SaslAuthenticate requests. After a version 0 handshake they are sent raw.
     is_wrapped: bool,
@@ -70,12 +72,31 @@ enum Stage {
     Handshake,
     /// The messages of the chosen mechanism.
     Exchange(&'static str, Exchange),
+    /// The Kerberos ticket.
+    KerberosTicket(Arc<KerberosRules>),
+    /// The messages that follow the Kerberos ticket, with the maximum session lifetime in milliseconds.
+    Kerberos(KerberosExchange, Option<i64>),
     /// The client started to re-authenticate with a different mechanism, so its next message fails.
     MechanismChanged(&'static str),
     /// Any request: the client is authenticated.
     Authenticated,
     /// Nothing: the connection is closing.
     Closed,
+}
+
+impl Stage {
+    const fn is_exchange(&self) -> bool {
+        matches!(self, Stage::Exchange(..) | Stage::KerberosTicket(_) | Stage::Kerberos(..))
+    }
+}
+
+/// Everything needed to fail an authentication, so that a barrier can do that without the [`Authenticator`].
+struct Attempt {
+    broker: Arc<Broker>,
+    origin: Arc<Origin>,
+    mechanism: &'static str,
+    is_reauthentication: bool,
+    failure_delay: Duration,
 }
 
 /// An authenticated session.
@@ -95,7 +116,7 @@ impl std::fmt::Debug for Authenticator {
 
 /// Creates the authenticator for a new connection, or returns `None` if the listener does not use SASL.
 pub fn begin(broker: &Broker, origin: &Origin) -> Option<Box<Authenticator>> {
-    let rules = broker.logins.of(&broker.in_force.load_full(), &origin.listener)?;
+    let rules = broker.logins.listener_rules(&broker.in_force.load_full(), &origin.listener)?;
     let (stage, began) = (Stage::Initial, Instant::now());
     Some(Box::new(Authenticator { rules, stage, is_wrapped: false, started_at: began, session: None }))
 }
@@ -130,7 +151,7 @@ impl Authenticator {
 
     /// Returns the maximum frame size during authentication (`sasl.server.max.receive.size`), or `None` afterwards.
     pub fn max_frame_bytes(&self) -> Option<usize> {
-        (!matches!(self.stage, Stage::Authenticated)).then_some(self.rules.most_bytes)
+        (!matches!(self.stage, Stage::Authenticated)).then_some(self.rules.sasl.most_bytes)
     }
 
     /// Returns whether the client authenticated with a delegation token.
@@ -142,6 +163,9 @@ impl Authenticator {
     pub fn intercept(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
         if matches!(self.stage, Stage::Authenticated) {
             return self.check_session(service, origin, frame);
+        }
+        if matches!(&self.stage, Stage::Kerberos(exchange, _) if exchange.is_rejected()) {
+            self.stage = Stage::Closed;
         }
         if matches!(self.stage, Stage::Closed) {
             return Some(Dispatched::Now(close_after(None)));
@@ -158,11 +182,8 @@ impl Authenticator {
             let reason = format!("the client tried to re-authenticate with {other}, but originally used {original}");
             return Some(self.fail(service, origin, &AuthFailure::new(reason), None));
         }
-        if matches!(self.stage, Stage::Exchange(..)) && !self.is_wrapped {
-            return Some(match self.step(service, origin, frame) {
-                Ok((message, _)) => Dispatched::Now(Reply::Send(raw_frame(message))),
-                Err(refusal) => self.fail(service, origin, &refusal, None),
-            });
+        if self.stage.is_exchange() && !self.is_wrapped {
+            return Some(self.authenticate(service, origin, None, frame));
         }
         self.handle_unauthenticated(service, origin, frame)
     }
@@ -178,7 +199,9 @@ impl Authenticator {
             if key == Some(ApiKey::SaslHandshake.code()) && may_renew {
                 session.reauthenticated_at = Some(now);
                 (self.stage, self.is_wrapped, self.started_at) = (Stage::Handshake, false, now);
-                if let Some(rules) = service.broker.logins.of(&service.broker.in_force.load_full(), &origin.listener) {
+                if let Some(rules) =
+                    service.broker.logins.listener_rules(&service.broker.in_force.load_full(), &origin.listener)
+                {
                     self.rules = rules;
                 }
                 return self.handle_unauthenticated(service, origin, frame);
@@ -223,7 +246,7 @@ impl Authenticator {
                 return None;
             }
             (ApiKey::SaslHandshake, Stage::Initial | Stage::Handshake) => {}
-            (ApiKey::SaslAuthenticate | ApiKey::SaslHandshake | ApiKey::ApiVersions, Stage::Exchange(..)) => {}
+            (ApiKey::SaslAuthenticate | ApiKey::SaslHandshake | ApiKey::ApiVersions, stage) if stage.is_exchange() => {}
             _ => return reject(close(format!("unexpected {key} request before SASL authentication"))),
         }
         if !is_supported {
@@ -231,14 +254,14 @@ impl Authenticator {
         }
         service.broker.metrics.request(key);
         let call = Call { key, version, correlation_id: header.correlation_id, origin: Arc::clone(origin) };
-        let is_exchange = matches!(self.stage, Stage::Exchange(..));
+        let is_exchange = self.stage.is_exchange();
         Some(match key {
             ApiKey::SaslHandshake if !is_exchange => match SaslHandshakeRequest::read(&mut input, version) {
                 Ok(request) => self.handshake(service, origin, &call, &request),
                 Err(e) => close(format!("{key} version {version}: {e}")),
             },
             ApiKey::SaslAuthenticate => match SaslAuthenticateRequest::read(&mut input, version) {
-                Ok(request) => self.authenticate(service, origin, &call, &request),
+                Ok(request) => self.authenticate(service, origin, Some(call), &request.auth_bytes),
                 Err(e) => close(format!("{key} version {version}: {e}")),
             },
             _ => {
@@ -261,8 +284,8 @@ impl Authenticator {
         call: &Call,
         request: &SaslHandshakeRequest,
     ) -> Dispatched {
-        let mechanisms = self.rules.mechanisms.iter().map(|mechanism| mechanism.name.to_owned()).collect();
-        let Some(name) = self.rules.mechanism(&request.mechanism).map(|mechanism| mechanism.name) else {
+        let mechanisms = self.rules.mechanisms().map(str::to_owned).collect();
+        let Some(name) = self.rules.mechanisms().find(|name| *name == request.mechanism) else {
             let error_code = ErrorCode::UnsupportedSaslMechanism.code();
             let response = encode(call, &SaslHandshakeResponse { error_code, mechanisms });
             let requested: String = request.mechanism.chars().take(32).collect();
@@ -270,38 +293,44 @@ impl Authenticator {
             return self.fail(service, origin, &reason, Some(response));
         };
         self.is_wrapped = call.version >= 1;
-        self.stage = match &self.session {
-            Some(session) if session.mechanism != name => Stage::MechanismChanged(name),
+        self.stage = match (&self.session, &self.rules.kerberos) {
+            (Some(session), _) if session.mechanism != name => Stage::MechanismChanged(name),
+            (_, Some(rules)) if name == GSSAPI => Stage::KerberosTicket(Arc::clone(rules)),
             _ => Stage::Exchange(name, Exchange::Start),
         };
         now(call, &SaslHandshakeResponse { error_code: 0, mechanisms })
     }
 
+    /// Handles a SASL message. `call` is its SaslAuthenticate request, or `None` if the message was sent raw.
     fn authenticate(
         &mut self,
         service: &Service,
         origin: &mut Arc<Origin>,
-        call: &Call,
-        request: &SaslAuthenticateRequest,
+        call: Option<Call>,
+        message: &Bytes,
     ) -> Dispatched {
-        match self.step(service, origin, &request.auth_bytes) {
-            Ok((message, session_lifetime_ms)) => {
-                let auth_bytes = message.into();
-                now(call, &SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..Default::default() })
+        if let Stage::KerberosTicket(rules) = &self.stage {
+            let (exchange, attempt) = (KerberosExchange::default(), self.attempt(service, origin));
+            let accepted = exchange.clone().accept(Arc::clone(rules), message.clone());
+            self.stage = Stage::Kerberos(exchange, rules.max_session_ms);
+            return Dispatched::First(Box::pin(async move {
+                match accepted.await {
+                    Ok(challenge) => respond(call.as_ref(), challenge, 0),
+                    Err(refusal) => attempt.reject_message(call.as_ref(), &refusal),
+                }
+            }));
+        }
+        let is_kerberos = matches!(self.stage, Stage::Kerberos(..));
+        match self.step(service, origin, message) {
+            // GSSAPI ends with the client's message, so a raw client expects no frame.
+            Ok(_) if is_kerberos && call.is_none() && matches!(self.stage, Stage::Authenticated) => {
+                Dispatched::Now(Reply::Nothing)
             }
+            Ok((message, session_lifetime_ms)) => respond(call.as_ref(), message, session_lifetime_ms),
             Err(refusal) => {
-                let client_message = refusal.client_message.clone().unwrap_or_else(|| {
-                    let again = if self.session.is_some() { "re-" } else { "" };
-                    let mechanism = self.mechanism();
-                    format!(
-                        "Authentication failed during {again}authentication due to invalid credentials with SASL mechanism \
-                         {mechanism}"
-                    )
-                });
-                let error_code = ErrorCode::SaslAuthenticationFailed.code();
-                let response =
-                    SaslAuthenticateResponse { error_code, error_message: Some(client_message), ..Default::default() };
-                self.fail(service, origin, &refusal, Some(encode(call, &response)))
+                let attempt = self.attempt(service, origin);
+                self.stage = Stage::Closed;
+                attempt.reject_message(call.as_ref(), &refusal)
             }
         }
     }
@@ -310,6 +339,7 @@ impl Authenticator {
     fn mechanism(&self) -> &'static str {
         match self.stage {
             Stage::Exchange(name, _) | Stage::MechanismChanged(name) => name,
+            Stage::KerberosTicket(_) | Stage::Kerberos(..) => GSSAPI,
             _ => "none",
         }
     }
@@ -321,12 +351,17 @@ impl Authenticator {
         origin: &mut Arc<Origin>,
         message: &[u8],
     ) -> Result<(Vec<u8>, i64), AuthFailure> {
-        let Stage::Exchange(name, exchange) = &mut self.stage else {
-            return Err(AuthFailure::new("no SASL exchange is in progress"));
+        let name = self.mechanism();
+        let (step, max_session_ms) = match &mut self.stage {
+            Stage::Exchange(_, exchange) => {
+                let mechanism = self.rules.sasl.mechanism(name);
+                let mechanism = mechanism.ok_or_else(|| AuthFailure::new("the mechanism is not enabled"))?;
+                (exchange.step(mechanism, &service.broker, message)?, mechanism.longest_session_ms)
+            }
+            Stage::Kerberos(exchange, max_session_ms) => (exchange.step(message)?, *max_session_ms),
+            _ => return Err(AuthFailure::new("no SASL exchange is in progress")),
         };
-        let name = *name;
-        let mechanism = self.rules.mechanism(name).ok_or_else(|| AuthFailure::new("the mechanism is not enabled"))?;
-        let (proof, message) = match exchange.step(mechanism, &service.broker, message)? {
+        let (proof, message) = match step {
             Step::Challenge(message) => return Ok((message, 0)),
             Step::Success(proof, message) => (proof, message),
         };
@@ -345,7 +380,7 @@ impl Authenticator {
             });
         }
         let left = ends.map(|ends| (ends - TimestampMs::now()).max(0));
-        let lifetime = [left, mechanism.longest_session_ms].into_iter().flatten().min();
+        let lifetime = [left, max_session_ms].into_iter().flatten().min();
         let ends = lifetime.map(|ms| Instant::now() + Duration::from_millis(u64::try_from(ms).unwrap_or(0)));
         let before = self.session.take();
         let outcome = if before.is_some() { Outcome::Renewed } else { Outcome::In };
@@ -361,7 +396,16 @@ impl Authenticator {
         Ok((message, lifetime.unwrap_or(0)))
     }
 
-    /// Fails authentication and closes the connection, after a delay that slows down password guessing.
+    fn attempt(&self, service: &Service, origin: &Arc<Origin>) -> Attempt {
+        Attempt {
+            broker: Arc::clone(&service.broker),
+            origin: Arc::clone(origin),
+            mechanism: self.mechanism(),
+            is_reauthentication: self.session.is_some(),
+            failure_delay: self.rules.sasl.refusal_delay,
+        }
+    }
+
     fn fail(
         &mut self,
         service: &Service,
@@ -369,25 +413,54 @@ impl Authenticator {
         refusal: &AuthFailure,
         response: Option<Response>,
     ) -> Dispatched {
-        let tally = &service.broker.logins.tally;
-        tally.count(&origin.listener, if self.session.is_some() { Outcome::RefusedAgain } else { Outcome::Refused });
+        let attempt = self.attempt(service, origin);
+        self.stage = Stage::Closed;
+        attempt.fail(refusal, response)
+    }
+}
+
+impl Attempt {
+    /// Fails because of a SASL message. Only a SaslAuthenticate request gets an error response.
+    fn reject_message(self, call: Option<&Call>, refusal: &AuthFailure) -> Dispatched {
+        let response = call.map(|call| {
+            let client_message = refusal.client_message.clone().unwrap_or_else(|| {
+                let (again, mechanism) = (if self.is_reauthentication { "re-" } else { "" }, self.mechanism);
+                format!(
+                    "Authentication failed during {again}authentication due to invalid credentials with SASL mechanism \
+                     {mechanism}"
+                )
+            });
+            let (error_code, error_message) = (ErrorCode::SaslAuthenticationFailed.code(), Some(client_message));
+            encode(call, &SaslAuthenticateResponse { error_code, error_message, ..Default::default() })
+        });
+        self.fail(refusal, response)
+    }
+
+    /// Fails authentication and closes the connection, after a delay that slows down password guessing.
+    fn fail(self, refusal: &AuthFailure, response: Option<Response>) -> Dispatched {
+        let Attempt { broker, origin, mechanism, is_reauthentication, failure_delay } = self;
+        let tally = &broker.logins.tally;
+        tally.count(&origin.listener, if is_reauthentication { Outcome::RefusedAgain } else { Outcome::Refused });
         tally.log(&Refused {
             peer: origin.peer,
             listener: &origin.listener,
-            mechanism: self.mechanism(),
+            mechanism,
             user: refusal.user.as_deref(),
             why: &refusal.reason,
         });
-        let (mechanism, reason) = (self.mechanism(), refusal.reason.clone());
-        let login = audit::Login { mechanism, refusal: Some(reason), user: refusal.user.clone() };
-        service.broker.audit.login(origin, login);
-        self.stage = Stage::Closed;
-        let delay = self.rules.refusal_delay;
+        let login = audit::Login { mechanism, refusal: Some(refusal.reason.clone()), user: refusal.user.clone() };
+        broker.audit.login(&origin, login);
         Dispatched::Later(Box::pin(async move {
-            tokio::time::sleep(delay).await;
+            tokio::time::sleep(failure_delay).await;
             close_after(response)
         }))
     }
+}
+
+/// Sends the server's SASL message, in the form in which the client's arrived.
+fn respond(call: Option<&Call>, message: Vec<u8>, session_lifetime_ms: i64) -> Dispatched {
+    let Some(call) = call else { return Dispatched::Now(Reply::Send(raw_frame(message))) };
+    now(call, &SaslAuthenticateResponse { auth_bytes: message.into(), session_lifetime_ms, ..Default::default() })
 }
 
 fn encode<M: Message>(call: &Call, message: &M) -> Response {
@@ -396,7 +469,7 @@ fn encode<M: Message>(call: &Call, message: &M) -> Response {
 
 /// Frames a raw SASL message with a length prefix.
 fn raw_frame(message: Vec<u8>) -> Response {
-    // The cast is safe: a server message is shorter than the frame that it responds to.
+    // The cast is safe: a server message has at most a few kilobytes more than the frame that it responds to.
     let len = (message.len() as u32).to_be_bytes();
     Response { chunks: smallvec![Chunk::Bytes([&len[..], &message].concat().into())], errors: None }
 }

@@ -5,13 +5,13 @@ use std::io::{self, IoSlice};
 use std::os::fd::AsFd as _;
 
 use bytes::Buf as _;
-use rustix::net::SendFlags;
 use smallvec::SmallVec;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use crate::api::response::{Chunk, Response};
 use logbus_log::FileSlice;
+use logbus_platform::socket;
 
 /// File ranges up to this size are copied into memory and sent with the surrounding bytes, in one write instead of
 /// three.
@@ -150,18 +150,16 @@ impl Outbox {
 
     fn send_file(stream: &TcpStream, slice: &FileSlice) -> io::Result<usize> {
         let mut position = slice.position;
-        stream.try_io(Interest::WRITABLE, || {
-            Ok(rustix::fs::sendfile(stream.as_fd(), slice.file.as_fd(), Some(&mut position), slice.len)?)
-        })
+        stream.try_io(Interest::WRITABLE, || socket::send_file(stream.as_fd(), &slice.file, &mut position, slice.len))
     }
 
     fn send_bytes(&self, stream: &TcpStream) -> io::Result<usize> {
         match (self.chunks.front(), self.chunks.get(1)) {
             (Some(Chunk::Bytes(one)), None) => stream.try_write(one),
             // A file range follows. Hold the bytes back so that they share its first packet.
-            (Some(Chunk::Bytes(one)), Some(Chunk::File(_))) => stream.try_io(Interest::WRITABLE, || {
-                Ok(rustix::net::send(stream.as_fd(), one, SendFlags::MORE | SendFlags::NOSIGNAL)?)
-            }),
+            (Some(Chunk::Bytes(one)), Some(Chunk::File(_))) => {
+                stream.try_io(Interest::WRITABLE, || socket::send_more(stream.as_fd(), one))
+            }
             _ => {
                 let mut pieces = SmallVec::<[IoSlice<'_>; MAX_IO_SLICES]>::new();
                 for chunk in self.chunks.iter().take(MAX_IO_SLICES) {

@@ -8,6 +8,7 @@ mod kernel;
 use std::cell::RefCell;
 use std::future::Future;
 use std::io;
+use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -248,7 +249,7 @@ impl TlsConnection {
             self.flush().await?;
         }
         // A client that uses Nagle's algorithm would wait for a delayed ACK before sending its first request.
-        let _ = rustix::net::sockopt::set_tcp_quickack(&self.socket, true);
+        logbus_platform::socket::acknowledge_now(self.socket.as_fd());
         // Data that arrived with the end of the handshake triggers no further socket event.
         self.incoming.has_more = !self.incoming.ciphertext.is_empty();
         // Free the spare capacity that was reserved for the handshake.

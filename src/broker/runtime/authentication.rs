@@ -1,9 +1,11 @@
 //! Authentication config and credentials for each listener.
 //!
-//! `rules` reads the config, `bearer` validates OAUTHBEARER tokens, `passwords` verifies plaintext passwords, and
-//! `stats` counts authentications and logs failures. The SASL exchange with a client is in the `api` layer.
+//! `rules` reads the config, `bearer` validates OAUTHBEARER tokens, `kerberos` verifies tickets, `passwords` verifies
+//! plaintext passwords, and `stats` counts authentications and logs failures. The SASL exchange with a client is in the
+//! `api` layer.
 
 mod bearer;
+mod kerberos;
 mod passwords;
 mod rules;
 mod stats;
@@ -16,6 +18,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
 pub use self::bearer::{Bearer, BearerRefusal, BearerRules};
+pub(crate) use self::kerberos::{AcceptedTicket, GSSAPI, KerberosRules};
 pub use self::passwords::Passwords;
 use self::rules::token_checker;
 pub use self::rules::{CredentialSource, Mechanism, Rules};
@@ -45,7 +48,28 @@ pub struct Authenticator {
 /// The rules of each listener, and the config that they were built from.
 struct CachedRules {
     config: Option<Arc<BrokerConfig>>,
-    rules: BTreeMap<String, Arc<Rules>>,
+    rules: BTreeMap<String, ListenerRules>,
+}
+
+/// The rules of all mechanisms of a listener. Kerberos is apart because the released [`Rules`] cannot be extended.
+#[derive(Clone)]
+pub(crate) struct ListenerRules {
+    pub(crate) sasl: Arc<Rules>,
+    pub(crate) kerberos: Option<Arc<KerberosRules>>,
+}
+
+impl ListenerRules {
+    fn of(config: &BrokerConfig, listener: &str, checker: Option<&Arc<TokenChecker>>) -> Result<ListenerRules, String> {
+        Ok(ListenerRules {
+            sasl: Arc::new(Rules::of(config, listener, checker)?),
+            kerberos: KerberosRules::of(config, listener)?.map(Arc::new),
+        })
+    }
+
+    /// Returns the names of the enabled mechanisms.
+    pub(crate) fn mechanisms(&self) -> impl Iterator<Item = &'static str> {
+        self.kerberos.iter().map(|_| GSSAPI).chain(self.sasl.mechanisms.iter().map(|mechanism| mechanism.name))
+    }
 }
 
 impl fmt::Debug for Authenticator {
@@ -75,21 +99,37 @@ impl std::fmt::Debug for TokenSecret {
 }
 
 impl Authenticator {
-    /// Builds the authenticator from the broker config, and fetches the keys of identity providers.
+    /// Builds the authenticator from the broker config, fetches the keys of identity providers, and checks the keytabs.
     ///
     /// # Errors
     /// Returns a message that describes the invalid config or the provider's failure.
     pub async fn begin(config: &BrokerConfig) -> Result<Authenticator, String> {
+        let authenticator = Authenticator::from_config(config).await?;
+        for (listener, rules) in authenticator.kerberos_listeners() {
+            let checked = rules.check_keytab().await;
+            checked.map_err(|error| format!("listener {listener}: {error}; {}", error.problem.hint()))?;
+        }
+        Ok(authenticator)
+    }
+
+    /// Returns the listeners that enable GSSAPI.
+    pub(crate) fn kerberos_listeners(&self) -> Vec<(String, Arc<KerberosRules>)> {
+        let cached = self.cached.load();
+        cached.rules.iter().filter_map(|(name, rules)| Some((name.clone(), rules.kerberos.clone()?))).collect()
+    }
+
+    /// Like [`Authenticator::begin`], but does not check the keytabs.
+    pub(crate) async fn from_config(config: &BrokerConfig) -> Result<Authenticator, String> {
         let uses_sasl = |protocol| matches!(protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl);
         let (mut checkers, mut rules) = (BTreeMap::new(), BTreeMap::new());
         let listeners = config.listeners().iter().chain(config.admin_own_listener());
         for name in listeners.filter(|listener| uses_sasl(listener.protocol)).map(|listener| &listener.name) {
             let checker = token_checker(config, name).await?;
-            let listener_rules = Rules::of(config, name, checker.as_ref())?;
-            if listener_rules.accepts_unsigned_tokens() {
+            let listener_rules = ListenerRules::of(config, name, checker.as_ref())?;
+            if listener_rules.sasl.accepts_unsigned_tokens() {
                 warn_of_unsigned_tokens(name);
             }
-            rules.insert(name.clone(), Arc::new(listener_rules));
+            rules.insert(name.clone(), listener_rules);
             checkers.extend(checker.map(|checker| (name.clone(), checker)));
         }
         Ok(Authenticator {
@@ -103,22 +143,27 @@ impl Authenticator {
 
     /// Returns the rules of a listener, including dynamic configs, or `None` if it does not use SASL.
     pub fn of(&self, config: &Arc<BrokerConfig>, listener: &str) -> Option<Arc<Rules>> {
+        self.listener_rules(config, listener).map(|rules| rules.sasl)
+    }
+
+    /// Like [`Authenticator::of`], with the Kerberos rules.
+    pub(crate) fn listener_rules(&self, config: &Arc<BrokerConfig>, listener: &str) -> Option<ListenerRules> {
         let cached = self.cached.load();
         let known = cached.rules.get(listener)?;
         if cached.config.as_ref().is_some_and(|from| Arc::ptr_eq(from, config)) {
-            return Some(Arc::clone(known));
+            return Some(known.clone());
         }
-        let rebuild = |(listener, old): (&String, &Arc<Rules>)| {
-            let rules = Rules::of(config, listener, self.checkers.get(listener)).map(Arc::new).unwrap_or_else(|why| {
+        let rebuild = |(listener, old): (&String, &ListenerRules)| {
+            let rules = ListenerRules::of(config, listener, self.checkers.get(listener)).unwrap_or_else(|why| {
                 tracing::warn!("{}; the previous settings stay in effect", config.redact("sasl.", why));
-                Arc::clone(old)
+                old.clone()
             });
-            if rules.accepts_unsigned_tokens() && !old.accepts_unsigned_tokens() {
+            if rules.sasl.accepts_unsigned_tokens() && !old.sasl.accepts_unsigned_tokens() {
                 warn_of_unsigned_tokens(listener);
             }
             (listener.clone(), rules)
         };
-        let rules: BTreeMap<String, Arc<Rules>> = cached.rules.iter().map(rebuild).collect();
+        let rules: BTreeMap<String, ListenerRules> = cached.rules.iter().map(rebuild).collect();
         let found = rules.get(listener).cloned();
         self.cached.store(Arc::new(CachedRules { config: Some(Arc::clone(config)), rules }));
         found

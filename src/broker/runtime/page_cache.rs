@@ -40,10 +40,9 @@ pub fn bound(setting: i64, host_reclaims: bool, memory: u64) -> Option<u64> {
     }
 }
 
-/// Returns the machine's total memory in bytes.
+/// Returns the machine's total memory in bytes, or `u64::MAX` if it is unknown, so that no default shrinks.
 pub fn machine_memory() -> u64 {
-    let info = rustix::system::sysinfo();
-    info.totalram.saturating_mul(u64::from(info.mem_unit))
+    logbus_platform::system::total_memory().unwrap_or(u64::MAX)
 }
 
 /// Returns whether this is a virtual machine with free page reporting, according to `/sys/bus/virtio/devices`.
@@ -232,7 +231,8 @@ mod tests {
         ranges.iter().for_each(|range| kept.record(CacheEvent::Read(range.into())));
         // Check from the end, so that read-ahead only affects ranges that were already checked.
         let kept: Vec<bool> = ranges.iter().rev().map(|range| read_from_disk(range) == 0).collect();
-        assert_eq!(kept, [true, true, true, false, false]);
+        // The portable version evicts nothing.
+        assert_eq!(kept, if logbus_platform::IS_PORTABLE { [true; 5] } else { [true, true, true, false, false] });
     }
 
     #[test]

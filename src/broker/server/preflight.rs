@@ -18,16 +18,38 @@ pub struct Preflight {
     pub authentication: Result<(), String>,
     /// Each TLS listener, and when its certificate expires, in seconds since the Unix epoch.
     pub certificates: Result<Vec<(String, i64)>, String>,
+    /// Each listener that enables GSSAPI, if `authentication` succeeded.
+    #[doc(hidden)]
+    pub kerberos: Vec<KerberosListener>,
 }
 
-/// Checks a config. Reads the keystores that it names, and fetches the keys of its identity providers.
+/// A listener that enables GSSAPI.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct KerberosListener {
+    /// The listener's name.
+    pub name: String,
+    /// The principal in its JAAS config.
+    pub principal: String,
+    /// Whether this machine has the Kerberos library and the principal's key.
+    pub keytab: Result<(), logbus_kerberos::Error>,
+}
+
+/// Checks a config. Reads the keystores and keytabs that it names, and fetches the keys of its identity providers.
 pub async fn check(config: &BrokerConfig) -> Preflight {
     let expiries = |certificates: Certificates| {
         certificates.all().iter().map(|(name, tls)| (name.clone(), tls.load().certificate.not_after)).collect()
     };
+    let authenticator = Authenticator::from_config(config).await;
+    let mut kerberos = Vec::new();
+    for (name, rules) in authenticator.as_ref().map(Authenticator::kerberos_listeners).unwrap_or_default() {
+        let principal = rules.principal().to_owned();
+        kerberos.push(KerberosListener { name, principal, keytab: rules.check_keytab().await });
+    }
     Preflight {
         plug_ins: validate_authorizer(config).and_then(|()| validate_assignors(config)).map_err(|e| e.to_string()),
-        authentication: Authenticator::begin(config).await.map(drop),
+        authentication: authenticator.map(drop),
+        kerberos,
         certificates: Certificates::open(config).map(expiries).map_err(|e| e.to_string()),
     }
 }

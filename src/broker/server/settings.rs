@@ -1,6 +1,6 @@
 //! Conversion of the broker config into the settings of each component.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,7 +44,8 @@ pub(super) fn file_limit() -> usize {
 }
 
 pub(super) fn page_cache_bound(config: &BrokerConfig) -> Option<Arc<PageCacheBound>> {
-    let host_reclaims_memory = page_cache::host_takes_back_free_memory(Path::new("/sys/bus/virtio/devices"));
+    let host_reclaims_memory =
+        logbus_platform::system::virtio_devices().is_some_and(page_cache::host_takes_back_free_memory);
     let bytes = page_cache::bound(config.log_cache_bytes(), host_reclaims_memory, memory::available())?;
     if config.log_cache_bytes() < 0 {
         info!(

@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use super::config::ClusterSection;
 use super::secret::Secret;
-use crate::connect::{Connect, DEFAULT_TIMEOUT, load_properties};
+use crate::connect::{Connect, DEFAULT_TIMEOUT};
 use crate::error::CliError;
 use crate::note;
+use crate::route::RouteOptions;
 use logbus_admin::metrics::ProbeConfig;
 use logbus_admin::{ClusterConfig, Polling};
 use logbus_client::{ClientConfig, Cluster, Properties};
@@ -48,6 +49,8 @@ pub(super) struct ClusterArgs {
     /// Measure produce-to-consume latency on every broker; this creates the topic logbus-probe
     #[arg(long, help_heading = "Cluster")]
     probe: bool,
+    #[command(flatten)]
+    route: RouteOptions,
 }
 
 impl ClusterArgs {
@@ -88,11 +91,16 @@ impl ClusterArgs {
             ("--schema-registry", self.schema_registry.is_some()),
             ("--serve-schema-registry", self.serve_schema_registry),
         ];
-        options.into_iter().find(|(_, is_given)| *is_given).map(|(option, _)| option)
+        options
+            .into_iter()
+            .find(|(_, is_given)| *is_given)
+            .map(|(option, _)| option)
+            .or_else(|| Some(self.route.given().next()?.0))
     }
 
     fn cluster(&self, profile: Option<&String>) -> Result<ClusterConfig, CliError> {
-        let connect = Connect::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone());
+        let connect =
+            Connect::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone()).with_route(&self.route);
         let (client, mut properties) = connect.settings()?;
         set_connect_urls(&mut properties, self.connect_url.clone(), [])?;
         let from_env = std::env::var(registry::URL_VARIABLE)
@@ -105,7 +113,7 @@ impl ClusterArgs {
         let name = self.name.clone().unwrap_or_else(default_name);
         // The console's users copy these options into shells with another environment and current profile.
         let bootstrap = self.bootstrap.clone().or_else(|| profile.is_none().then(|| client.bootstrap.join(",")));
-        let options = Connect::new(bootstrap, profile, self.command_config.clone());
+        let options = Connect::new(bootstrap, profile, self.command_config.clone()).with_route(&self.route);
         Ok(ClusterConfig {
             serves_registry: self.serve_schema_registry,
             read_properties: Some(Arc::new(move || connect.properties().map_err(|error| error.to_string()))),
@@ -131,7 +139,7 @@ impl PropertySources {
         }
         note::warn_about_properties(&self.subject, &properties);
         if let Some(path) = &self.command_config {
-            properties = properties.over(&load_properties(path)?);
+            properties = properties.over(&crate::client_file::load(path)?);
         }
         if let Some(name) = &self.profile {
             properties = properties.over(&Profiles::of_user()?.load(name)?);

@@ -32,7 +32,8 @@ impl Args {
         })?;
         self.output.show("bench-floor", &report, Vec::new, |_, style| {
             let mut table = Table::new(&["WAY", ">BYTES", ">SECONDS", ">RATE", ">CPU S/GB"]);
-            for (direction, f) in [("in: receive, CRC-32C, write", report.inward), ("out: sendfile", report.out)] {
+            let out_label = if logbus_platform::IS_PORTABLE { "out: read, send" } else { "out: sendfile" };
+            for (direction, f) in [("in: receive, CRC-32C, write", report.inward), (out_label, report.out)] {
                 table.row([
                     direction.to_owned(),
                     style.size(f.bytes as i64),

@@ -125,8 +125,8 @@ impl Args {
 
 /// Starts all stopped nodes before waiting for any, because none is ready until a majority of the quorum is up.
 fn start(nodes: &[Node], timeout: Duration) -> Result<(), CliError> {
-    let binary =
-        std::env::current_exe().map_err(|e| CliError::failed(format!("cannot find the logbus executable: {e}")))?;
+    let binary = logbus_platform::process::executable()
+        .map_err(|e| CliError::failed(format!("cannot find the logbus executable: {e}")))?;
     let mut started = Vec::new();
     for node in nodes {
         if process_of(node)?.is_none() {

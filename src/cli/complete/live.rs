@@ -54,12 +54,16 @@ fn profiles() -> Option<Vec<Candidate>> {
 
 fn cluster(context: &CompletionContext) -> Option<Cluster> {
     let mut words = vec!["complete".to_owned()];
-    for option in ["bootstrap-server", "profile", "command-config"] {
+    for option in ["bootstrap-server", "profile", "command-config", "ssh", "proxy", "map-address"] {
         if let Some((_, value)) = context.given.iter().rev().find(|(name, _)| name == option) {
             words.push(format!("--{option}={value}"));
         }
     }
-    let (mut config, _) = ConnectOptions::try_parse_from(words).ok()?.connect.settings().ok()?;
+    let (mut config, _) = ConnectOptions::try_parse_from(words).ok()?.connect.settings_without_login().ok()?;
+    // A login takes too long, and could prompt in the middle of the command line.
+    if config.route().uses_ssh() {
+        return None;
+    }
     config.set_timeout(TIMEOUT);
     Some(Cluster::new(config))
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::connect::{Connect, block_on};
 use crate::error::CliError;
+use crate::route::RouteOptions;
 use crate::{display, progress};
 use logbus_actions::Context;
 use logbus_connect::{ConnectClient, ConnectClusters, health};
@@ -63,11 +64,13 @@ pub struct Workers {
     /// Timeout for each request, including retries during a rebalance
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = display::parse_duration, help_heading = "Cluster")]
     pub timeout: Duration,
+    #[command(flatten)]
+    route: RouteOptions,
 }
 
 impl Workers {
     fn connection(&self) -> Connect {
-        Connect::new(None, self.profile.clone(), self.command_config.clone())
+        Connect::new(None, self.profile.clone(), self.command_config.clone()).with_route(&self.route)
     }
 
     /// Returns the selected Connect cluster or else all of them, or an error if no URL is configured.

@@ -28,7 +28,10 @@ impl Ends {
             return Ok(Ends { offsets: all.iter().map(|at| (at.clone(), offset)).collect(), ..Ends::default() });
         }
         let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?;
-        let extents = extents.require_all().map_err(offset_error)?;
+        let extents = match extents.require_all() {
+            Ok(extents) => extents,
+            Err(error) => return Err(offset_error(cluster.check_way_to_leaders(all).await.err().unwrap_or(error))),
+        };
         let mut timed = BTreeMap::new();
         if let Until::Time(ms) = until {
             let wanted: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(TimestampMs(ms)))).collect();

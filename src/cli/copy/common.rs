@@ -9,9 +9,7 @@ use crate::connect::{Connect, block_on};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::{display, note};
-use logbus_client::{
-    ClientConfig, ClientError, Cluster, Guard, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap,
-};
+use logbus_client::{ClientConfig, ClientError, Cluster, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap};
 use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_machine::profiles::Profiles;
 use logbus_mirror::StateLock;
@@ -141,7 +139,7 @@ impl Common {
     /// Returns the destination cluster and its properties.
     fn destination(&self, source: &ClientConfig, properties: &Properties) -> Result<(Cluster, Properties), CliError> {
         let file = match &self.to_command_config {
-            Some(path) => Some(Properties::load(path).map_err(|e| CliError::file("read", path, &e))?),
+            Some(path) => Some(crate::client_file::load(path)?),
             None => None,
         };
         let profile = match &self.to_profile {
@@ -157,10 +155,16 @@ impl Common {
             (Some(list), None) => {
                 let mut config = source.clone();
                 config.bootstrap = parse_bootstrap(list)?;
+                if config.route().is_tunneled() {
+                    let route = config.route();
+                    note::warn(&[format!(
+                        "{list} is reached through {route} too; --to-profile can give it its own route"
+                    )]);
+                }
                 // A profile's restrictions apply to its own cluster, through any of its brokers, but not to other
                 // clusters.
-                if source.guard != Guard::default() && !is_same_cluster(source, &config)? {
-                    config.guard = Guard::default();
+                if source.guard != source.guard.without_profile() && !is_same_cluster(source, &config)? {
+                    config.guard = source.guard.without_profile();
                 }
                 (config, Properties::default())
             }
@@ -176,6 +180,7 @@ impl Common {
             }
         };
         config.set_timeout(self.connect.timeout());
+        config.route().prepare();
         Ok((Cluster::new(config), own))
     }
 
@@ -296,7 +301,7 @@ impl Common {
 
 /// Returns whether two configs point to the same cluster. Without a cluster id, only the addresses can be compared.
 pub(super) fn is_same_cluster(one: &ClientConfig, other: &ClientConfig) -> Result<bool, CliError> {
-    if other.bootstrap.iter().any(|address| one.bootstrap.contains(address)) {
+    if one.route() == other.route() && other.bootstrap.iter().any(|address| one.bootstrap.contains(address)) {
         return Ok(true);
     }
     let id = async |config: &ClientConfig| {

@@ -138,6 +138,13 @@ fn refuse_unsupported(args: &CopyArgs, selection: Selection) -> Result<(), CliEr
 }
 
 fn endpoint(id: Option<String>, cluster: &Cluster, properties: &Properties) -> Result<Endpoint, CliError> {
+    let (route, servers) = (cluster.config().route(), &cluster.config().bootstrap);
+    if route.is_tunneled() || servers.iter().any(|server| route.is_mapped(server)) {
+        note::warn(&[format!(
+            "Connect uses no tunnel or mapping: check where {} leads from its workers",
+            servers.join(",")
+        )]);
+    }
     let bootstrap = cluster.config().bootstrap.clone();
     // The text has the placeholders, not the secrets that they resolve to.
     let properties = Properties::parse(properties.to_text().as_bytes())?;

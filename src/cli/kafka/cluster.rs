@@ -24,6 +24,7 @@ use logbus_client::text_file::{how_to_save, reason};
 use logbus_client::{
     ClientConfig, ClientError, Cluster, ConsumerConfig, ErrorKind, Properties, Topics, parse_bootstrap,
 };
+use logbus_client_files::{FileError, Problem, Translated};
 use logbus_java_regex::JavaRegex;
 use logbus_model::ErrorCode;
 use logbus_ops::configs::{self, Resource};
@@ -307,7 +308,10 @@ const UNRESOLVABLE: &str = "No resolvable bootstrap urls given in bootstrap.serv
 pub fn resolved(list: Option<&str>, properties: &Properties) -> Result<ClientConfig, ClientError> {
     let config = ClientConfig::from_properties(list, properties)?;
     let started = Instant::now();
-    while !any_resolves(&config.bootstrap) {
+    config.route().prepare();
+    let targets: Vec<String> = config.bootstrap.iter().map(|server| config.route().target(server)).collect();
+    // A tunnel resolves names at its other end.
+    while !config.route().is_tunneled() && !any_resolves(&targets) {
         if config.resolve_timeout.is_zero() {
             return Err(ClientError::Security(UNRESOLVABLE.to_owned()));
         }
@@ -347,12 +351,16 @@ fn any_resolves(servers: &[String]) -> bool {
 /// Loads a client properties file, and warns about unknown configs.
 ///
 /// # Errors
-/// Fails with Java's exception if the file is missing or unreadable.
+/// Fails with Java's exception if the file is missing, unreadable or in another format.
 pub fn load(file: &str) -> Result<Properties, Failure> {
-    let properties = properties_of(file)?;
+    let Translated { properties, warnings } =
+        logbus_client_files::load(existing(file)?).map_err(|error| match error {
+            FileError::Read(error) => read_failure(file, &reason(&error)),
+            FileError::Invalid(Problem { message, hint }) => read_failure(file, &format!("{message}; {hint}")),
+        })?;
     // Some tools report only that they failed to construct a client, so the cause is logged here.
     let unresolved = properties.resolved().err().map(|error| error.to_string());
-    for warning in properties.remarks().into_iter().chain(unresolved) {
+    for warning in warnings.into_iter().chain(properties.remarks()).chain(unresolved) {
         // Continue even if stderr is closed.
         let _ = log4j("WARN", format!("{file}: {warning}"), &mut io::stderr());
     }
@@ -364,11 +372,16 @@ pub fn load(file: &str) -> Result<Properties, Failure> {
 /// # Errors
 /// See [`load`].
 pub fn properties_of(file: &str) -> Result<Properties, Failure> {
-    if !Path::new(file).exists() {
-        return Err(Failure::new("java.nio.file.NoSuchFileException", file));
-    }
-    let read_error = |error: io::Error| Failure::new("java.io.IOException", format!("{file}: {}", reason(&error)));
-    Properties::load(Path::new(file)).map_err(read_error)
+    Properties::load(existing(file)?).map_err(|error| read_failure(file, &reason(&error)))
+}
+
+fn existing(file: &str) -> Result<&Path, Failure> {
+    let path = Path::new(file);
+    if path.exists() { Ok(path) } else { Err(Failure::new("java.nio.file.NoSuchFileException", file)) }
+}
+
+fn read_failure(file: &str, reason: &str) -> Failure {
+    Failure::new("java.io.IOException", format!("{file}: {reason}"))
 }
 
 /// Returns the error message for an unreadable file. Includes the cause if it is the file's encoding.

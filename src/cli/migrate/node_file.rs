@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use super::kerberos;
 use crate::display;
 use crate::error::{CliError, Exit};
 use logbus_broker::runtime::peers::security::PeerKind;
 use logbus_broker::server::preflight;
+use logbus_client::security::host_of;
 use logbus_client::text_file::not_text;
 use logbus_client::{ClientConfig, Security};
 use logbus_config::{BrokerConfig, Role, Warning, ZOOKEEPER_ROUTES, effect};
@@ -46,9 +48,14 @@ impl NodeConfig {
         Ok(NodeConfig { properties, config, warnings })
     }
 
-    /// Returns the controller listener and the client config for it, if its keystores can be read on this machine.
-    pub(super) fn controllers(&self, client: &ClientConfig) -> Option<(String, ClientConfig)> {
+    /// Returns the controller listener and the client config for it, if its keystores and keytab are on this machine.
+    pub(super) async fn controllers(&self, client: &ClientConfig) -> Option<(String, ClientConfig)> {
         let security = Security::from_properties(&PeerKind::Controllers.properties(&self.config)).ok()?;
+        if let Some(sasl) = &security.sasl
+            && sasl.lacks_keytab().await
+        {
+            return None;
+        }
         Some((PeerKind::Controllers.listener(&self.config), ClientConfig { security, ..client.clone() }))
     }
 
@@ -69,9 +76,12 @@ impl NodeConfig {
         let preflight = preflight::check(&self.config).await;
         let mut findings = self.check_plug_ins(preflight.plug_ins);
         findings.push(match preflight.authentication {
-            Ok(()) => Finding::new("authentication", Health::Ok, "no listener needs Kerberos or a Java class"),
+            Ok(()) => Finding::new("authentication", Health::Ok, "no listener needs a Java class"),
             Err(why) => Finding::new("authentication", Health::Failed, why),
         });
+        for listener in &preflight.kerberos {
+            findings.push(kerberos::check(listener, self.kerberos_peer_host(&listener.name).as_deref()));
+        }
         match preflight.certificates {
             Ok(expiries) => findings.extend(expiries.iter().map(|(listener, at)| check_expiry(listener, at * 1_000))),
             Err(why) => findings.push(
@@ -94,6 +104,23 @@ impl NodeConfig {
         let without_effect = self.warnings.iter().filter(|warning| self.custom_plug_in(warning).is_none());
         findings.extend(without_effect.map(|warning| Finding::new("config", Health::Warning, warning.to_string())));
         NodeFile { id: self.config.node_id().get(), findings }
+    }
+
+    /// Returns the host name under which other nodes authenticate to a listener with GSSAPI, if the file has one.
+    fn kerberos_peer_host(&self, listener: &str) -> Option<String> {
+        let config = &self.config;
+        let kind = PeerKind::all(config).find(|kind| kind.listener(config) == listener)?;
+        if kind.properties(config).get("sasl.mechanism") != Some("GSSAPI") {
+            return None;
+        }
+        let host = match kind {
+            PeerKind::Brokers => config.advertised_listeners().iter().find(|at| at.name == listener)?.host.clone(),
+            PeerKind::Controllers => {
+                let own = self.voters().into_iter().find(|voter| voter.id == config.node_id().get())?;
+                host_of(own.endpoints.first()?.split_once("://")?.1).to_owned()
+            }
+        };
+        Some(host).filter(|host| !host.is_empty())
     }
 
     /// Returns the config that a warning is about, if it names a plug-in that is not one of Kafka's defaults.
@@ -163,8 +190,8 @@ mod tests {
         assert_eq!(problems("create.topic.policy.class.name=com.example.Policy"), [("plug-ins", Health::Failed)]);
         assert_eq!(problems("metric.reporters=com.example.Reporter"), [("config", Health::Warning)]);
         assert!(problems("zookeeper.metadata.migration.enable=true").contains(&("ZooKeeper", Health::Failed)));
-        let kerberos = protocol("SASL_PLAINTEXT") + inter_broker;
-        assert!(problems(&kerberos).contains(&("authentication", Health::Failed)));
+        let without_keytab = protocol("SASL_PLAINTEXT") + inter_broker;
+        assert!(problems(&without_keytab).contains(&("authentication", Health::Failed)));
         let keystore = protocol("SSL") + inter_broker + "ssl.keystore.location=/nowhere.p12";
         assert_eq!(problems(&keystore), [("certificates", Health::Failed)]);
     }

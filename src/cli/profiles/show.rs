@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
-use logbus_client::Guard;
+use logbus_client::{Guard, is_known_config};
 use logbus_connect::{MASK, mask_inline};
 use logbus_machine::profiles::{Profiles, is_secret};
+use logbus_route::PROXY_CONFIG;
 
 /// Show a profile's configuration, with secrets hidden
 #[derive(Debug, clap::Args)]
@@ -33,7 +34,7 @@ impl Args {
         let shown: BTreeMap<&str, String> = properties
             .iter()
             .filter(|(key, _)| *key != Guard::PROFILE)
-            .map(|(key, value)| (key, if is_secret(key) { MASK.to_owned() } else { mask_inline(value) }))
+            .map(|(key, value)| (key, shown_value(key, value)))
             .collect();
         let names = || shown.keys().map(|key| (*key).to_owned()).collect();
         self.output.show("profile", &shown, names, |_, _| {
@@ -45,4 +46,23 @@ impl Args {
         })?;
         Ok(Exit::Done)
     }
+}
+
+/// Masks the secrets in a value. An unknown config may be a misspelled password, or another client's.
+fn shown_value(key: &str, value: &str) -> String {
+    if is_secret(key) || !is_known_config(key) || value.contains("PRIVATE KEY") {
+        MASK.to_owned()
+    } else {
+        mask_inline(&without_proxy_password(key, value))
+    }
+}
+
+/// Masks the password in a proxy's URL, whatever characters it has.
+fn without_proxy_password(key: &str, value: &str) -> String {
+    let Some((login, host)) = value.rsplit_once('@').filter(|_| key.ends_with(PROXY_CONFIG)) else {
+        return value.to_owned();
+    };
+    let user_start = login.find("://").map_or(0, |at| at + 3);
+    let password_start = login[user_start..].find(':').map_or(user_start, |at| user_start + at + 1);
+    format!("{}{MASK}@{host}", &login[..password_start])
 }

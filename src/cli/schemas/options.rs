@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::connect::{Connect, block_on};
 use crate::decoding::RegistryUrl;
 use crate::error::CliError;
+use crate::route::RouteOptions;
 use crate::{display, progress};
 use logbus_actions::Context;
 use logbus_model::{SuggestedCommand, shell_word};
@@ -30,12 +31,18 @@ pub struct Registry {
     /// Timeout for each request
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = display::parse_duration, help_heading = "Schemas")]
     timeout: Duration,
+    #[command(flatten)]
+    route: RouteOptions,
 }
 
 impl Registry {
+    fn connection(&self) -> Connect {
+        Connect::new(None, self.profile.clone(), self.command_config.clone()).with_route(&self.route)
+    }
+
     /// Returns a client. The default URL applies only if no cluster is configured either.
     pub fn client(&self) -> Result<RegistryClient, CliError> {
-        let connection = Connect::new(None, self.profile.clone(), self.command_config.clone());
+        let connection = self.connection();
         let client = match self.url.client(&connection)? {
             None if connection.is_default()? => connection.registry_client(Some(DEFAULT_URL))?,
             client => client,
@@ -49,8 +56,7 @@ impl Registry {
 
     /// Returns the context for actions on schemas.
     pub fn context(&self) -> Result<Context, CliError> {
-        let context =
-            Connect::new(None, self.profile.clone(), self.command_config.clone()).context_without_brokers()?;
+        let context = self.connection().context_without_brokers()?;
         let url: String =
             self.public_url().iter().map(|url| format!(" --schema-registry {}", shell_word(url))).collect();
         Ok(Context { registry: Some(self.client()?), command_options: url + &context.command_options, ..context })
@@ -66,6 +72,7 @@ impl Registry {
         let file = self.command_config.as_ref().map(|path| path.display().to_string());
         let options = [("--schema-registry", url), ("-C", self.profile.clone()), ("--command-config", file)];
         let given = options.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        let given = given.chain(self.route.given().map(|(name, value)| (name, value.clone())));
         given.fold(command, |command, (name, value)| command.option(name, value))
     }
 }

@@ -91,9 +91,7 @@ fn layout_with_new_brokers(cluster: &LargeCluster) -> Layout {
 }
 
 fn peak_rss() -> Option<i64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?.trim().strip_suffix(" kB")?;
-    kib.parse::<i64>().ok().map(|kib| kib * 1024)
+    logbus_platform::process::own_usage().ok()?.peak_resident_bytes?.try_into().ok()
 }
 
 fn table(rows: &[Row]) -> Table {

@@ -71,7 +71,8 @@ impl Cluster {
         }
         match self.broker(controller).await {
             // In a KRaft cluster the reported controller is a random broker, which may be down or unresponsive by now.
-            Err(e) if e.is_unreachable() && self.inner.config.patience.is_some() => Ok(entry),
+            Err(e) if e.is_outage() && self.inner.config.patience.is_some() => Ok(entry),
+            Err(e) if e.is_unreachable_from_here() && entry.versions().supports(Capability::KRaft) => Ok(entry),
             response => response,
         }
     }
@@ -158,9 +159,10 @@ impl Cluster {
     pub(super) async fn broker(&self, id: i32) -> Result<Connection> {
         let known = |view: &MetadataCache| view.brokers.get(&id).map(Broker::address);
         let mut address = known(&self.inner.cache.lock());
-        if address.is_none() {
+        let origin = self.inner.config.guard.origin.as_ref();
+        if address.as_ref().is_none_or(|address| origin.is_some_and(|origin| origin.needs_cluster_id(address))) {
             self.fetch_metadata_from(&self.any().await?, Topics::None).await?;
-            address = known(&self.inner.cache.lock());
+            address = known(&self.inner.cache.lock()).or(address);
         }
         let address = address.ok_or_else(|| {
             let message = Some(format!("broker {id} is not registered or is fenced"));
@@ -170,10 +172,16 @@ impl Cluster {
                 message,
             )
         })?;
-        self.open(&address).await
+        match self.open(&address).await {
+            Err(error) => Err(Box::pin(self.explain_unreachable(&address, error)).await),
+            Ok(connection) if self.inner.config.route().is_mapped(&address) => {
+                Box::pin(self.check_mapping(id, connection)).await
+            }
+            opened => opened,
+        }
     }
 
-    async fn open(&self, address: &str) -> Result<Connection> {
+    pub(super) async fn open(&self, address: &str) -> Result<Connection> {
         self.open_within(address, self.inner.config.patience).await
     }
 

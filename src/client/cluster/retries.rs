@@ -64,7 +64,7 @@ impl<'a> Retries<'a> {
                 // Wait for a coordinator that is not ready yet.
                 _ if error.code().is_some_and(is_transient) => self.reroute().await,
                 // Wait for failover from a broker that is down, as long as some other broker responds.
-                _ if error.is_unreachable() && !matches!(self.target, Target::Any | Target::Broker(_)) => {
+                _ if error.is_outage() && !matches!(self.target, Target::Any | Target::Broker(_)) => {
                     self.cluster.invalidate(self.target);
                     self.cluster.any().await.is_ok() && self.backoff.pause().await
                 }

@@ -94,7 +94,7 @@ impl Consumer {
                 let code = ErrorCode::from_code(response.error_code);
                 return Err(ClientError::refused(format!("cannot fetch from broker {leader}"), code, None));
             }
-            Err(e) if e.is_unreachable() => {
+            Err(e) if e.is_outage() => {
                 self.stale = true;
                 self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
                 return Ok(Vec::new());

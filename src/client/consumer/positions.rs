@@ -151,7 +151,10 @@ impl Consumer {
         if specs.is_empty() {
             return Ok(FoundOffsets::new());
         }
-        self.cluster.list_offsets(specs, self.config.isolation).await
+        let found = self.cluster.list_offsets(specs, self.config.isolation).await?;
+        let unavailable = found.iter().filter(|(_, found)| **found == Err(ErrorCode::BrokerNotAvailable));
+        self.cluster.check_way_to_leaders(&Vec::from_iter(unavailable.map(|(at, _)| at.clone()))).await?;
+        Ok(found)
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) fn can_retry(error: &ClientError, batch: &Batch, queue: &PartitionQue
         // The brokers have not completed the previous transaction yet.
         ClientError::Refused { code: ErrorCode::ConcurrentTransactions, .. } => true,
         ClientError::Refused { code, .. } => code.is_retriable(),
-        other => other.is_unreachable(),
+        other => other.is_outage(),
     }
 }
 

@@ -35,7 +35,9 @@ async fn without_retries_a_batch_waits_for_its_leader_and_is_sent_once() {
             ApiKey::Metadata if metadata_requests <= 5 => {
                 let (node_id, host) = (scripted::NODE, "127.0.0.1".into());
                 let down = MetadataResponseBroker { node_id, host, port: 1, ..Default::default() };
-                requested.answer(&MetadataResponse { brokers: vec![down], topics, ..Default::default() })
+                let port = i32::from(requested.local_address.port());
+                let up = MetadataResponseBroker { node_id: node_id + 1, port, ..down.clone() };
+                requested.answer(&MetadataResponse { brokers: vec![down, up], topics, ..Default::default() })
             }
             ApiKey::Metadata => requested.metadata(&topics),
             ApiKey::Produce => sender.send(()).ok().and(None),

@@ -7,6 +7,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::tls::{Tls, TlsFailure};
 use logbus_credentials::Certificate;
+use logbus_route::Route;
 
 /// The TLS details of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +22,10 @@ impl PeerInfo {
     /// Reads the details from an established connection. Unparsable certificates are skipped, since the handshake has
     /// already validated the chain.
     pub fn on(stream: &TlsStream<TcpStream>) -> PeerInfo {
-        let (_, session) = stream.get_ref();
+        PeerInfo::of(stream.get_ref().1)
+    }
+
+    fn of(session: &rustls::ClientConnection) -> PeerInfo {
         let protocol = session.protocol_version().map_or_else(String::new, |v| format!("{v:?}").replace('_', "."));
         let chain = session.peer_certificates().unwrap_or_default();
         PeerInfo { protocol, chain: chain.iter().filter_map(|der| Certificate::parse(der).ok()).collect() }
@@ -39,9 +43,16 @@ impl Tls {
     /// # Errors
     /// The reason why the handshake failed. An invalid certificate is reported as [`TlsFailure::Certificate`].
     pub async fn inspect(&self, address: &str, timeout: Duration) -> Result<PeerInfo, TlsFailure> {
+        self.inspect_over(&Route::default(), address, timeout).await
+    }
+
+    /// Like [`Tls::inspect`], over a route.
+    #[doc(hidden)]
+    pub async fn inspect_over(&self, route: &Route, address: &str, timeout: Duration) -> Result<PeerInfo, TlsFailure> {
         let handshake = async {
-            let socket = TcpStream::connect(address).await.map_err(|error| TlsFailure::of(&error))?;
-            Ok(PeerInfo::on(&self.connect(address, socket).await?))
+            let socket =
+                route.connect(address, timeout.into()).await.map_err(|error| TlsFailure::Other(error.reason))?;
+            Ok(PeerInfo::of(self.connect_over(address, socket).await?.get_ref().1))
         };
         let timed_out = |_| TlsFailure::Other(format!("no response within {}", humantime::format_duration(timeout)));
         tokio::time::timeout(timeout, handshake).await.map_err(timed_out)?

@@ -3,15 +3,20 @@
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+
+use logbus_route::Route;
 
 /// An ApiVersions version 0 request without a client id. Every broker serves it before authentication.
 const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 42, 0xff, 0xff];
 
 /// Returns whether a listener responds to requests without TLS.
 pub async fn speaks_plain(address: &str, timeout: Duration) -> bool {
+    speaks_plain_over(&Route::default(), address, timeout).await
+}
+
+pub(crate) async fn speaks_plain_over(route: &Route, address: &str, timeout: Duration) -> bool {
     let probe = async {
-        let mut socket = TcpStream::connect(address).await.ok()?;
+        let mut socket = route.connect(address, timeout.into()).await.ok()?;
         socket.write_all(&API_VERSIONS).await.ok()?;
         let mut response = [0; 8];
         socket.read_exact(&mut response).await.ok()?;

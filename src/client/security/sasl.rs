@@ -4,6 +4,7 @@
 //! credentials defined here.
 
 mod aws;
+mod kerberos;
 mod renewal;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use self::kerberos::Kerberos;
 use self::renewal::Renewal;
 use super::jaas::{self, JaasFile, LoginModule};
 use super::oauth::{self, TokenProvider};
@@ -21,6 +23,7 @@ use super::tls::host_of;
 use crate::{ClientError, Properties, Result};
 use logbus_credentials::oauth::{Bearer, TokenChecker};
 use logbus_credentials::{Scram, aws as aws_credentials};
+use logbus_kerberos::{Error as KerberosError, LOGIN_MODULE, Problem};
 use logbus_model::{ErrorCode, ScramMechanism, base64_encode};
 use logbus_wire::messages::sasl_authenticate::SaslAuthenticateRequest;
 use logbus_wire::messages::sasl_handshake::SaslHandshakeRequest;
@@ -38,7 +41,7 @@ pub enum SaslFailure {
     /// The listener does not require SASL.
     #[error("the listener does not use SASL")]
     NotSasl,
-    /// The broker rejected the credentials.
+    /// The broker rejected the credentials, or Kerberos has no ticket for it.
     #[error("{0}")]
     Refused(String),
     /// The broker's response violates the SASL mechanism.
@@ -59,6 +62,7 @@ impl SaslFailure {
                  the clocks on both sides"
                     .into()
             }
+            SaslFailure::Refused(words) if let Some(problem) = Problem::in_text(words) => problem.hint().into(),
             SaslFailure::Refused(_) => {
                 "check the username and password in sasl.jaas.config; `kafka-configs --describe --entity-type users` \
                  lists the users with SCRAM credentials"
@@ -83,6 +87,7 @@ enum Credentials {
     Scram { mechanism: ScramMechanism, user: String, password: String, by_token: bool },
     Bearer(TokenProvider),
     Aws(Arc<AwsAuthenticator>),
+    Kerberos(Kerberos),
 }
 
 /// The client's SASL mechanism and credentials.
@@ -111,18 +116,20 @@ impl Sasl {
     pub fn from_properties(properties: &Properties) -> Result<Sasl> {
         let name = properties.get("sasl.mechanism").unwrap_or("GSSAPI");
         let scram = ScramMechanism::from_name(name);
-        if scram.is_none() && !["PLAIN", "OAUTHBEARER", "AWS_MSK_IAM"].contains(&name) {
-            let default = if properties.get("sasl.mechanism").is_none() { ", the default," } else { "" };
+        if scram.is_none() && !["PLAIN", "GSSAPI", "OAUTHBEARER", "AWS_MSK_IAM"].contains(&name) {
             return Err(ClientError::Security(format!(
-                "sasl.mechanism={name}{default} is not supported: use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
+                "sasl.mechanism={name} is not supported: use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, GSSAPI, \
                  OAUTHBEARER or AWS_MSK_IAM"
             )));
         }
-        let module = login_module(properties)?;
-        if name == "OAUTHBEARER" {
-            return TokenProvider::from_properties(properties, module)
-                .map(|tokens| Sasl::new(Credentials::Bearer(tokens)));
+        if name == "GSSAPI" {
+            let module = login_module(properties).map_err(|error| explain_missing_kerberos_login(error, properties))?;
+            return Ok(Sasl::new(Credentials::Kerberos(Kerberos::new(properties, &module)?)));
         }
+        if name == "OAUTHBEARER" {
+            return TokenProvider::from_properties(properties).map(|tokens| Sasl::new(Credentials::Bearer(tokens)));
+        }
+        let module = login_module(properties)?;
         if name == "AWS_MSK_IAM" {
             return Ok(Sasl::new(Credentials::Aws(Arc::new(AwsAuthenticator::from_module(&module)))));
         }
@@ -174,14 +181,15 @@ impl Sasl {
             Credentials::Scram { mechanism, .. } => mechanism.name(),
             Credentials::Bearer(_) => "OAUTHBEARER",
             Credentials::Aws(_) => "AWS_MSK_IAM",
+            Credentials::Kerberos(_) => "GSSAPI",
         }
     }
 
-    /// Returns the username, if it is configured. With token authentication, the name is part of the token.
+    /// Returns the username, if it is configured. With a token or a Kerberos ticket, the broker derives the name.
     pub fn user(&self) -> Option<&str> {
         match &self.credentials {
             Credentials::Plain { user, .. } | Credentials::Scram { user, by_token: false, .. } => Some(user),
-            Credentials::Scram { .. } | Credentials::Bearer(_) | Credentials::Aws(_) => None,
+            Credentials::Scram { .. } | Credentials::Bearer(_) | Credentials::Aws(_) | Credentials::Kerberos(_) => None,
         }
     }
 
@@ -189,7 +197,9 @@ impl Sasl {
     pub async fn token(&self) -> Option<Bearer> {
         match &self.credentials {
             Credentials::Bearer(tokens) => tokens.bearer().await,
-            Credentials::Plain { .. } | Credentials::Scram { .. } | Credentials::Aws(_) => None,
+            Credentials::Plain { .. } | Credentials::Scram { .. } | Credentials::Aws(_) | Credentials::Kerberos(_) => {
+                None
+            }
         }
     }
 
@@ -205,8 +215,8 @@ impl Sasl {
             Credentials::Bearer(tokens) => {
                 tokens.token().await.map(|token| format!("Bearer {token}")).map_err(ClientError::Security)
             }
-            Credentials::Aws(_) => {
-                Err(ClientError::Security("AWS_MSK_IAM cannot be used for HTTP authentication".to_owned()))
+            Credentials::Aws(_) | Credentials::Kerberos(_) => {
+                Err(ClientError::Security(format!("{} cannot be used for HTTP authentication", self.mechanism())))
             }
         }
     }
@@ -216,7 +226,7 @@ impl Sasl {
         self.authenticate_within(broker, Duration::MAX).await
     }
 
-    /// Authenticates like [`Sasl::authenticate`], and waits at most `timeout` for an identity provider.
+    /// Authenticates like [`Sasl::authenticate`], and waits at most `timeout` for an identity provider or a KDC.
     pub(crate) async fn authenticate_within(
         &self,
         broker: &impl Carrier,
@@ -281,21 +291,48 @@ impl Sasl {
                 lifetime
             }
             Credentials::Aws(login) => {
-                let message = login.payload(host_of(broker.address())).await.map_err(ClientError::Security)?;
+                let message = login.payload(host_of(broker.address()), timeout).await.map_err(ClientError::Security)?;
                 let (response, lifetime) = step(message).await?;
                 if !aws_credentials::is_acknowledged(&response) {
                     return Err(unverified("its response is not an Amazon MSK acknowledgement".into()));
                 }
                 lifetime
             }
+            Credentials::Kerberos(login) => {
+                let refused = |error: KerberosError| failed(SaslFailure::Refused(error.to_string()));
+                let (exchange, ticket, tickets) = login.start(broker.address(), timeout).await.map_err(refused)?;
+                let step = async |message| match step(message).await {
+                    Err(ClientError::Sasl { failure: SaslFailure::Refused(words), .. }) => {
+                        Err(refused(login.on_rejection(&tickets, &words).await))
+                    }
+                    other => other,
+                };
+                let unverified = |error: KerberosError| unverified(error.to_string());
+                let (proof, _) = step(ticket).await?;
+                let (mut exchange, message) = kerberos::verify_broker(exchange, proof).await.map_err(unverified)?;
+                let (offer, _) = step(message).await?;
+                step(exchange.select_layer(&offer).map_err(unverified)?).await?.1
+            }
         };
         Ok(u64::try_from(lifetime).ok().filter(|ms| *ms > 0).map(Duration::from_millis))
     }
 }
 
+/// GSSAPI is the default, so a client without a JAAS config may want Kerberos, or may have forgotten `sasl.mechanism`.
+fn explain_missing_kerberos_login(error: ClientError, properties: &Properties) -> ClientError {
+    if properties.get("sasl.jaas.config").is_some() {
+        return error;
+    }
+    let default = if properties.get("sasl.mechanism").is_none() { ", the default," } else { "" };
+    ClientError::Security(format!(
+        "{error}. For a ticket from kinit, sasl.mechanism=GSSAPI{default} needs \
+         sasl.jaas.config=com.sun.security.auth.module.{LOGIN_MODULE} required useTicketCache=true;"
+    ))
+}
+
 /// Returns the login module from `sasl.jaas.config`, or from the `KafkaClient` section of the file that `KAFKA_OPTS`
 /// names.
-fn login_module(properties: &Properties) -> Result<LoginModule> {
+pub(super) fn login_module(properties: &Properties) -> Result<LoginModule> {
     let invalid = |text: String| ClientError::Security(text);
     if let Some(text) = properties.get("sasl.jaas.config") {
         let mut modules =
@@ -333,7 +370,12 @@ mod tests {
     #[test]
     fn a_mechanism_needs_a_login_module_with_its_options() {
         let error_for = |pairs: &[(&str, &str)]| sasl(pairs).unwrap_err().to_string();
-        assert!(error_for(&[]).starts_with("sasl.mechanism=GSSAPI, the default, is not supported"));
+        assert!(error_for(&[("sasl.mechanism", "CRAM-MD5")]).starts_with("sasl.mechanism=CRAM-MD5 is not supported"));
+        assert!(error_for(&[]).contains("sasl.mechanism=GSSAPI, the default, needs sasl.jaas.config="));
+        assert!(
+            error_for(&[("sasl.jaas.config", "a.PlainLoginModule required;")])
+                .ends_with("the default, needs the login module Krb5LoginModule, not PlainLoginModule")
+        );
         assert!(
             error_for(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required username=a;")])
                 .contains("no password")

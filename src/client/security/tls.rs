@@ -15,15 +15,7 @@ use tokio_rustls::client::TlsStream;
 use crate::{ClientError, Properties, Result};
 use logbus_credentials::tls::{self, KeyManager, Rejection, RejectionKind, Role, TrustManager, describe_error};
 use logbus_credentials::{Certificate, pem, protocols, store};
-
-/// Common locations of the system's CA bundle.
-const SYSTEM_ROOTS: &[&str] = &[
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
+use logbus_platform::SystemRoots;
 
 /// The reason why a TLS handshake with a broker failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -142,7 +134,8 @@ impl Tls {
     }
 
     /// Like [`Tls::connect`], over any stream.
-    pub(crate) async fn connect_over<S>(&self, address: &str, socket: S) -> Result<TlsStream<S>, TlsFailure>
+    #[doc(hidden)]
+    pub async fn connect_over<S>(&self, address: &str, socket: S) -> Result<TlsStream<S>, TlsFailure>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -302,16 +295,19 @@ fn alert_text(alert: rustls::AlertDescription) -> String {
     words.to_lowercase()
 }
 
+/// Returns the CAs in the file that `SSL_CERT_FILE` names, or else those that the system trusts.
 fn system_roots() -> Result<Vec<Vec<u8>>> {
-    let named = std::env::var("SSL_CERT_FILE").ok();
-    let path =
-        named.as_deref().or_else(|| SYSTEM_ROOTS.iter().copied().find(|path| std::path::Path::new(path).exists()));
-    let Some(path) = path else {
-        return Err(ClientError::Security(
-            "ssl.truststore.location is not set, and no system CA bundle was found (SSL_CERT_FILE)".into(),
-        ));
+    let named = std::env::var_os("SSL_CERT_FILE").map(|path| SystemRoots::Bundle(path.into()));
+    let file = match named.map_or_else(logbus_platform::system::trusted_roots, Ok) {
+        Ok(SystemRoots::Bundle(file)) => file,
+        Ok(SystemRoots::Certificates(certificates)) => return Ok(certificates),
+        Err(error) => {
+            let problem = format!("neither ssl.truststore.location nor SSL_CERT_FILE is set, and {error}");
+            return Err(ClientError::Security(problem));
+        }
     };
-    let text = std::fs::read_to_string(path)
+    let path = file.display();
+    let text = std::fs::read_to_string(&file)
         .map_err(|error| ClientError::Security(format!("cannot read the CA bundle {path}: {error}")))?;
     let blocks = pem::blocks(&text).map_err(|error| ClientError::Security(format!("cannot read {path}: {error}")))?;
     Ok(blocks.into_iter().filter(|(label, _)| label == "CERTIFICATE").map(|(_, der)| der).collect())

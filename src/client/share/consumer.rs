@@ -317,7 +317,7 @@ impl ShareConsumer {
         self.busy.remove(&leader);
         let response = match result {
             Ok(response) => response,
-            Err(e) if e.is_unreachable() => {
+            Err(e) if e.is_outage() => {
                 self.lose_session(leader, sent, ErrorCode::NetworkException, Some(e.to_string()));
                 return Ok(());
             }
@@ -425,7 +425,7 @@ impl ShareConsumer {
         };
         let response = match result {
             Ok(response) => response,
-            Err(e) if e.is_unreachable() => {
+            Err(e) if e.is_outage() => {
                 self.lose_session(leader, update.topics, ErrorCode::NetworkException, Some(e.to_string()));
                 return Ok(());
             }

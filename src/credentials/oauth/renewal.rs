@@ -26,15 +26,27 @@ impl Default for Renewal {
 impl Renewal {
     /// Returns when to refresh a token that was received at `now`. `random` is between 0 and 1.
     pub fn at(&self, token: &Bearer, now: TimestampMs, random: f64) -> TimestampMs {
+        self.between(token.issued, token.expires, now, random)
+    }
+
+    /// Like [`Renewal::at`], for any credentials.
+    #[doc(hidden)]
+    pub fn between(
+        &self,
+        issued: Option<TimestampMs>,
+        expires: TimestampMs,
+        now: TimestampMs,
+        random: f64,
+    ) -> TimestampMs {
         let fraction = self.factor + self.jitter * random;
-        let part = |from: i64| from.saturating_add((token.expires.0.saturating_sub(from) as f64 * fraction) as i64);
+        let part = |from: i64| from.saturating_add((expires.0.saturating_sub(from) as f64 * fraction) as i64);
         let (min_period, buffer) = (self.least_seconds * 1000, self.buffer_seconds * 1000);
-        if now.0.saturating_add(min_period + buffer) > token.expires.0 {
+        if now.0.saturating_add(min_period + buffer) > expires.0 {
             // The lifetime is too short for both the minimum period and the buffer.
             return TimestampMs(part(now.0).max(now.0));
         }
-        let start = token.issued.map_or(now.0, |issued| issued.0);
-        TimestampMs(part(start).min(token.expires.0 - buffer).max(now.0 + min_period))
+        let start = issued.map_or(now.0, |issued| issued.0);
+        TimestampMs(part(start).min(expires.0 - buffer).max(now.0 + min_period))
     }
 }
 

@@ -48,7 +48,9 @@ pub fn by_assertion(assertion: &str, scope: Option<&str>) -> Form {
     Form { authorization: None, body: form(&pairs) }
 }
 
-fn form(pairs: &[(&str, Option<&str>)]) -> String {
+/// Encodes the fields that have a value as a form.
+#[doc(hidden)]
+pub fn form(pairs: &[(&str, Option<&str>)]) -> String {
     let given = pairs.iter().filter_map(|(name, value)| Some(format!("{name}={}", encoded((*value)?))));
     given.collect::<Vec<_>>().join("&")
 }

@@ -4,8 +4,6 @@ use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use rustix::fs::{Advice, fadvise};
-
 use super::WRITTEN_CHECKPOINT;
 use crate::dir::scan_log_dir;
 use crate::error::{IoContext as _, LogError, ignore_disk_full};
@@ -55,7 +53,7 @@ pub fn discard_unsynced_after_failure(dir: &Path) -> Result<bool, LogError> {
         for entry in fs::read_dir(&log.path).at("list", &log.path)? {
             let path = entry.at("list", &log.path)?.path();
             let file = File::open(&path).at("open", &path)?;
-            fadvise(&file, 0, None, Advice::DontNeed).at("evict", &path)?;
+            logbus_platform::file::evict(&file, 0, None).at("evict", &path)?;
         }
     }
     fs::remove_file(&marker).at("remove", &marker)?;
@@ -81,7 +79,7 @@ mod tests {
 
         write_written(dir.path(), &offsets).unwrap();
         assert!(!discard_unsynced_after_failure(dir.path()).unwrap());
-        assert_eq!(read_written(dir.path()), offsets);
+        assert_eq!(read_written(dir.path()), if logbus_platform::IS_PORTABLE { BTreeMap::new() } else { offsets });
     }
 
     #[test]

@@ -5,7 +5,7 @@
 use std::fs::{self, File};
 use std::path::Path;
 
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::fs::statvfs;
 use rustix::io::Errno;
 
 use super::{DirKind, parse_dir_name};
@@ -45,7 +45,7 @@ pub fn keep_reserve(dir: &Path, space: Space) -> Result<(), LogError> {
         return Ok(());
     }
     let file = File::create(&path).at("create", &path)?;
-    match fallocate(&file, FallocateFlags::empty(), 0, space.reserve) {
+    match logbus_platform::file::allocate(&file, space.reserve) {
         Ok(()) => Ok(()),
         Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::NOSPC | Errno::DQUOT) => {
             fs::remove_file(&path).at("remove", &path)

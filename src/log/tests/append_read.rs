@@ -349,12 +349,7 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
     let (segment_base, upper_bound) = (Offset(0), Offset(1));
     let old = FileSlice { file, position: 0, len, segment_base, hot: false, upper_bound, unchecked: None };
     let evict = |from: usize, len: usize| {
-        rustix::fs::fadvise(
-            &*old.file,
-            from as u64,
-            std::num::NonZeroU64::new(len as u64),
-            rustix::fs::Advice::DontNeed,
-        )
+        logbus_platform::file::evict(&old.file, from as u64, std::num::NonZeroU64::new(len as u64))
     };
     assert!(old.is_resident());
     // The probe triggers read-ahead, which a fast disk may complete before the probe returns. So try several times.
@@ -362,7 +357,8 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
         evict(len / 4, len / 2).unwrap();
         !old.is_resident()
     });
-    assert!(gap_is_seen);
+    // The portable version evicts nothing.
+    assert_eq!(gap_is_seen, !logbus_platform::IS_PORTABLE);
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! Tests of lookups in sealed segments, whose index is on disk.
 
-use rustix::fs::{Advice, fadvise};
-
 use super::*;
 
 const BATCHES: i64 = 3000;
@@ -50,7 +48,7 @@ fn a_non_blocking_lookup_succeeds_after_warming() {
     for entry in std::fs::read_dir(dir.path()).unwrap() {
         let file = std::fs::File::open(entry.unwrap().path()).unwrap();
         file.sync_all().unwrap();
-        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        logbus_platform::file::evict(&file, 0, None).unwrap();
     }
     let found = (0..32).find_map(|_| match three_from(&log, Source::PageCache, 2000) {
         Err(ReadError::Log(LogError::NotCached { path, position })) => {

@@ -8,10 +8,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 pub use rustix::process::Signal;
-use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
 use super::error::{IoContext as _, LocalError};
 use super::layout::Node;
+use logbus_platform::{ProcessState, process};
 
 /// The polling interval while waiting for a process.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -21,6 +21,8 @@ const LOG_LINES: usize = 8;
 const LOG_BYTES: u64 = 8192;
 /// The prefix of the broker's ready line.
 const READY: &str = "logbus ready: ";
+/// The action in an error about the process table.
+const INSPECT: &str = "inspect the process of";
 
 /// A node's running process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,17 +31,14 @@ pub struct Process {
     pub pid: u32,
     /// Whether it is stopped by SIGSTOP.
     pub is_paused: bool,
-    /// Its start time, in clock ticks since boot.
+    /// Its start time, on the clock that the pid file names.
     start: u64,
 }
 
 impl Process {
     /// Returns how long the process has been running.
     pub fn age(&self) -> Option<Duration> {
-        let uptime = fs::read_to_string("/proc/uptime").ok()?;
-        let up: f64 = uptime.split_whitespace().next()?.parse().ok()?;
-        let started = self.start as f64 / rustix::param::clock_ticks_per_second() as f64;
-        Duration::try_from_secs_f64(up - started).ok()
+        process::age(self.start)
     }
 }
 
@@ -74,38 +73,22 @@ pub fn spawn(node: &Node, binary: &Path) -> Result<Started, LocalError> {
 fn write_pid_file(node: &Node, pid: u32) -> Result<(), LocalError> {
     let path = node.pid_path();
     // If it has already exited, the caller that waits for it reports that.
-    let Some((_, start)) = read_stat(pid) else { return Ok(()) };
-    let boot = boot_id().at("read", Path::new(BOOT_ID))?;
-    fs::write(&path, format!("{pid} {start} {boot}\n")).at("write", &path)
+    let Some(ProcessState { start, .. }) = state(node, pid)? else { return Ok(()) };
+    fs::write(&path, format!("{pid} {start} {}\n", start_clock(node)?)).at("write", &path)
 }
 
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
-
-fn boot_id() -> io::Result<String> {
-    Ok(fs::read_to_string(BOOT_ID)?.trim().to_owned())
+fn start_clock(node: &Node) -> Result<String, LocalError> {
+    process::start_clock().at(INSPECT, &node.dir)
 }
 
-/// Returns the state letter and start time of a process, or `None` if it has exited or is a zombie.
-fn read_stat(pid: u32) -> Option<(char, u64)> {
-    parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
-}
-
-fn parse_stat(stat: &str) -> Option<(char, u64)> {
-    // The second field is the command name, which may itself contain spaces and parentheses.
-    let (_, rest) = stat.rsplit_once(')')?;
-    let mut fields = rest.split_whitespace();
-    let state = fields.next()?.chars().next()?;
-    let threads: u64 = fields.nth(16)?.parse().ok()?;
-    let start = fields.nth(1)?.parse().ok()?;
-    // The main thread exits before the others. Until they have all exited, the process holds its files and their locks.
-    let is_dead = matches!(state, 'Z' | 'X') && threads <= 1;
-    (!is_dead).then_some((state, start))
+fn state(node: &Node, pid: u32) -> Result<Option<ProcessState>, LocalError> {
+    process::state(pid).at(INSPECT, &node.dir)
 }
 
 /// Returns the node's process if it is running. A later process that reuses the PID does not match.
 ///
 /// # Errors
-/// [`LocalError::File`] if the pid file or `/proc` cannot be read.
+/// [`LocalError::File`] if the pid file or the process table cannot be read.
 pub fn process_of(node: &Node) -> Result<Option<Process>, LocalError> {
     let path = node.pid_path();
     let text = match fs::read_to_string(&path) {
@@ -115,36 +98,23 @@ pub fn process_of(node: &Node) -> Result<Option<Process>, LocalError> {
     let mut fields = text.split_whitespace();
     let mut number = || fields.next().and_then(|text| text.parse::<u64>().ok());
     let (Some(pid), Some(start)) = (number(), number()) else { return Ok(None) };
-    let (Ok(pid), boot) = (u32::try_from(pid), fields.next()) else { return Ok(None) };
-    if boot != Some(&boot_id().at("read", Path::new(BOOT_ID))?) {
+    let (Ok(pid), clock) = (u32::try_from(pid), fields.next()) else { return Ok(None) };
+    if clock != Some(&start_clock(node)?) {
         return Ok(None);
     }
-    let same = read_stat(pid).filter(|(_, found)| *found == start);
-    Ok(same.map(|(state, _)| Process { pid, is_paused: matches!(state, 'T' | 't'), start }))
+    let same = state(node, pid)?.filter(|found| found.start == start);
+    Ok(same.map(|found| Process { pid, is_paused: found.is_paused, start }))
 }
 
 /// Sends a signal to a node's process. Does nothing if the process has exited.
 pub fn send(node: &Node, process: &Process, signal: Signal) -> Result<(), LocalError> {
-    let failed =
-        |source: rustix::io::Errno| LocalError::Signal { id: node.id, pid: process.pid, source: source.into() };
-    let Some(pid) = i32::try_from(process.pid).ok().and_then(Pid::from_raw) else { return Ok(()) };
-    let handle = match pidfd_open(pid, PidfdFlags::empty()) {
-        Err(rustix::io::Errno::SRCH) => return Ok(()),
-        other => other.map_err(failed)?,
-    };
-    // A pidfd always refers to the same process, so checking the start time after opening it is free of races.
-    if read_stat(process.pid).is_none_or(|(_, start)| start != process.start) {
-        return Ok(());
-    }
-    match pidfd_send_signal(&handle, signal) {
-        Err(rustix::io::Errno::SRCH) => Ok(()),
-        other => other.map_err(failed),
-    }
+    let failed = |source| LocalError::Signal { id: node.id, pid: process.pid, source };
+    process::signal(process.pid, process.start, signal).map_err(failed)
 }
 
 /// Waits until a node's process has exited.
 pub fn wait_for_end(node: &Node, process: &Process, deadline: Instant, timeout: Duration) -> Result<(), LocalError> {
-    while read_stat(process.pid).is_some_and(|(_, start)| start == process.start) {
+    while state(node, process.pid)?.is_some_and(|found| found.start == process.start) {
         if Instant::now() >= deadline {
             return Err(timeout_error(node, "did not exit", timeout));
         }
@@ -212,15 +182,6 @@ mod tests {
 
     fn a_node(dir: &Path) -> Node {
         create(dir, &Plan::of(1)).unwrap().remove(0)
-    }
-
-    #[test]
-    fn parses_stat_with_any_command_name() {
-        let stat = "42 (a) R (b)) T 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 777 20\n";
-        assert_eq!(parse_stat(stat), Some(('T', 777)));
-        assert_eq!(parse_stat(&stat.replace(" T ", " Z ")), Some(('Z', 777)), "17 threads are left");
-        assert_eq!(parse_stat(&stat.replace(" T ", " Z ").replace(" 17 ", " 1 ")), None);
-        assert_eq!(parse_stat("42 (a"), None);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::num::NonZeroU64;
 
-use rustix::fs::{Advice, FileType, fadvise, fstat};
+use rustix::fs::{FileType, fstat};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -145,7 +145,7 @@ impl ActiveFile {
         if self.written.bytes - self.writeback_started_to >= WRITEBACK_BYTES {
             // This starts writeback without waiting for it, so that a checkpoint has little left to sync. It also drops
             // the pages that are already on disk, which keeps a backup from evicting a broker's page cache.
-            let _ = fadvise(&self.file, 0, NonZeroU64::new(self.written.bytes), Advice::DontNeed);
+            let _ = logbus_platform::file::evict(&self.file, 0, NonZeroU64::new(self.written.bytes));
             self.writeback_started_to = self.written.bytes;
         }
         Ok(())

@@ -84,7 +84,7 @@ pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progres
         let socket = Socket::open(&assignment.address, ApiKey::Fetch, cluster.config())?;
         fetchers.push(Fetcher::new(socket, &bench.topic, positions, bench.partition_bytes, Duration::from_millis(500)));
     }
-    let broker = bench.broker_pid.map(Meter::start).transpose()?;
+    let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
     let client = Meter::current_process()?;
     let (records, wire_bytes) = (AtomicU64::new(0), AtomicU64::new(0));
     let started = Instant::now();

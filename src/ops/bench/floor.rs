@@ -159,7 +159,7 @@ fn send_file(stream: &TcpStream, file: &File, bytes: u64, progress: &Progress) -
     let mut position = 0;
     while position < bytes {
         let chunk_bytes = usize::try_from(bytes - position).unwrap_or(SEND_BYTES).min(SEND_BYTES);
-        let n = rustix::fs::sendfile(stream.as_fd(), file.as_fd(), Some(&mut position), chunk_bytes)?;
+        let n = logbus_platform::socket::send_file(stream.as_fd(), file, &mut position, chunk_bytes)?;
         if n == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }

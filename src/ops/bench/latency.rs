@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::consume::{Fetcher, Position};
 use super::meter::{Meter, ResourceUsage};
-use super::produce::{batch, frame, minimize_timer_slack, read_produce_response, sleep_until};
+use super::produce::{batch, frame, read_produce_response, sleep_until};
 use super::socket::{Socket, bench_client_id};
 use super::targets::ready_topic;
 use super::{Latencies, Percentiles, Progress, thread_panicked};
@@ -84,7 +84,7 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
     let acks = writer.try_clone()?;
     let readers = (0..bench.consumers).map(|_| Socket::open(&address, ApiKey::Fetch, cluster.config()));
     let readers = readers.collect::<Result<Vec<_>>>()?;
-    let broker = bench.broker_pid.map(Meter::start).transpose()?;
+    let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
     // Start after a delay, so that the consumers' first fetches are already waiting when the first record arrives.
     let started = Instant::now() + Duration::from_millis(50);
     let due = |batch: u64| started + Duration::from_secs_f64((batch * per_batch) as f64 / bench.rate);
@@ -102,7 +102,7 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
             scope.spawn(|| read_back(fetcher, layout, due, &all_acked))
         });
         let reading: Vec<_> = reading.collect();
-        minimize_timer_slack();
+        logbus_platform::process::sleep_precisely();
         for n in 0..batches {
             sleep_until(due(n));
             writer.send(&mut frame, n as i32)?;

@@ -1,10 +1,9 @@
-//! Reads a broker's resource usage from `/proc/PID`. The broker must run on the same host.
-
-use std::fs;
+//! Measures a broker's resource usage. The broker must run on the same host.
 
 use serde::Serialize;
 
 use logbus_client::{ClientError, Result};
+use logbus_platform::Usage;
 
 /// Measures the CPU and memory usage of a process.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +48,13 @@ impl Growth {
 impl Meter {
     /// Starts measuring a process.
     pub(super) fn start(pid: u32) -> Result<Meter> {
-        Ok(Meter { pid, cpu_at_start: cpu_seconds(pid)? })
+        Ok(Meter { pid, cpu_at_start: read(pid)?.cpu_seconds })
+    }
+
+    /// Like [`Meter::start`], but fails before the benchmark if [`Meter::usage`] would fail after it.
+    pub(super) fn with_peak_memory(pid: u32) -> Result<Meter> {
+        peak_memory(pid, read(pid)?)?;
+        Meter::start(pid)
     }
 
     /// Starts measuring the current process, which is the client.
@@ -59,49 +64,38 @@ impl Meter {
 
     /// Returns the CPU seconds used since the meter started.
     pub(super) fn cpu(&self) -> Result<f64> {
-        Ok(cpu_seconds(self.pid)? - self.cpu_at_start)
+        Ok(read(self.pid)?.cpu_seconds - self.cpu_at_start)
     }
 
     /// Returns the resource usage for a run that transferred `wire_bytes` and `records`.
     pub(super) fn usage(&self, wire_bytes: u64, records: u64) -> Result<ResourceUsage> {
-        let cpu_seconds = self.cpu()?;
-        let (rss_bytes, peak_rss_bytes) = memory(self.pid)?;
+        let usage = read(self.pid)?;
+        let cpu_seconds = usage.cpu_seconds - self.cpu_at_start;
         Ok(ResourceUsage {
             cpu_seconds,
             cpu_seconds_per_gb: cpu_seconds * 1e9 / wire_bytes.max(1) as f64,
             cpu_seconds_per_million: cpu_seconds * 1e6 / records.max(1) as f64,
-            rss_bytes,
-            peak_rss_bytes,
+            rss_bytes: usage.resident_bytes,
+            peak_rss_bytes: peak_memory(self.pid, usage)?,
         })
     }
 
     /// Returns the current resident memory in bytes.
     pub(super) fn resident(&self) -> Result<u64> {
-        Ok(memory(self.pid)?.0)
+        Ok(read(self.pid)?.resident_bytes)
     }
 }
 
-fn read(pid: u32, file: &str) -> Result<String> {
-    let path = format!("/proc/{pid}/{file}");
-    fs::read_to_string(&path).map_err(|e| ClientError::Config(format!("cannot measure process {pid}: {path}: {e}")))
+fn read(pid: u32) -> Result<Usage> {
+    logbus_platform::process::usage(pid).map_err(|e| ClientError::Config(format!("cannot measure process {pid}: {e}")))
 }
 
-fn cpu_seconds(pid: u32) -> Result<f64> {
-    let stat = read(pid, "stat")?;
-    // The command name is in parentheses and may contain any character. User and system time are fields 14 and 15.
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_ascii_whitespace().collect();
-    let ticks = |n: usize| fields.get(n - 3).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
-    Ok((ticks(14) + ticks(15)) as f64 / rustix::param::clock_ticks_per_second() as f64)
-}
-
-/// Returns the current and peak resident memory in bytes.
-fn memory(pid: u32) -> Result<(u64, u64)> {
-    let status = read(pid, "status")?;
-    let kib = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-        line.trim_start_matches(':').split_ascii_whitespace().next()?.parse::<u64>().ok()
-    };
-    Ok((kib("VmRSS").unwrap_or(0) * 1024, kib("VmHWM").unwrap_or(0) * 1024))
+fn peak_memory(pid: u32, usage: Usage) -> Result<u64> {
+    usage.peak_resident_bytes.ok_or_else(|| {
+        ClientError::Config(format!(
+            "cannot measure process {pid}: this operating system does not report its peak memory; omit --broker-pid"
+        ))
+    })
 }
 
 #[cfg(test)]
@@ -110,11 +104,15 @@ mod tests {
 
     #[test]
     fn measures_a_live_process_and_reports_a_missing_one() {
-        let meter = Meter::current_process().unwrap();
-        let spent = meter.usage(1_000_000_000, 1_000_000).unwrap();
+        let gone = Meter::start(u32::MAX).unwrap_err().to_string();
+        assert!(gone.contains("cannot measure process 4294967295: "), "{gone}");
+        assert!(Meter::current_process().unwrap().resident().unwrap() > 0);
+        let meter = Meter::with_peak_memory(std::process::id());
+        if logbus_platform::IS_PORTABLE {
+            return assert!(meter.unwrap_err().to_string().contains("does not report its peak memory"));
+        }
+        let spent = meter.unwrap().usage(1_000_000_000, 1_000_000).unwrap();
         assert!(spent.rss_bytes > 0 && spent.peak_rss_bytes >= spent.rss_bytes);
         assert_eq!(spent.cpu_seconds, spent.cpu_seconds_per_gb);
-        let gone = Meter::start(u32::MAX).unwrap_err().to_string();
-        assert!(gone.contains("/proc/4294967295/stat"), "{gone}");
     }
 }

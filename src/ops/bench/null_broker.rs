@@ -61,7 +61,8 @@ impl NullBroker {
     pub async fn serve(self) -> io::Result<()> {
         loop {
             let (stream, _) = self.socket.accept().await?;
-            stream.set_nodelay(true)?;
+            // On macOS, this fails if the client has already reset the connection.
+            let _ = stream.set_nodelay(true);
             let connection = Connection { address: self.address, partitions: self.partitions, written: 0 };
             // A disconnect or an unsupported request affects only this connection.
             tokio::spawn(async move { drop(connection.serve(stream).await) });

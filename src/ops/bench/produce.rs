@@ -86,7 +86,7 @@ pub async fn produce(cluster: &Cluster, bench: &ProduceBench, progress: &Progres
     for assignment in &assignments {
         sockets.push(Socket::open(&assignment.address, ApiKey::Produce, cluster.config())?);
     }
-    let broker = bench.broker_pid.map(Meter::start).transpose()?;
+    let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
     let client = Meter::current_process()?;
     let started = Instant::now();
     let plan = Plan {
@@ -221,7 +221,7 @@ fn open_loop(
             }
             Ok::<_, ClientError>(latencies)
         });
-        minimize_timer_slack();
+        logbus_platform::process::sleep_precisely();
         let mut sent = 0;
         for n in (lane as u64..plan.batches).step_by(lanes) {
             let at = due(n);
@@ -250,12 +250,6 @@ pub(super) fn read_produce_response(socket: &mut Socket) -> Result<i64> {
     let message = part.and_then(|p| p.error_message.as_deref());
     ClientError::check(code, message, || "cannot produce".into())?;
     Ok(part.map_or(-1, |p| p.base_offset))
-}
-
-/// Minimizes this thread's timer slack, so that sleeps end within microseconds of their deadline. If the call fails,
-/// sleeps end later and the delay counts as latency.
-pub(super) fn minimize_timer_slack() {
-    let _ = rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1));
 }
 
 pub(super) fn sleep_until(at: Instant) {

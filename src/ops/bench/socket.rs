@@ -72,9 +72,14 @@ impl Socket {
                  kafka-consumer-perf-test for other security protocols";
             return Err(ClientError::Config(text.into()));
         }
+        if config.route().is_tunneled() {
+            let text =
+                format!("logbus bench would measure {}: run it on a machine that reaches the brokers", config.route());
+            return Err(ClientError::Config(text));
+        }
         let unreachable = |e: io::Error| ClientError::Unreachable { tried: vec![(address.to_owned(), e.to_string())] };
         let mut last = io::Error::from(io::ErrorKind::AddrNotAvailable);
-        for at in address.to_socket_addrs().map_err(unreachable)? {
+        for at in config.route().target(address).to_socket_addrs().map_err(unreachable)? {
             match TcpStream::connect_timeout(&at, Duration::from_secs(10)) {
                 Ok(stream) => {
                     let set = stream.set_nodelay(true).and_then(|()| stream.set_read_timeout(Some(RESPONSE_TIMEOUT)));

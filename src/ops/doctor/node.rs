@@ -130,6 +130,8 @@ impl PeerLink {
                 format!("set {setting} of this node to a mechanism that the other nodes accept")
             }
             ClientError::Sasl { failure: SaslFailure::NotSasl, .. } => protocols(),
+            // The hints for Kerberos apply to nodes too.
+            ClientError::Sasl { mechanism: "GSSAPI", .. } => return None,
             ClientError::Sasl { mechanism, failure: SaslFailure::Refused(_), .. } => {
                 let setting = self.listener_config(&format!("{}.sasl.jaas.config", mechanism.to_ascii_lowercase()));
                 format!(

@@ -3,14 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-
 use super::{Health, Step};
 use crate::health::{self, Level, certificates};
 use logbus_client::security::{PeerInfo, Sasl, SaslFailure, host_of};
 use logbus_client::{ClientConfig, ClientError, Connection, Security};
 use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
+use logbus_route::{Route, Stream};
 use logbus_wire::messages::sasl_handshake::SaslHandshakeRequest;
 
 /// Clock skew that brokers allow for tokens (`sasl.oauthbearer.clock.skew.seconds`).
@@ -25,17 +24,17 @@ pub(super) async fn reach(
     config: &ClientConfig,
     steps: &mut Vec<Step>,
 ) -> Result<Connection, Option<ClientError>> {
-    let found = dns(address, config.connect_timeout, steps).await.ok_or(None)?;
-    let socket = tcp(address, &found, config.connect_timeout, steps).await.ok_or(None)?;
+    let (route, timeout) = (config.route(), config.connect_timeout);
+    // A tunnel resolves names at its other end.
+    if !route.is_tunneled() {
+        dns(&route.target(address), timeout, steps).await.ok_or(None)?;
+    }
+    tcp(address, route, timeout, steps).await.ok_or(None)?;
     let mut shown = None;
     if let Some(tls) = &config.security.tls {
         // Ignore failures here. `Connection::open` below explains them better, because it probes the listener's
         // protocol.
-        let handshake = tokio::time::timeout(config.connect_timeout, tls.connect(address, socket)).await;
-        shown = handshake.ok().and_then(Result::ok).map(|stream| PeerInfo::on(&stream));
-    } else {
-        // Do not block a server that accepts one connection at a time.
-        drop(socket);
+        shown = tls.inspect_over(route, address, timeout).await.ok();
     }
     let opened = Connection::open(address, config).await;
     // A listener that requires a client certificate reports that only after the handshake.
@@ -45,9 +44,7 @@ pub(super) async fn reach(
     match opened {
         Ok(connection) => {
             if let Some(sasl) = &config.security.sasl {
-                let user = sasl.user().map(|user| format!(", as {user}")).unwrap_or_default();
-                let detail = format!("authenticated with {}{user}", sasl.mechanism());
-                steps.push(Step::new("sasl", address, Health::Ok, detail));
+                steps.push(super::authentication::step(address, sasl, config.api_timeout).await);
             }
             let count = connection.versions().ranges.len();
             steps.push(Step::new("api-versions", address, Health::Ok, format!("{} supported", plural(count, "API"))));
@@ -124,7 +121,7 @@ pub(super) async fn detect_required_sasl(config: &ClientConfig) -> Option<Step> 
     None
 }
 
-async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<Vec<SocketAddr>> {
+async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<()> {
     let host = host_of(address);
     let resolved = tokio::time::timeout(timeout, tokio::net::lookup_host(address)).await;
     let found: Result<Vec<SocketAddr>, String> = match resolved {
@@ -138,7 +135,7 @@ async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<
         Ok(found) if !found.is_empty() => {
             let list: Vec<String> = found.iter().map(|at| at.ip().to_string()).collect();
             steps.push(Step::new("dns", host, Health::Ok, list.join(", ")));
-            Some(found)
+            Some(())
         }
         other => {
             let why = other.err().unwrap_or_else(|| "the name has no address".to_owned());
@@ -152,30 +149,33 @@ async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<
     }
 }
 
-async fn tcp(address: &str, found: &[SocketAddr], timeout: Duration, steps: &mut Vec<Step>) -> Option<TcpStream> {
-    let mut why = String::new();
-    for at in found {
-        let started = std::time::Instant::now();
-        match tokio::time::timeout(timeout, TcpStream::connect(at)).await {
-            Ok(Ok(socket)) => {
-                let micros = started.elapsed().as_micros();
-                let detail = format!("connected to {at} in {}.{:01} ms", micros / 1000, micros % 1000 / 100);
-                steps.push(Step::new("tcp", address, Health::Ok, detail));
-                return Some(socket);
-            }
-            Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                why = "connection refused".to_owned();
-            }
-            Ok(Err(error)) => why = error.to_string(),
-            Err(_) => why = format!("no connection within {}", humantime::format_duration(timeout)),
+async fn tcp(address: &str, route: &Route, timeout: Duration, steps: &mut Vec<Step>) -> Option<()> {
+    let started = std::time::Instant::now();
+    let failure = match route.connect(address, timeout.into()).await {
+        Ok(stream) => {
+            let peer = match stream {
+                Stream::Tcp(socket) if !route.is_tunneled() => {
+                    format!("to {}", socket.peer_addr().map_or_else(|_| address.to_owned(), |at| at.to_string()))
+                }
+                _ => format!("through {route}"),
+            };
+            let micros = started.elapsed().as_micros();
+            let detail = format!("connected {peer} in {}.{:01} ms", micros / 1000, micros % 1000 / 100);
+            steps.push(Step::new("tcp", address, Health::Ok, detail));
+            return Some(());
         }
-    }
-    let hint = if why == "connection refused" {
-        "nothing is listening on this port: check that the broker is running and that the port is correct"
-    } else {
-        "a firewall may be dropping packets; also check that the host is up"
+        Err(failure) => failure,
     };
-    let error = ClientError::Unreachable { tried: vec![(address.to_owned(), why)] };
+    let hint = if failure.is_refused {
+        "nothing is listening on this port: check that the broker is running and that the port is correct".to_owned()
+    } else if route.is_tunneled() {
+        format!("check that {route} works, and that this address can be reached from there")
+    } else if route.is_mapped(address) {
+        format!("check that the port at {} is still forwarded", route.target(address))
+    } else {
+        "a firewall may be dropping packets; also check that the host is up".to_owned()
+    };
+    let error = ClientError::Unreachable { tried: vec![(address.to_owned(), failure.reason)] };
     steps.push(Step::failed("tcp", address, &error).with_hint(hint));
     None
 }

@@ -60,8 +60,9 @@ pub(super) async fn fetch_all(cluster: &Cluster, brokers: impl Iterator<Item = B
     let mut handshakes = JoinSet::new();
     for broker in brokers {
         let (tls, timeout) = (tls.clone(), config.patience.unwrap_or(config.connect_timeout));
+        let route = config.route().clone();
         handshakes.spawn(async move {
-            let certificate = match tls.inspect(&broker.address(), timeout).await {
+            let certificate = match tls.inspect_over(&route, &broker.address(), timeout).await {
                 Ok(shown) => Ok(shown.first_to_end()?.clone()),
                 Err(TlsFailure::Certificate(problem)) => Err(problem),
                 Err(_) => return None,

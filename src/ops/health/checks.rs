@@ -78,7 +78,8 @@ fn controller(facts: &Facts) -> Check {
 fn unreachable_brokers(facts: &Facts) -> Check {
     let silent: BTreeSet<i32> = facts.evidence.silent().collect();
     let detail = impacts(facts.causes.iter().filter(|cause| silent.contains(&cause.broker)));
-    let next = silent.first().map_or_else(String::new, |id| SuggestedCommand::new("brokers describe").arg(id).into());
+    let first = facts.evidence.missing.iter().find(|missing| matches!(missing, Missing::Broker { .. }));
+    let next = first.map(Missing::next).unwrap_or_default();
     count(CheckId::UnreachableBrokers.title(), silent.len(), 0, detail).with_next(next)
 }
 

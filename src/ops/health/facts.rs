@@ -233,7 +233,8 @@ fn classify_partitions(
 ) {
     facts.under_min_isr = min_isr.map(|_| Vec::new());
     // Without a controller, the metadata goes on listing dead brokers as leaders and in-sync replicas.
-    let silent: BTreeSet<i32> = facts.evidence.silent().collect();
+    let mut silent: BTreeSet<i32> = facts.evidence.silent().collect();
+    facts.evidence.unreachable_from_here().for_each(|id| _ = silent.remove(&id));
     for topic in metadata.topics.values() {
         for p in &topic.partitions {
             let isr: Vec<i32> = p.isr.iter().copied().filter(|id| !silent.contains(id)).collect();

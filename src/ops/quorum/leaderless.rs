@@ -44,8 +44,8 @@ pub async fn describe_soon(cluster: &Cluster, side: Side) -> Result<Quorum> {
     }
     let mut requests = JoinSet::new();
     for node in &known.nodes {
-        let (config, cluster_id) = (single_node_config(config, node), known.cluster_id.clone());
-        requests.spawn(async move { timeout(NODE_TIMEOUT, describe_from_node(config, cluster_id)).await.ok()?.ok() });
+        let (node, cluster_id) = (single_node(config, node), known.cluster_id.clone());
+        requests.spawn(async move { timeout(NODE_TIMEOUT, describe_from_node(node, cluster_id)).await.ok()?.ok() });
     }
     let views = requests.join_all().await.into_iter().flatten();
     // The node with the latest epoch has the most recent voter set.
@@ -68,16 +68,15 @@ fn is_leaderless(error: &OpsError) -> bool {
     matches!(error, OpsError::Client(e) if e.is_unreachable() || e.code().is_some_and(|code| codes.contains(&code)))
 }
 
-/// Returns a client config that contacts only `node`.
-fn single_node_config(config: &ClientConfig, node: &Node) -> ClientConfig {
+/// Returns a client that contacts only `node`.
+fn single_node(config: &ClientConfig, node: &Node) -> Cluster {
     let mut config = config.clone();
-    config.bootstrap = vec![node.address()];
     config.set_timeout(NODE_TIMEOUT);
-    config
+    Cluster::of_node(config, node.address())
 }
 
-async fn describe_from_node(config: ClientConfig, cluster_id: String) -> Result<Quorum> {
-    let connection = Cluster::new(config).connection(Target::Any).await?;
+async fn describe_from_node(node: Cluster, cluster_id: String) -> Result<Quorum> {
+    let connection = node.connection(Target::Any).await?;
     // A logbus node without a leader returns an error code together with what it knows about the quorum.
     let response = DescribeQuorumResponse { error_code: 0, ..connection.send(&describe_quorum_request()).await? };
     Quorum::from_response(cluster_id, response)

@@ -10,7 +10,7 @@ use super::proof::Baseline;
 use super::survey::Survey;
 use super::{Cause, Event, Failure, Options, State, Status, Witness, leaders, plan};
 use crate::hook::HookError;
-use logbus_client::{ClientConfig, Cluster, ErrorKind};
+use logbus_client::{Cluster, ErrorKind};
 use logbus_model::format;
 use logbus_ops::OpsError;
 use logbus_ops::restart::{not_recovered, quorum_if_any};
@@ -211,7 +211,7 @@ impl<'a> Roll<'a> {
         let mut problems = not_recovered(self.cluster, seen.id).await?;
         if let Some(address) = seen.address.clone().filter(|_| problems.is_empty() && !seen.is_dedicated_controller) {
             // The new process cannot have metadata from before its own registration.
-            let own_view = Cluster::new(ClientConfig { bootstrap: vec![address], ..self.cluster.config().clone() });
+            let own_view = Cluster::of_node(self.cluster.config().clone(), address);
             problems = not_recovered(&own_view, seen.id).await?;
         }
         let quorum = quorum_if_any(self.cluster).await?.filter(|quorum| quorum.leader_id != seen.id);

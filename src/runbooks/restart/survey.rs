@@ -45,7 +45,8 @@ impl Survey {
             node.is_active_controller = evidence.controller == Some(node.id);
             // Without a controller, the metadata is stale, and only a closed port shows that a broker is down.
             if let Some(address) = node.address().filter(|_| !has_controller) {
-                node.is_down = open_port(&address).await.is_err_and(|probe| probe == Probe::Refused);
+                node.is_down = evidence.unreachable_from_here().all(|id| id != node.id)
+                    && open_port(cluster, &address).await.is_err_and(|probe| probe == Probe::Refused);
             }
         }
         nodes.sort_by_key(|node| node.id);
@@ -69,12 +70,14 @@ impl Survey {
     }
 
     /// Fails for a dedicated controller whose restart could not be proven from this machine.
-    pub async fn check_observable(&self, id: i32) -> Result<(), Failure> {
+    pub async fn check_observable(&self, cluster: &Cluster, id: i32) -> Result<(), Failure> {
         let node = plan::find(&self.nodes, id)?;
         let why = match node.address() {
             _ if !node.is_dedicated_controller => return Ok(()),
             None => "the cluster does not report its address".to_owned(),
-            Some(address) if !node.is_down && open_port(&address).await.is_err() => format!("{address} is unreachable"),
+            Some(address) if !node.is_down && open_port(cluster, &address).await.is_err() => {
+                format!("{address} is unreachable")
+            }
             Some(_) => return Ok(()),
         };
         let hint = format!("restart it yourself after `logbus brokers can-restart {id}`");

@@ -1,10 +1,8 @@
 //! Observes one node's process, and gathers the signs that `proof` evaluates.
 
-use std::io;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Failure;
@@ -13,6 +11,7 @@ use super::proof::{Baseline, Probe, Signs, Status};
 use super::survey::Survey;
 use logbus_client::{ClientConfig, Cluster, Connection, Metadata, Topics};
 use logbus_model::{ErrorCode, Uuid};
+use logbus_route::Stream;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
@@ -40,7 +39,7 @@ pub(super) struct Observation {
 enum Link {
     Broker(Connection),
     /// A controller's listener has security settings of its own, so only its port is observed.
-    Controller(TcpStream),
+    Controller(Stream),
 }
 
 /// An observer that detects when a node gets a new process.
@@ -54,7 +53,7 @@ impl Witness {
     /// Starts to observe the current process of node `id`, which may be down.
     pub async fn start(cluster: &Cluster, id: i32) -> Result<Witness, Failure> {
         let survey = Survey::take(cluster).await?;
-        survey.check_observable(id).await?;
+        survey.check_observable(cluster, id).await?;
         Ok(Witness::of(cluster, plan::find(&survey.nodes, id)?, &survey.metadata).await)
     }
 
@@ -110,9 +109,7 @@ impl Witness {
     pub(super) fn is_connected(&self) -> bool {
         match &self.link {
             Some(Link::Broker(connection)) => !connection.is_closed(),
-            Some(Link::Controller(stream)) => {
-                stream.try_read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
-            }
+            Some(Link::Controller(stream)) => stream.is_idle(),
             None => false,
         }
     }
@@ -134,13 +131,13 @@ impl Witness {
             (self.link, self.seen.signs.disconnected) = (None, true);
             let address = self.seen.address.as_deref().ok_or(Probe::NoResponse)?;
             self.link = Some(if self.seen.is_dedicated_controller {
-                Link::Controller(open_port(address).await?)
+                Link::Controller(open_port(&self.cluster, address).await?)
             } else {
                 let mut config = ClientConfig { patience: None, ..self.cluster.config().clone() };
                 config.set_timeout(PROBE_TIMEOUT);
                 match Connection::open(address, &config).await {
                     Ok(connection) => Link::Broker(connection),
-                    Err(_) => return Err(open_port(address).await.err().unwrap_or(Probe::NoResponse)),
+                    Err(_) => return Err(open_port(&self.cluster, address).await.err().unwrap_or(Probe::NoResponse)),
                 }
             });
         }
@@ -188,12 +185,9 @@ impl Witness {
 }
 
 /// Opens a TCP connection, and tells a closed port from other failures.
-pub(super) async fn open_port(address: &str) -> Result<TcpStream, Probe> {
-    match timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
-        Ok(Ok(stream)) => Ok(stream),
-        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Err(Probe::Refused),
-        _ => Err(Probe::NoResponse),
-    }
+pub(super) async fn open_port(cluster: &Cluster, address: &str) -> Result<Stream, Probe> {
+    let opened = cluster.config().route().connect(address, PROBE_TIMEOUT.into()).await;
+    opened.map_err(|error| if error.is_refused { Probe::Refused } else { Probe::NoResponse })
 }
 
 /// Opens a fetch session that reads nothing, and so needs no ACL.

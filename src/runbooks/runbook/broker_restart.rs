@@ -4,7 +4,7 @@ use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, inspect};
 use crate::hook::Hook;
 use crate::restart::{self, Cause, Event, Failure, Options};
 use logbus_actions::ActionError;
-use logbus_findings::{Kind, Subject};
+use logbus_findings::{Finding, Subject};
 use logbus_model::SuggestedCommand;
 use logbus_ops::log_dirs::FULL_PERCENT;
 use logbus_ops::restart::not_recovered;
@@ -32,7 +32,7 @@ impl Runbook for BrokerRestart {
             run.end_preview()?;
             return Ok(Outcome::Fixed.because(format!("broker {id} was restarted, and its replicas are in sync")));
         }
-        if run.findings.iter().any(|found| found.id.kind == Kind::BrokerDown) {
+        if run.findings.iter().any(Finding::is_broker_down) {
             run.next(format!("restart broker {id} (--restart-with does it)"));
             return Ok(Outcome::Unresolved.because(format!("broker {id} is not available")));
         }

@@ -42,7 +42,7 @@ impl Runbook for DiskFull {
         run.findings.extend(report.of_kind(Kind::DiskFull).chain(report.of_kind(Kind::LogDirOffline)).cloned());
         for down in report.of_kind(Kind::BrokerDown) {
             run.finding(down);
-            if let Subject::Broker(id) = down.id.subject {
+            if let (Subject::Broker(id), true) = (&down.id.subject, down.is_broker_down()) {
                 let restart = SuggestedCommand::new("runbook broker-restart").arg(id);
                 run.suggest(&format!("check the disks of broker {id} with df, and then"), &restart);
             }

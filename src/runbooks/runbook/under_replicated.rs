@@ -57,7 +57,7 @@ impl UnderReplicated {
             return Ok(false);
         };
         match (&cause.evidence, &self.start_with) {
-            (Evidence::Broker { state: Outage::Unreachable, .. }, _) => {
+            (Evidence::Broker { state: Outage::Unreachable | Outage::UnreachableFromHere, .. }, _) => {
                 let text = format!("the cluster still lists broker {id} as live, so check the connection");
                 run.suggest(&text, &SuggestedCommand::new("doctor"));
             }

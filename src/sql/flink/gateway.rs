@@ -42,7 +42,7 @@ impl Gateway {
         let user_info = user_info.map(|text| percent_encoding::percent_decode_str(&text).collect::<Vec<u8>>());
         // These fail only for a URL without a host.
         let _ = (url.set_password(None), url.set_username(""));
-        let mut server = Server::new(&url, &Properties::default())?;
+        let mut server = Server::new(&url, &Properties::default(), &Properties::default())?;
         server.authorization = user_info.as_deref().map(basic_authorization).transpose()?;
         let is_exposed = url.scheme() == "http" && !is_loopback(url.host_str().unwrap_or_default());
         Ok(Gateway { servers: Servers::new(vec![server]), runtime: runtime.clone(), timeout, is_exposed })

@@ -10,6 +10,7 @@ use crate::support::harness::Broker;
 use crate::support::http::{HttpResponse, cluster, get, request};
 use crate::support::memory::MemoryGrowth;
 use crate::support::test_client::TestClient;
+use logbus_platform::IS_PORTABLE;
 
 const LIMIT_MB: usize = 128;
 const NUMBERS: &str = "WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers LIMIT";
@@ -114,6 +115,7 @@ fn records_that_grow_when_they_are_decoded_stay_within_the_limit() {
 }
 
 #[test]
+#[cfg_attr(feature = "portable", ignore = "Linux only: temporary files of queries")]
 fn large_sorts_and_groups_spill_to_files() {
     let broker = Broker::start();
     let rows =
@@ -170,7 +172,7 @@ fn a_broker_takes_the_limits_of_queries_from_its_config() {
     assert_eq!((run(&off, "SELECT 1").status, &get(&off, "/api/session").json()["has_queries"]), (403, &json!(false)));
     let sort = format!("{NUMBERS} 1e8) SELECT hex(zeroblob(500)) || n FROM numbers ORDER BY 1");
     for (setting, statement, limit) in [
-        ("max.disk.bytes=1048576", &*sort, "for temporary files"),
+        ("max.disk.bytes=1048576", &*sort, if IS_PORTABLE { "memory limit of 32" } else { "for temporary files" }),
         ("max.disk.bytes=0", &sort, "memory limit of 32"),
         ("max.memory.bytes=8388608", "SELECT hex(zeroblob(2000000))", "memory limit of 4"),
         ("max.scan.bytes=10", "SELECT count(*) FROM t", "scan limit of 10"),

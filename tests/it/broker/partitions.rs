@@ -135,6 +135,7 @@ fn partition_directories_are_created_by_the_first_record_and_survive_restarts() 
 }
 
 #[test]
+#[cfg_attr(feature = "portable", ignore = "Linux only: written offsets")]
 fn long_log_is_checkpointed_during_writes_and_survives_a_kill() {
     let mut broker = Broker::start();
     run(&broker, &["topics", "create", "long", "--partitions", "1"]);

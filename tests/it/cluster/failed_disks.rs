@@ -122,6 +122,7 @@ fn a_node_exits_if_a_disk_hangs() {
 }
 
 #[test]
+#[cfg_attr(feature = "portable", ignore = "Linux only: written offsets")]
 fn recovery_after_a_disk_failure_finds_a_hole_below_the_written_offset() {
     let mut cluster = NodeCluster::start(3, "log.initial.task.delay.ms=600000");
     cluster.tool("topics create t --assignment 0:1");

@@ -27,14 +27,16 @@ fn broker_with(topic: &str, partitions: u32) -> Broker {
 fn consume_reads_all_produced_records_over_any_number_of_connections() {
     let broker = broker_with("load", 3);
     let (address, pid) = (broker.bootstrap(), broker.pid());
+    // The portable version does not know the peak memory of a process.
+    let measure = if logbus_platform::IS_PORTABLE { String::new() } else { format!("--broker-pid {pid} ") };
     let mut all = 0;
     for (connections, acks, codec) in [(1, "all", "none"), (2, "1", "lz4"), (7, "all", "zstd"), (2, "0", "none")] {
         let report = bench(&format!(
             "produce load -n 3000 -s 100 --batch-records 30 --acks {acks} -z {codec} --connections {connections} \
-             --broker-pid {pid} -b {address}"
+             {measure}-b {address}"
         ));
         assert_eq!((report["records"].as_u64(), report["bytes"].as_u64()), (Some(3000), Some(300_000)));
-        assert!(report["broker"]["rss_bytes"].as_u64() > Some(1 << 20), "{report}");
+        assert_eq!(report["broker"]["rss_bytes"].as_u64() > Some(1 << 20), !logbus_platform::IS_PORTABLE, "{report}");
         assert_eq!(report["latency"]["p50_ms"].as_f64() > Some(0.0), acks != "0", "acks=0 has no latency");
         all += 3000;
     }

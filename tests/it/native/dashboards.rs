@@ -173,6 +173,7 @@ fn dashboards_for_kafka_and_its_exporters_show_data() {
         })
     });
     let mut empty: Vec<String> = asked.chain(bundled_dashboard_queries()).collect();
+    empty.retain(|query| !(logbus_platform::IS_PORTABLE && query.contains("_linux_disk_")));
     wait_until(|| {
         generate_traffic(&cluster);
         empty.retain(|query| !prometheus.has_data(query));

@@ -130,6 +130,7 @@ const SETUP: &[&str] = &[
     "echo 'ann:$2y$04$.....................................................' > users.htpasswd",
     "ln -s logbus-cluster/node-1/data logbus-data",
     "mkdir bin",
+    "printf 'profiles:\\n- {name: eu, kafka_api: {brokers: [\"other:9092\"]}}\\n' > rpk.yaml",
     r#"echo '{"name":"clicks-sink","connector.class":"FileStreamSinkConnector","topics":"clicks"}' > clicks-sink.json"#,
     r#"echo '{"type":"record","name":"Shipment","fields":[]}' | logbus schemas register shipments-value -f -"#,
     r#"echo '{"type":"record","name":"Shipment","fields":[{"name":"to","type":"string","default":""}]}' > shipment.avsc"#,

@@ -2,18 +2,15 @@
 //! are still decrypted in user space, because Linux supports key updates only from 6.14 and a client may send one.
 
 use std::future::Future;
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 
 use bytes::BufMut;
-use nix::libc;
-use nix::sys::socket::{setsockopt, sockopt};
 use rustls::crypto::cipher::{AeadKey, InboundOpaqueMessage, Iv, MessageDecrypter};
 use rustls::kernel::KernelConnection;
 use rustls::server::ServerConnectionData;
 use rustls::{CipherSuite, ConnectionTrafficSecrets, ContentType, ProtocolVersion, Tls13CipherSuite};
-use socket2::{MsgHdr, SockRef};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -21,6 +18,7 @@ use super::super::outbox::{Outbox, Progress};
 use super::super::transport::Transport;
 use super::TlsConnection;
 use super::incoming::{Decrypt, Incoming, Step};
+use logbus_platform::{TlsCipher, kernel_tls};
 
 /// Maximum number of bytes encrypted with one key, as in Java (`jdk.tls.keyLimits`).
 const MAX_BYTES_PER_KEY: u64 = 1 << 37;
@@ -47,7 +45,7 @@ impl KernelTls {
         let try_cipher = |secrets: &ConnectionTrafficSecrets| {
             let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?;
             let socket = std::net::TcpStream::connect(listener.local_addr().ok()?).ok()?;
-            setsockopt(&socket, sockopt::TcpUlp::default(), b"tls").ok()?;
+            kernel_tls::enable(socket.as_fd()).ok()?;
             set_tx_keys(&socket, 0, secrets).ok()?;
             Some(set_tx_keys(&socket, 0, secrets).is_ok())
         };
@@ -68,42 +66,13 @@ impl KernelTls {
 
 /// Installs the transmit keys on a socket, starting at record number `seq`.
 fn set_tx_keys(socket: &impl AsFd, seq: u64, secrets: &ConnectionTrafficSecrets) -> io::Result<()> {
-    let unsupported = || io::Error::other("kernel TLS does not support this cipher");
-    let info = |cipher_type| libc::tls_crypto_info { version: libc::TLS_1_3_VERSION, cipher_type };
-    let rec_seq = seq.to_be_bytes();
-    let info = match secrets {
-        ConnectionTrafficSecrets::Aes128Gcm { key, iv } => {
-            let (salt, iv) = iv.as_ref().split_first_chunk().ok_or_else(unsupported)?;
-            sockopt::TlsCryptoInfo::Aes128Gcm(libc::tls12_crypto_info_aes_gcm_128 {
-                info: info(libc::TLS_CIPHER_AES_GCM_128),
-                iv: iv.try_into().map_err(|_| unsupported())?,
-                key: key.as_ref().try_into().map_err(|_| unsupported())?,
-                salt: *salt,
-                rec_seq,
-            })
-        }
-        ConnectionTrafficSecrets::Aes256Gcm { key, iv } => {
-            let (salt, iv) = iv.as_ref().split_first_chunk().ok_or_else(unsupported)?;
-            sockopt::TlsCryptoInfo::Aes256Gcm(libc::tls12_crypto_info_aes_gcm_256 {
-                info: info(libc::TLS_CIPHER_AES_GCM_256),
-                iv: iv.try_into().map_err(|_| unsupported())?,
-                key: key.as_ref().try_into().map_err(|_| unsupported())?,
-                salt: *salt,
-                rec_seq,
-            })
-        }
-        ConnectionTrafficSecrets::Chacha20Poly1305 { key, iv } => {
-            sockopt::TlsCryptoInfo::Chacha20Poly1305(libc::tls12_crypto_info_chacha20_poly1305 {
-                info: info(libc::TLS_CIPHER_CHACHA20_POLY1305),
-                iv: iv.as_ref().try_into().map_err(|_| unsupported())?,
-                key: key.as_ref().try_into().map_err(|_| unsupported())?,
-                salt: [],
-                rec_seq,
-            })
-        }
-        _ => return Err(unsupported()),
+    let (cipher, key, iv) = match secrets {
+        ConnectionTrafficSecrets::Aes128Gcm { key, iv } => (TlsCipher::Aes128Gcm, key, iv),
+        ConnectionTrafficSecrets::Aes256Gcm { key, iv } => (TlsCipher::Aes256Gcm, key, iv),
+        ConnectionTrafficSecrets::Chacha20Poly1305 { key, iv } => (TlsCipher::Chacha20Poly1305, key, iv),
+        _ => return Err(io::Error::other("kernel TLS does not support this cipher")),
     };
-    Ok(setsockopt(socket, sockopt::TcpTlsTx, &info)?)
+    kernel_tls::set_tx_keys(socket.as_fd(), cipher, key.as_ref(), iv.as_ref(), seq)
 }
 
 /// Decrypts incoming records in user space.
@@ -202,7 +171,7 @@ impl KernelStream {
         let suite = connection.keys.session.negotiated_cipher_suite().and_then(|suite| suite.tls13());
         let Some(suite) = suite.filter(|suite| kernel.supports(suite.common.suite)) else { return Ok(Err(connection)) };
         let has_buffered = connection.incoming.has_buffered() || !connection.keys.outgoing.is_empty();
-        if has_buffered || setsockopt(&connection.socket, sockopt::TcpUlp::default(), b"tls").is_err() {
+        if has_buffered || kernel_tls::enable(connection.socket.as_fd()).is_err() {
             return Ok(Err(connection));
         }
         let TlsConnection { socket, keys, incoming } = connection;
@@ -231,16 +200,7 @@ impl KernelStream {
 
     /// Sends a control record.
     fn send_control(&self, (kind, message): (u8, &[u8])) -> io::Result<()> {
-        // A `cmsghdr` with one byte: its length, SOL_TLS, TLS_SET_RECORD_TYPE, the type.
-        let mut control = [0; 24];
-        control[..8].copy_from_slice(&17_u64.to_ne_bytes());
-        control[8..12].copy_from_slice(&libc::SOL_TLS.to_ne_bytes());
-        control[12..16].copy_from_slice(&libc::TLS_SET_RECORD_TYPE.to_ne_bytes());
-        control[16] = kind;
-        let message = [IoSlice::new(message)];
-        let message = MsgHdr::new().with_buffers(&message).with_control(&control);
-        let send = || SockRef::from(&self.socket).sendmsg(&message, libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT);
-        self.socket.try_io(Interest::WRITABLE, send).map(drop)
+        self.socket.try_io(Interest::WRITABLE, || kernel_tls::send_record(self.socket.as_fd(), kind, message))
     }
 
     /// Returns whether a key update is due. The client's request for one is ignored if the kernel does not support key

@@ -229,5 +229,6 @@ fn probe_agrees_with_tcp_available_ulp() {
     let probed = KernelTls::probe();
     eprintln!("kernel TLS: {probed:?}");
     let known = std::fs::read_to_string("/proc/sys/net/ipv4/tcp_available_ulp").unwrap_or_default();
-    assert_eq!(probed.is_some(), known.split_whitespace().any(|name| name == "tls"), "{probed:?} and {known:?}");
+    let is_usable = !logbus_platform::IS_PORTABLE && known.split_whitespace().any(|name| name == "tls");
+    assert_eq!(probed.is_some(), is_usable, "{probed:?} and {known:?}");
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::bearer::BearerRules;
+use super::kerberos::GSSAPI;
 use logbus_client::security::{JaasFile, Sasl};
 use logbus_config::BrokerConfig;
 use logbus_credentials::PlainUsers;
@@ -19,7 +20,7 @@ const DEFAULT_MAX_RECEIVE_SIZE: usize = 64 * 1024;
 
 /// The SASL settings of a listener.
 pub struct Rules {
-    /// The enabled mechanisms, in the order of `sasl.enabled.mechanisms`.
+    /// The enabled mechanisms, in the order of `sasl.enabled.mechanisms`, except GSSAPI, which has its own rules.
     pub mechanisms: Vec<Mechanism>,
     /// `sasl.server.max.receive.size`.
     pub most_bytes: usize,
@@ -55,17 +56,16 @@ impl Rules {
     pub fn of(config: &BrokerConfig, listener: &str, checker: Option<&Arc<TokenChecker>>) -> Result<Rules, String> {
         let number =
             |name: &str| config.listener_value(listener, name).and_then(|text| text.trim().parse::<i64>().ok());
-        let names = config.listener_value(listener, "sasl.enabled.mechanisms").unwrap_or_default();
-        let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
-        let mechanisms: Vec<Mechanism> = names
+        let mechanisms: Vec<Mechanism> = enabled_mechanisms(config, listener)
+            .filter(|name| *name != GSSAPI)
             .map(|name| mechanism(config, listener, name, checker).map_err(|why| format!("listener {listener}: {why}")))
             .collect::<Result<_, _>>()?;
-        if mechanisms.is_empty() {
+        if enabled_mechanisms(config, listener).next().is_none() {
             return Err(format!(
                 "listener {listener}: sasl.enabled.mechanisms is empty, so no client could authenticate"
             ));
         }
-        // Kafka's default is sized for Kerberos, which is not supported here.
+        // Kafka's default is eight times the size of Active Directory's largest Kerberos token.
         let configured_size =
             number("sasl.server.max.receive.size").filter(|max_size| *max_size != KAFKA_DEFAULT_MAX_RECEIVE_SIZE);
         let delay = number("connection.failed.authentication.delay.ms").and_then(|delay| u64::try_from(delay).ok());
@@ -103,24 +103,13 @@ fn mechanism(
     name: &str,
     checker: Option<&Arc<TokenChecker>>,
 ) -> Result<Mechanism, String> {
-    let prefix = name.to_ascii_lowercase();
-    let mechanism_setting = |setting: &str| config.listener_value(listener, &format!("{prefix}.{setting}"));
-    let handler =
-        mechanism_setting("sasl.server.callback.handler.class").map(str::trim).filter(|class| !class.is_empty());
+    if name != "OAUTHBEARER" {
+        reject_handler(config, listener, name)?;
+    }
     let (name, way) = match name {
-        "GSSAPI" => {
-            return Err(
-                "sasl.enabled.mechanisms includes GSSAPI, which needs Kerberos and is not supported: use PLAIN, \
-                 SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
-                    .to_owned(),
-            );
-        }
-        "OAUTHBEARER" => ("OAUTHBEARER", CredentialSource::Bearer(bearer_rules(config, listener, handler, checker)?)),
-        _ if handler.is_some() => {
-            let class = handler.unwrap_or_default();
-            return Err(format!(
-                "{prefix}.sasl.server.callback.handler.class={class} is a Java class, which is not supported"
-            ));
+        "OAUTHBEARER" => {
+            let rules = bearer_rules(config, listener, handler_class(config, listener, name), checker)?;
+            ("OAUTHBEARER", CredentialSource::Bearer(rules))
         }
         "PLAIN" => ("PLAIN", CredentialSource::Plain(plain_users(config, listener)?)),
         _ => match ScramMechanism::from_name(name) {
@@ -128,15 +117,43 @@ fn mechanism(
             None => {
                 return Err(format!(
                     "sasl.enabled.mechanisms includes the unknown mechanism {name}: use PLAIN, SCRAM-SHA-256, \
-                     SCRAM-SHA-512 or OAUTHBEARER"
+                     SCRAM-SHA-512, GSSAPI or OAUTHBEARER"
                 ));
             }
         },
     };
-    let max_reauth = mechanism_setting("connections.max.reauth.ms")
+    Ok(Mechanism { name, way, longest_session_ms: max_session_ms(config, listener, name) })
+}
+
+pub(super) fn enabled_mechanisms<'a>(
+    config: &'a BrokerConfig,
+    listener: &str,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let names = config.listener_value(listener, "sasl.enabled.mechanisms").unwrap_or_default();
+    names.split(',').map(str::trim).filter(|name| !name.is_empty())
+}
+
+fn mechanism_setting<'a>(config: &'a BrokerConfig, listener: &str, mechanism: &str, name: &str) -> Option<&'a str> {
+    config.listener_value(listener, &format!("{}.{name}", mechanism.to_ascii_lowercase()))
+}
+
+fn handler_class<'a>(config: &'a BrokerConfig, listener: &str, mechanism: &str) -> Option<&'a str> {
+    let class = mechanism_setting(config, listener, mechanism, "sasl.server.callback.handler.class");
+    class.map(str::trim).filter(|class| !class.is_empty())
+}
+
+/// Fails if a Java class is configured to verify the credentials of a mechanism.
+pub(super) fn reject_handler(config: &BrokerConfig, listener: &str, mechanism: &str) -> Result<(), String> {
+    let Some(class) = handler_class(config, listener, mechanism) else { return Ok(()) };
+    let prefix = mechanism.to_ascii_lowercase();
+    Err(format!("{prefix}.sasl.server.callback.handler.class={class} is a Java class, which is not supported"))
+}
+
+/// Returns `connections.max.reauth.ms` of the mechanism or else of the listener, if it limits sessions.
+pub(super) fn max_session_ms(config: &BrokerConfig, listener: &str, mechanism: &str) -> Option<i64> {
+    let max_reauth = mechanism_setting(config, listener, mechanism, "connections.max.reauth.ms")
         .or_else(|| config.listener_value(listener, "connections.max.reauth.ms"));
-    let longest_session_ms = max_reauth.and_then(|text| text.trim().parse().ok()).filter(|ms| *ms > 0);
-    Ok(Mechanism { name, way, longest_session_ms })
+    max_reauth.and_then(|text| text.trim().parse().ok()).filter(|ms| *ms > 0)
 }
 
 fn plain_users(config: &BrokerConfig, listener: &str) -> Result<PlainUsers, String> {
@@ -202,8 +219,8 @@ fn verifies_signatures(config: &BrokerConfig, listener: &str) -> bool {
 /// # Errors
 /// Fails if the config is invalid or the keys cannot be fetched.
 pub async fn token_checker(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<TokenChecker>>, String> {
-    let mechanisms = config.listener_value(listener, "sasl.enabled.mechanisms").unwrap_or_default();
-    if !mechanisms.split(',').any(|name| name.trim() == "OAUTHBEARER") || !verifies_signatures(config, listener) {
+    if !enabled_mechanisms(config, listener).any(|name| name == "OAUTHBEARER") || !verifies_signatures(config, listener)
+    {
         return Ok(None);
     }
     let modules = login_modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
@@ -213,13 +230,13 @@ pub async fn token_checker(config: &BrokerConfig, listener: &str) -> Result<Opti
     checker.map(Some).map_err(|why| format!("listener {listener}: {why}"))
 }
 
-fn jaas_config_name(listener: &str, mechanism: &str) -> String {
+pub(super) fn jaas_config_name(listener: &str, mechanism: &str) -> String {
     format!("listener.name.{listener}.{mechanism}.sasl.jaas.config").to_ascii_lowercase()
 }
 
 /// Returns the login modules of a mechanism (`JaasContext.loadServerContext`): the one in its `sasl.jaas.config`, or
 /// else those of `class` in the JAAS file that `KAFKA_OPTS` names.
-fn login_modules(
+pub(super) fn login_modules(
     config: &BrokerConfig,
     listener: &str,
     mechanism: &str,
@@ -280,7 +297,7 @@ mod tests {
     fn unsupported_configs_fail_with_a_clear_message() {
         let jaas = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
         for (lines, expected) in [
-            (vec![], "GSSAPI, which needs Kerberos"),
+            (vec!["sasl.enabled.mechanisms="], "is empty, so no client could authenticate"),
             (vec!["sasl.enabled.mechanisms=PLAIN"], "PLAIN has no users: set listener.name.sasl_plaintext.plain.sasl"),
             (vec!["sasl.enabled.mechanisms=CRAM-MD5"], "includes the unknown mechanism CRAM-MD5"),
             (vec!["sasl.enabled.mechanisms=OAUTHBEARER"], "to accept unsigned tokens for testing only"),

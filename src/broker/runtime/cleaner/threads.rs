@@ -16,8 +16,6 @@ use logbus_model::TimestampMs;
 
 /// Interval for checking whether `log.cleaner.threads` was increased.
 const CONFIG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Nice value of the cleaner threads, so that request handling takes priority.
-const NICENESS: i32 = 10;
 
 /// Runs the cleaner until the broker shuts down. The thread count follows the dynamic `log.cleaner.threads` config.
 pub fn run(broker: &Broker) {
@@ -31,8 +29,8 @@ pub fn run(broker: &Broker) {
             while running.load(Ordering::Relaxed) < wanted() {
                 running.fetch_add(1, Ordering::Relaxed);
                 scope.spawn(|| {
-                    // If the system denies this, clean at normal priority.
-                    let _ = rustix::process::setpriority_process(None, NICENESS);
+                    // Request handling takes priority.
+                    logbus_platform::process::lower_thread_priority();
                     while running.load(Ordering::Relaxed) <= wanted() && clean_next(broker) {}
                     running.fetch_sub(1, Ordering::Relaxed);
                 });

@@ -84,7 +84,7 @@ fn has_epochs_from(dir: &Path, start: Offset) -> Result<bool, LogError> {
 fn sync_and_evict(path: PathBuf) -> Result<(), LogError> {
     let evicted = File::open(&path).and_then(|file| {
         file.sync_data()?;
-        Ok(rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?)
+        Ok(logbus_platform::file::evict(&file, 0, None)?)
     });
     evicted.map_err(|source| LogError::Io { action: "sync", path, source })
 }

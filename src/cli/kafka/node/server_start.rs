@@ -59,7 +59,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 fn program() -> Result<PathBuf, Stop> {
-    std::env::current_exe().map_err(|error| Stop::Failure(format!("cannot find the path of this executable: {error}")))
+    logbus_platform::process::executable()
+        .map_err(|error| Stop::Failure(format!("cannot find the path of this executable: {error}")))
 }
 
 /// The arguments of `kafka.Kafka`.

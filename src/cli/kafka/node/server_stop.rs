@@ -1,7 +1,5 @@
 //! `kafka-server-stop.sh`: signals the current user's brokers on this machine.
 
-use std::path::Path;
-
 use crate::grammar::usage::{Stop, Streams};
 use crate::report;
 use crate::tool::{Grammar, Tool};
@@ -28,9 +26,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             "When both node-id and process-role are provided, the value for node-id will take precedence"
         )?;
     }
-    let proc = Path::new(local_brokers::PROC);
-    let running = local_brokers::find(proc)
-        .map_err(|error| Stop::Failure(format!("cannot list the running processes in {}: {error}", proc.display())))?;
+    let running = local_brokers::find_running()
+        .map_err(|error| Stop::Failure(format!("cannot list the running processes: {error}")))?;
     report::set_kind(report::ACTIONS);
     if running.is_empty() {
         report::missing("No kafka server to stop");
@@ -50,7 +47,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
                 continue;
             }
         }
-        match local_brokers::send(proc, broker, signal) {
+        match local_brokers::send_to_running(broker, signal) {
             Ok(()) => report::action_done("stop", "process", broker.pid),
             Err(error) => {
                 let reason = error.to_string();

@@ -281,7 +281,7 @@ async fn connect(options: &Options) -> Result<ReassignClient, ReassignError> {
     let invalid = |error: ClientError| {
         ReassignError::from(Failure::from_config_error(&error, "Failed to create new KafkaAdminClient"))
     };
-    let mut config = resolved(list, &properties).map_err(invalid)?;
+    let config = resolved(list, &properties).map_err(invalid)?;
     if by_controller {
         // Any controller can report the active controller, which then gets all further requests.
         let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
@@ -289,7 +289,8 @@ async fn connect(options: &Options) -> Result<ReassignClient, ReassignError> {
         let result = entry.request(Target::Any, &request).await.map_err(OpsError::from);
         let response = result.map_err(execution_error("describeCluster"))?;
         if let Some(active) = response.brokers.iter().find(|b| b.broker_id == response.controller_id) {
-            config.bootstrap = vec![logbus_model::address(&active.host, active.port)];
+            let address = logbus_model::address(&active.host, active.port);
+            return Ok(ReassignClient { cluster: Cluster::of_node(entry.config().clone(), address), by_controller });
         }
     }
     Ok(ReassignClient { cluster: Cluster::new(config), by_controller })

@@ -133,7 +133,7 @@ impl Plan {
         let topics = loop {
             match topics(&cluster, options, &self.consumer).await {
                 Ok(topics) => break Some(topics?),
-                Err(error) if error.is_unreachable() => {
+                Err(error) if error.is_outage() => {
                     if !self.warn_and_back_off(&error, last_received, streams).await? {
                         break None;
                     }
@@ -157,7 +157,7 @@ impl Plan {
                         last_received = millis();
                         self.count_records(fetched, &mut consumer, &mut report, streams)?;
                     }
-                    Ok(Err(error)) if error.is_unreachable() => {
+                    Ok(Err(error)) if error.is_outage() => {
                         self.warn_and_back_off(&error, last_received, streams).await?;
                     }
                     Ok(Err(error)) => return Err(failed(error)),

@@ -307,7 +307,7 @@ impl Reader {
             now = millis();
             let polled = match polled {
                 Ok(polled) => polled,
-                Err(error) if error.is_unreachable() => {
+                Err(error) if error.is_outage() => {
                     let time = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
                     let log_prefix = format!("[ShareConsumer clientId={}]", self.client_id);
                     let line = format!("[{time}] WARN {log_prefix} {error} (org.apache.kafka.clients.NetworkClient)");

@@ -1,92 +1,79 @@
-//! A token endpoint client. It caches one token for the whole process and refreshes it shortly before it expires.
+//! A token endpoint client.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use parking_lot::Mutex;
-
+use crate::security::cache::{Cache, Lease, Shared, Source};
 use crate::security::jaas::LoginModule;
-use crate::{Properties, Result};
+use crate::{BoxFuture, Properties, Result};
 use logbus_credentials::oauth::{Bearer, Renewal, Retries, request};
 use logbus_model::TimestampMs;
 
 use super::grant::Grant;
 use super::http::Http;
 use super::settings::{Settings, TOKEN_URL, check_url};
+use super::token::Token;
 
-/// Maximum number of cached endpoints, for a process that authenticates with many identities.
-const MAX_CACHED_ENDPOINTS: usize = 32;
+/// The endpoints of Kafka's handler. Clients with the same authentication config share one.
+static ENDPOINTS: Shared<(Properties, LoginModule), Token> = Shared::new();
 
-/// Time for which a failure is cached, and the minimum time between refresh attempts.
-const COOLDOWN: Duration = Duration::from_secs(10);
-
-/// The cached endpoints. Clients with the same authentication config share one.
-static ENDPOINTS: Mutex<Vec<Arc<Endpoint>>> = Mutex::new(Vec::new());
-
-/// A token endpoint and its cached token.
+/// A token endpoint.
 pub struct Endpoint {
-    /// The config that the endpoint was created from.
-    config: (Properties, LoginModule),
     http: Http,
     grant: Grant,
+    format: TokenFormat,
     backoff: i64,
     backoff_max: i64,
     renewal: Renewal,
-    scope_claim: String,
-    subject_claim: String,
-    cached: tokio::sync::Mutex<Option<std::result::Result<Token, Failure>>>,
 }
 
-struct Token {
-    text: String,
-    renew: TimestampMs,
-    expires: TimestampMs,
+/// The tokens that a client accepts from its provider.
+pub enum TokenFormat {
+    /// A JWT with the claims that Kafka's client requires.
+    Kafka { scope_claim: String, subject_claim: String },
+    /// Any token, which is used for at most `max_seconds`.
+    Any { max_seconds: Option<i64> },
 }
 
-struct Failure {
-    message: String,
-    until: Instant,
+/// Returns the configs that affect requests to an identity provider.
+pub fn login_configs(properties: &Properties) -> Properties {
+    let prefixes = ["sasl.", "ssl.", "oauthbearer."];
+    let own = properties.iter().filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)));
+    own.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 impl Endpoint {
-    /// Returns the cached endpoint for this config, or creates one.
+    /// Returns the tokens for the config of Kafka's handler.
     ///
     /// # Errors
     /// [`ClientError`](crate::ClientError) for an invalid config.
-    pub fn get_or_create(properties: &Properties, module: &LoginModule, is_assertion: bool) -> Result<Arc<Endpoint>> {
-        let mut own = Properties::default();
-        let names = ["sasl.", "ssl.", "oauthbearer."];
-        for (name, value) in properties.iter().filter(|(name, _)| names.iter().any(|prefix| name.starts_with(prefix))) {
-            own.set(name, value);
-        }
-        let config = (own, module.clone());
-        let settings = Settings(&config.0);
-        check_url(TOKEN_URL, settings.required(TOKEN_URL)?)?;
-        if let Some(known) = ENDPOINTS.lock().iter().find(|known| known.config == config) {
-            return Ok(Arc::clone(known));
-        }
-        let endpoint = Arc::new(Endpoint::new(config, is_assertion)?);
-        let mut endpoints = ENDPOINTS.lock();
-        if endpoints.len() == MAX_CACHED_ENDPOINTS {
-            endpoints.remove(0);
-        }
-        endpoints.push(Arc::clone(&endpoint));
-        Ok(endpoint)
+    pub fn tokens(properties: &Properties, module: &LoginModule, is_assertion: bool) -> Result<Arc<Cache<Token>>> {
+        let config = (login_configs(properties), module.clone());
+        check_url(TOKEN_URL, Settings(&config.0).required(TOKEN_URL)?)?;
+        ENDPOINTS.get_or_create(&config, || Endpoint::for_kafka(&config.0, module, is_assertion).map(Cache::new))
     }
 
-    pub(super) fn new(config: (Properties, LoginModule), is_assertion: bool) -> Result<Endpoint> {
-        let (settings, module) = (Settings(&config.0), &config.1);
-        let url = settings.required(TOKEN_URL)?;
+    pub(super) fn for_kafka(properties: &Properties, module: &LoginModule, is_assertion: bool) -> Result<Endpoint> {
+        let settings = Settings(properties);
         let get = |name: &str| settings.get(name).map(str::to_owned);
-        let default = Renewal::default();
+        let http = Http::new(TOKEN_URL, settings.required(TOKEN_URL)?, &get, &module.options)?;
+        let grant =
+            if is_assertion { Grant::jwt_bearer(settings) } else { Grant::client_credentials(settings, module) };
         let claim = |name: &str, default: &str| settings.get(name).unwrap_or(default).to_owned();
+        let format = TokenFormat::Kafka {
+            scope_claim: claim("sasl.oauthbearer.scope.claim.name", "scope"),
+            subject_claim: claim("sasl.oauthbearer.sub.claim.name", "sub"),
+        };
+        Endpoint::new(http, grant?, format, settings)
+    }
+
+    /// Creates an endpoint with the retries and the refresh schedule of `sasl.login.*`.
+    pub fn new(http: Http, grant: Grant, format: TokenFormat, settings: Settings<'_>) -> Result<Endpoint> {
+        let default = Renewal::default();
         Ok(Endpoint {
-            http: Http::new(TOKEN_URL, url, &get, &module.options)?,
-            grant: if is_assertion {
-                Grant::jwt_bearer(settings)?
-            } else {
-                Grant::client_credentials(settings, module)?
-            },
+            http,
+            grant,
+            format,
             backoff: settings.number("sasl.login.retry.backoff.ms", 100)?,
             backoff_max: settings.number("sasl.login.retry.backoff.max.ms", 10_000)?,
             renewal: Renewal {
@@ -95,53 +82,11 @@ impl Endpoint {
                 least_seconds: settings.number::<u16>("sasl.login.refresh.min.period.seconds", 60)?.into(),
                 buffer_seconds: settings.number::<u16>("sasl.login.refresh.buffer.seconds", 300)?.into(),
             },
-            scope_claim: claim("sasl.oauthbearer.scope.claim.name", "scope"),
-            subject_claim: claim("sasl.oauthbearer.sub.claim.name", "sub"),
-            cached: tokio::sync::Mutex::default(),
-            config,
         })
     }
 
-    /// Returns a token to authenticate with. Callers wait for the first fetch. Later tokens are fetched in the
-    /// background while the current one is still valid. `timeout` bounds the wait, including retries.
-    ///
-    /// # Errors
-    /// A message if no token is available.
-    pub async fn token(self: &Arc<Endpoint>, timeout: Duration) -> std::result::Result<String, String> {
-        let started = Instant::now();
-        let failed = |why: String| format!("cannot get a token from {}: {why}", self.http);
-        let cached = tokio::time::timeout(timeout, self.cached.lock()).await;
-        let mut cached = cached.map_err(|_| failed(timed_out(None, timeout)))?;
-        let now = TimestampMs::now();
-        match &mut *cached {
-            Some(Ok(token)) if now < token.expires => {
-                if now >= token.renew {
-                    token.renew = now + COOLDOWN.as_millis() as i64;
-                    let endpoint = Arc::clone(self);
-                    tokio::spawn(async move {
-                        if let Ok(next) = endpoint.fetch(&mut None).await {
-                            *endpoint.cached.lock().await = Some(Ok(next));
-                        }
-                    });
-                }
-                return Ok(token.text.clone());
-            }
-            Some(Err(failure)) if Instant::now() < failure.until => return Err(failure.message.clone()),
-            _ => {}
-        }
-        let mut first_error = None;
-        let fetched =
-            tokio::time::timeout(timeout.saturating_sub(started.elapsed()), self.fetch(&mut first_error)).await;
-        let fetched = fetched.unwrap_or_else(|_| Err(timed_out(first_error, timeout)));
-        // Cache timeouts too. Otherwise each further connection of a command would wait just as long.
-        let fetched = fetched.map_err(|why| Failure { message: failed(why), until: Instant::now() + COOLDOWN });
-        let result = fetched.as_ref().map(|token| token.text.clone()).map_err(|failure| failure.message.clone());
-        *cached = Some(fetched);
-        result
-    }
-
-    /// Requests a token with retries. `first` keeps the first error for a caller that stops waiting.
-    async fn fetch(&self, first: &mut Option<String>) -> std::result::Result<Token, String> {
+    /// Requests a token with retries.
+    async fn request(&self, first: &mut Option<String>) -> std::result::Result<Lease<Token>, String> {
         let form = self.grant.form(TimestampMs::now())?;
         let mut retries = Retries::new(self.backoff, self.backoff_max, TimestampMs::steady().0);
         let response = loop {
@@ -169,25 +114,26 @@ impl Endpoint {
                 None => return Err(first.clone()),
             }
         };
-        let text = request::token_of(&response)?;
-        let bearer = Bearer::of_own_token(&text, &self.scope_claim, &self.subject_claim)
-            .map_err(|why| format!("the returned token is invalid: {why}"))?;
-        let renew = self.renewal.at(&bearer, TimestampMs::now(), random_fraction());
-        Ok(Token { text, renew, expires: bearer.expires })
+        let token = Token::new(request::token_of(&response)?);
+        match &self.format {
+            TokenFormat::Kafka { scope_claim, subject_claim } => {
+                let bearer = Bearer::of_own_token(&token.text, scope_claim, subject_claim)
+                    .map_err(|why| format!("the returned token is invalid: {why}"))?;
+                Ok(Lease::new(token, bearer.issued, bearer.expires, &self.renewal))
+            }
+            TokenFormat::Any { max_seconds } => {
+                token.lease(&serde_json::from_slice(&response).unwrap_or_default(), *max_seconds, &self.renewal)
+            }
+        }
     }
 }
 
-fn timed_out(first_error: Option<String>, timeout: Duration) -> String {
-    let timeout = humantime::format_duration(timeout);
-    match first_error {
-        Some(error) => format!("{error} (retried for {timeout})"),
-        None => format!("no response within {timeout}"),
+impl Source<Token> for Endpoint {
+    fn fetch<'a>(&'a self, first: &'a mut Option<String>) -> BoxFuture<'a, std::result::Result<Lease<Token>, String>> {
+        Box::pin(self.request(first))
     }
-}
 
-/// Returns a random number between 0 and 1, so that clients that start together do not refresh together.
-fn random_fraction() -> f64 {
-    let mut byte = [0; 1];
-    let random = ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut byte);
-    if random.is_ok() { f64::from(byte[0]) / 255.0 } else { 0.0 }
+    fn failure_prefix(&self) -> String {
+        format!("cannot get a token from {}", self.http)
+    }
 }

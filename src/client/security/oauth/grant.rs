@@ -9,23 +9,21 @@ use logbus_credentials::oauth::{Assertion, Jwt, Object, Signing, object};
 use logbus_model::TimestampMs;
 
 use super::settings::Settings;
+use super::strimzi;
 
 /// The credentials and scope of a token request.
-pub struct Grant {
-    kind: GrantKind,
-    scope: Option<String>,
-}
-
-enum GrantKind {
-    /// Client credentials, with id and secret.
-    Secret { id: String, secret: String, encode: bool },
+pub enum Grant {
+    /// A request that never changes, such as client credentials with a secret.
+    Fixed(Form),
     /// Client credentials, with an assertion instead of the secret.
-    Client { id: Option<String>, assertion: AssertionSource },
+    Client { id: Option<String>, assertion: AssertionSource, scope: Option<String> },
     /// An assertion alone (RFC 7523, 2.1).
-    Assertion(AssertionSource),
+    Assertion { assertion: AssertionSource, scope: Option<String> },
+    /// A grant of Strimzi's handler.
+    Strimzi(strimzi::Request),
 }
 
-enum AssertionSource {
+pub enum AssertionSource {
     /// An assertion that is read from a file.
     File(String),
     /// An assertion that is signed for each request with the key in a file. The template can add headers and claims.
@@ -47,31 +45,22 @@ impl Grant {
         let is_asserted =
             [FILE, "sasl.oauthbearer.assertion.claim.iss"].into_iter().any(|name| settings.get(name).is_some());
         if is_asserted {
-            return Ok(Grant {
-                kind: GrantKind::Client { id: client, assertion: AssertionSource::from_settings(settings)? },
-                scope,
-            });
+            return Ok(Grant::Client { id: client, assertion: AssertionSource::from_settings(settings)?, scope });
         }
         let missing = |name: &str, option: &str| {
             ClientError::Security(format!("{name} is not set, and the login module has no {option}"))
         };
         let secret = "sasl.oauthbearer.client.credentials.client.secret";
-        Ok(Grant {
-            kind: GrantKind::Secret {
-                id: client.ok_or_else(|| missing(id, "clientId"))?,
-                secret: either(secret, "clientSecret").ok_or_else(|| missing(secret, "clientSecret"))?,
-                encode: settings
-                    .get("sasl.oauthbearer.header.urlencode")
-                    .is_some_and(|text| text.eq_ignore_ascii_case("true")),
-            },
-            scope,
-        })
+        let id = client.ok_or_else(|| missing(id, "clientId"))?;
+        let secret = either(secret, "clientSecret").ok_or_else(|| missing(secret, "clientSecret"))?;
+        let encode = settings.get("sasl.oauthbearer.header.urlencode").is_some_and(|v| v.eq_ignore_ascii_case("true"));
+        Ok(Grant::Fixed(request::by_secret(&id, &secret, scope.as_deref(), encode)))
     }
 
     /// Creates a JWT bearer grant, as `JwtBearerJwtRetriever` does.
     pub fn jwt_bearer(settings: Settings<'_>) -> Result<Grant> {
         let scope = settings.get("sasl.oauthbearer.scope").map(str::to_owned);
-        Ok(Grant { kind: GrantKind::Assertion(AssertionSource::from_settings(settings)?), scope })
+        Ok(Grant::Assertion { assertion: AssertionSource::from_settings(settings)?, scope })
     }
 
     /// Builds the form for a token request.
@@ -79,13 +68,13 @@ impl Grant {
     /// # Errors
     /// A message if the assertion cannot be read or signed.
     pub fn form(&self, now: TimestampMs) -> std::result::Result<Form, String> {
-        let scope = self.scope.as_deref();
-        Ok(match &self.kind {
-            GrantKind::Secret { id, secret, encode } => request::by_secret(id, secret, scope, *encode),
-            GrantKind::Client { id, assertion } => {
-                request::by_client_assertion(id.as_deref(), &assertion.get(now)?, scope)
+        Ok(match self {
+            Grant::Fixed(form) => form.clone(),
+            Grant::Client { id, assertion, scope } => {
+                request::by_client_assertion(id.as_deref(), &assertion.get(now)?, scope.as_deref())
             }
-            GrantKind::Assertion(assertion) => request::by_assertion(&assertion.get(now)?, scope),
+            Grant::Assertion { assertion, scope } => request::by_assertion(&assertion.get(now)?, scope.as_deref()),
+            Grant::Strimzi(request) => request.form()?,
         })
     }
 }

@@ -12,7 +12,7 @@ use super::proxy::Proxies;
 use crate::security::TlsFailure;
 use crate::security::sasl::java_property;
 use crate::security::tls::{self, Roots};
-use crate::{ClientError, Properties, Result};
+use crate::{BoxFuture, ClientError, Properties, Result};
 use logbus_credentials::oauth::request::Form;
 use logbus_credentials::protocols;
 
@@ -33,7 +33,8 @@ pub struct Http {
     url: Url,
     /// An `http` endpoint works without usable trust settings, until it redirects to `https`.
     tls: std::result::Result<rustls::ClientConfig, String>,
-    proxies: Proxies,
+    /// `None` for a service on this machine.
+    proxies: Option<Proxies>,
     connect_timeout: Duration,
     read_timeout: Duration,
     /// Built by the first request.
@@ -98,7 +99,7 @@ impl Http {
         Ok(Http {
             url,
             tls,
-            proxies: Proxies::from_system_properties(&java_property)?,
+            proxies: Some(Proxies::from_system_properties(&java_property)?),
             connect_timeout: time("sasl.login.connect.timeout.ms", Duration::from_secs(10))?,
             read_timeout: time("sasl.login.read.timeout.ms", Duration::from_secs(30))?,
             client: OnceLock::new(),
@@ -110,7 +111,31 @@ impl Http {
     /// # Errors
     /// If there is no complete response within `sasl.login.read.timeout.ms`, or a redirect is unsafe.
     pub async fn request(&self, form: Option<&Form>) -> std::result::Result<Response, HttpError> {
-        tokio::time::timeout(self.read_timeout, Box::pin(self.follow(form))).await.unwrap_or_else(|_| {
+        self.within_timeout(Box::pin(self.follow(form))).await
+    }
+
+    /// Configures the client for a service on this machine, which responds at once if it exists and has no proxy.
+    pub(in crate::security) fn local(self) -> Http {
+        Http { proxies: None, connect_timeout: Duration::from_secs(1), read_timeout: Duration::from_secs(5), ..self }
+    }
+
+    /// Sends a request to the same server, and does not follow redirects.
+    pub(in crate::security) async fn execute(
+        &self,
+        request: reqwest::Request,
+    ) -> std::result::Result<Response, HttpError> {
+        self.within_timeout(Box::pin(async {
+            let response = self.client(&self.url)?.execute(request).await.map_err(|e| self.describe(&e, &self.url))?;
+            Ok(Response { status: response.status().as_u16(), body: self.read_body(response, &self.url).await? })
+        }))
+        .await
+    }
+
+    async fn within_timeout(
+        &self,
+        request: BoxFuture<'_, std::result::Result<Response, HttpError>>,
+    ) -> std::result::Result<Response, HttpError> {
+        tokio::time::timeout(self.read_timeout, request).await.unwrap_or_else(|_| {
             let message = format!("no response within {}", humantime::format_duration(self.read_timeout));
             Err(HttpError { message, is_permanent: false })
         })
@@ -134,12 +159,15 @@ impl Http {
         Err(permanent(format!("the server redirects more than {MAX_REDIRECTS} times; configure the final URL")))
     }
 
-    async fn send(&self, url: &Url, form: Option<&Form>) -> std::result::Result<reqwest::Response, HttpError> {
+    fn client(&self, url: &Url) -> std::result::Result<&Client, HttpError> {
         if let ("https", Err(error)) = (url.scheme(), &self.tls) {
             return Err(permanent(error.clone()));
         }
-        let client =
-            self.client.get_or_init(|| self.build_client()).as_ref().map_err(|error| permanent(error.clone()))?;
+        self.client.get_or_init(|| self.build_client()).as_ref().map_err(|error| permanent(error.clone()))
+    }
+
+    async fn send(&self, url: &Url, form: Option<&Form>) -> std::result::Result<reqwest::Response, HttpError> {
+        let client = self.client(url)?;
         // `reqwest` would turn user information into a second Authorization header. These fail only for URLs without a host.
         let mut target = url.clone();
         let _ = (target.set_username(""), target.set_password(None));
@@ -178,7 +206,11 @@ impl Http {
             .redirect(redirect::Policy::none())
             // Requests are minutes apart, and the client may outlive the runtime that opened a connection.
             .pool_max_idle_per_host(0);
-        self.proxies.apply(builder).build().map_err(|error| format!("cannot create an HTTP client: {error}"))
+        let builder = match &self.proxies {
+            Some(proxies) => proxies.apply(builder),
+            None => builder.no_proxy(),
+        };
+        builder.build().map_err(|error| format!("cannot create an HTTP client: {error}"))
     }
 
     /// Reports the innermost cause. The outer ones say only that a request failed, and print the whole URL.
@@ -204,7 +236,7 @@ impl Http {
         if *url != self.url {
             message.push_str(&format!(" (after a redirect to {})", printable(url)));
         }
-        if let Some(setting) = self.proxies.setting_for(url) {
+        if let Some(setting) = self.proxies.as_ref().and_then(|proxies| proxies.setting_for(url)) {
             message.push_str(&format!(" ({setting} is set)"));
         }
         HttpError { message, is_permanent }

@@ -51,6 +51,11 @@ pub fn check_url(name: &str, url: &str) -> Result<()> {
     check_allowed("URL", name, url, ALLOWED_URLS, allowed.as_deref())
 }
 
+/// Like [`check_url`], for a config that is not Kafka's own: any URL is allowed unless there is an allowlist.
+pub fn check_url_if_restricted(name: &str, url: &str) -> Result<()> {
+    java_property(ALLOWED_URLS).map_or(Ok(()), |allowed| check_allowed("URL", name, url, ALLOWED_URLS, Some(&allowed)))
+}
+
 fn check_allowed(kind: &str, name: &str, value: &str, property: &str, allowed: Option<&str>) -> Result<()> {
     if allowed.unwrap_or_default().split(',').any(|one| one.trim() == value) {
         return Ok(());

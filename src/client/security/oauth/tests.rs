@@ -57,12 +57,20 @@ fn provider(responses: Vec<(u16, String)>) -> (u16, Arc<Mutex<Vec<String>>>) {
     (port, requests)
 }
 
-fn endpoint(port: u16, more: &[(&str, &str)]) -> Arc<Endpoint> {
+struct Tokens(Arc<Cache<Token>>);
+
+impl Tokens {
+    async fn token(&self, timeout: Duration) -> std::result::Result<String, String> {
+        Ok(self.0.get(timeout).await?.text)
+    }
+}
+
+fn endpoint(port: u16, more: &[(&str, &str)]) -> Tokens {
     let url = format!("http://127.0.0.1:{port}/token?tenant=1");
     let mut pairs = vec![(TOKEN_URL, url.as_str()), ("sasl.login.retry.backoff.ms", "1")];
     pairs.extend(more);
     let login = module("O required clientId=id clientSecret=\"s:t\" scope=\"a b\";");
-    Arc::new(Endpoint::new((properties(&pairs), login), false).unwrap())
+    Tokens(Cache::new(Endpoint::for_kafka(&properties(&pairs), &login, false).unwrap()))
 }
 
 fn token_response(token: &str) -> (u16, String) {
@@ -77,13 +85,13 @@ async fn an_unsecured_token_holds_the_claims_of_the_module() {
     let payload = token.split('.').nth(1).unwrap();
     let json = String::from_utf8(logbus_model::base64_decode(payload).unwrap()).unwrap();
     assert_eq!(json, r#"{"scope":["a","b"],"sub":"alice","iat":1000.5,"exp":4600.5}"#);
-    let message = TokenProvider::from_properties(&Properties::default(), module(text))
+    let message = TokenProvider::from_handler(&Properties::default(), module(text))
         .unwrap()
         .message(Duration::MAX)
         .await
         .unwrap();
     assert!(message.starts_with(b"n,,\x01auth=Bearer eyJhbGciOiJub25lIn0.") && message.ends_with(b"\x01k=v\x01\x01"));
-    let nobody = TokenProvider::from_properties(&Properties::default(), module("O required;")).unwrap();
+    let nobody = TokenProvider::from_handler(&Properties::default(), module("O required;")).unwrap();
     assert!(nobody.message(Duration::MAX).await.unwrap_err().contains("unsecuredLoginStringClaim_sub"));
 }
 
@@ -237,7 +245,7 @@ fn reports_missing_and_invalid_configs() {
     );
 
     let made = |url: &str, login: &str| {
-        Endpoint::new((properties(&[(TOKEN_URL, url)]), module(login)), false).err().unwrap().to_string()
+        Endpoint::for_kafka(&properties(&[(TOKEN_URL, url)]), &module(login), false).err().unwrap().to_string()
     };
     assert!(made("http://127.0.0.1/t", bare).contains("client.id is not set, and the login module has no clientId"));
     assert!(made("http://127.0.0.1/t", "O required clientId=a;").contains("has no clientSecret"));
@@ -253,7 +261,7 @@ async fn reads_the_token_from_a_file_and_extensions_from_the_module() {
     let pairs = [("sasl.login.callback.handler.class", SECURED_HANDLERS[1]), (TOKEN_URL, url.as_str())];
     let login = module("O required extension_logicalCluster=\"lkc-1\";");
     let message =
-        TokenProvider::from_properties(&properties(&pairs), login).unwrap().message(Duration::MAX).await.unwrap();
+        TokenProvider::from_handler(&properties(&pairs), login).unwrap().message(Duration::MAX).await.unwrap();
     assert_eq!(message, b"n,,\x01auth=Bearer a.b.c\x01logicalCluster=lkc-1\x01\x01");
 }
 

@@ -1,92 +1,123 @@
 //! Authentication with AWS credentials: `AWS_MSK_IAM`, and the same signature as an OAUTHBEARER token.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
 
-use crate::read_text;
+use crate::security::cache::{Cache, Lease, Shared, Source};
 use crate::security::jaas::LoginModule;
-use logbus_credentials::aws::{
-    AwsKey, CredentialSource, Profiles, Sources, bearer_token, parse_process_output, payload,
-};
+use crate::security::oauth::Http;
+use crate::security::shell;
+use crate::{BoxFuture, read_text};
+use logbus_aws::{Config, Host, Location, Pending, Provider, Request};
+use logbus_config::system_property;
+use logbus_credentials::aws::{AwsKey, CredentialSource, Identity, Profiles, Sources, bearer_token, payload};
+use logbus_credentials::oauth::Renewal;
 use logbus_model::TimestampMs;
-
-use super::java_property;
 
 /// The user agent, sent where Amazon's library sends its own.
 const USER_AGENT: &str = concat!("logbus/", env!("CARGO_PKG_VERSION"));
 
-/// How long before expiry the key from `credential_process` is refreshed, in milliseconds.
-const REFRESH_MARGIN_MS: i64 = 60_000;
+static KEYS: Shared<Config, AwsKey> = Shared::new();
 
-/// The options of a login module, and the cached key from `credential_process`.
+/// The options of a login module.
 pub struct AwsAuthenticator {
     options: BTreeMap<String, String>,
-    cached_key: tokio::sync::Mutex<Option<(AwsKey, TimestampMs)>>,
 }
 
 impl AwsAuthenticator {
     /// Takes the options of `IAMLoginModule`, or of the module that is used with Amazon's token handler.
     pub fn from_module(module: &LoginModule) -> AwsAuthenticator {
-        AwsAuthenticator { options: module.options.clone(), cached_key: tokio::sync::Mutex::default() }
+        AwsAuthenticator { options: module.options.clone() }
     }
 
-    /// Builds the `AWS_MSK_IAM` message for the broker with this host name.
-    pub async fn payload(&self, host: &str) -> Result<Vec<u8>, String> {
-        let (key, region) = self.key_and_region(Some(host)).await?;
-        Ok(payload(&key, &region, host, USER_AGENT, TimestampMs::now()))
+    /// Builds the `AWS_MSK_IAM` message for the broker with this host name. Waits at most `timeout` for credentials.
+    pub async fn payload(&self, host: &str, timeout: Duration) -> Result<Vec<u8>, String> {
+        let (config, region) = self.select(Some(host))?;
+        Ok(payload(&key(config, timeout).await?, &region, host, USER_AGENT, TimestampMs::now()))
     }
 
     /// Builds a token as `IAMOAuthBearerLoginCallbackHandler` does.
-    pub async fn token(&self) -> Result<String, String> {
-        let (key, region) = self.key_and_region(None).await?;
-        Ok(bearer_token(&key, &region, USER_AGENT, TimestampMs::now()))
+    pub async fn token(&self, timeout: Duration) -> Result<String, String> {
+        let (config, region) = self.select(None)?;
+        Ok(bearer_token(&key(config, timeout).await?, &region, USER_AGENT, TimestampMs::now()))
     }
 
-    async fn key_and_region(&self, host: Option<&str>) -> Result<(AwsKey, String), String> {
-        let (found, region) = {
-            let variable = |name: &str| std::env::var(name).ok();
-            let profiles = profiles(&variable)?;
-            let sources = Sources { variable: &variable, property: &java_property, profiles: &profiles };
-            let option = |name: &str| self.options.get(name).cloned();
-            let profile = self.options.get("awsProfileName").map(String::as_str);
-            let region = host.map_or_else(|| sources.region(profile), |host| sources.region_for(host, profile));
-            (sources.find(option)?, region)
-        };
+    /// Returns the identity and the cluster's region. The files in `~/.aws` are read each time, so that a daemon
+    /// follows rotated keys.
+    fn select(&self, host: Option<&str>) -> Result<(Config, String), String> {
+        let profiles = profiles()?;
+        let sources = Sources { variable: &variable, property: &system_property, profiles: &profiles };
+        let option = |name: &str| self.options.get(name).cloned();
+        let identity = sources.identity(&option)?;
+        let named = self.options.get("awsProfileName").map(String::as_str);
+        let region = host.map_or_else(|| sources.region(named), |host| sources.region_for(host, named));
         let region = region.ok_or_else(|| {
             let host = host.map_or_else(String::new, |host| format!("the host name {host} contains no region: "));
             format!("{host}set AWS_REGION to the cluster's region")
         })?;
-        match found {
-            CredentialSource::Key(key) => Ok((key, region)),
-            CredentialSource::Command(command) => Ok((self.key_from_process(command).await?, region)),
-        }
-    }
-
-    /// Runs a profile's `credential_process`, and caches its key until shortly before it expires.
-    async fn key_from_process(&self, command: String) -> Result<AwsKey, String> {
-        let mut cached = self.cached_key.lock().await;
-        if let Some((key, end)) = &*cached
-            && TimestampMs::now() + REFRESH_MARGIN_MS < *end
-        {
-            return Ok(key.clone());
-        }
-        let run = {
-            let command = command.clone();
-            move || std::process::Command::new("sh").arg("-c").arg(command).stdin(std::process::Stdio::null()).output()
+        let profile = named.map_or_else(|| sources.default_profile(), str::to_owned);
+        let config = Config {
+            identity,
+            sts_region: option("awsStsRegion").unwrap_or_else(|| region.clone()),
+            sso_endpoint: sources.endpoint("SSO", &profile),
+            sso_oidc_endpoint: sources.endpoint("SSO_OIDC", &profile),
+            profile,
         };
-        let output = tokio::task::spawn_blocking(run).await.map_err(|error| error.to_string())?;
-        let failed = |why: String| format!("credential_process={command} returned no AWS credentials: {why}");
-        let output = output.map_err(|error| failed(error.to_string()))?;
-        if !output.status.success() {
-            let stderr = String::from_utf8_lossy(&output.stderr);
-            return Err(failed(format!("{}: {}", output.status, stderr.lines().next().unwrap_or_default())));
-        }
-        let (key, end) = parse_process_output(&output.stdout).map_err(failed)?;
-        *cached = Some((key.clone(), end.unwrap_or(TimestampMs(i64::MAX))));
-        Ok(key)
+        Ok((config, region))
     }
 }
 
-fn profiles(variable: &dyn Fn(&str) -> Option<String>) -> Result<Profiles, String> {
+async fn key(config: Config, timeout: Duration) -> Result<AwsKey, String> {
+    if let Identity::Local(CredentialSource::Key(key)) = config.identity {
+        return Ok(key);
+    }
+    let create = || Ok::<_, Infallible>(Cache::new(Provider::new(config.clone(), Arc::new(ThisMachine))));
+    let Ok(cache) = KEYS.get_or_create(&config, create);
+    cache.get(timeout).await
+}
+
+impl Source<AwsKey> for Provider {
+    fn fetch<'a>(&'a self, _: &'a mut Option<String>) -> BoxFuture<'a, Result<Lease<AwsKey>, String>> {
+        Box::pin(async move {
+            let (key, expires) = Provider::fetch(self).await?;
+            Ok(Lease::new(key, None, expires.unwrap_or(TimestampMs(i64::MAX)), &Renewal::default()))
+        })
+    }
+
+    fn failure_prefix(&self) -> String {
+        "cannot get AWS credentials".to_owned()
+    }
+}
+
+struct ThisMachine;
+
+impl Host for ThisMachine {
+    fn send(&self, request: Request, location: Location) -> Pending<'_, (u16, Vec<u8>)> {
+        Box::pin(async move {
+            let request = reqwest::Request::try_from(request).map_err(|_| "the endpoint is not a valid URL")?;
+            let trust = variable("AWS_CA_BUNDLE").filter(|path| !path.is_empty()).into_iter().flat_map(|path| {
+                [("ssl.truststore.type".to_owned(), "PEM".to_owned()), ("ssl.truststore.location".to_owned(), path)]
+            });
+            let origin = request.url().origin().ascii_serialization();
+            let http = Http::new("endpoint", &origin, &|_| None, &trust.collect()).map_err(|e| e.to_string())?;
+            let http = if location == Location::Local { http.local() } else { http };
+            let response = http.execute(request).await.map_err(|error| format!("{origin}: {}", error.message))?;
+            Ok((response.status, response.body))
+        })
+    }
+
+    fn run<'a>(&'a self, command: &'a str) -> Pending<'a, Vec<u8>> {
+        Box::pin(shell::output(command))
+    }
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+fn profiles() -> Result<Profiles, String> {
     let read = |name: &str, file: &str| {
         let home = || variable("HOME").map(|home| format!("{home}/.aws/{file}"));
         let Some(path) = variable(name).or_else(home) else { return Ok(String::new()) };

@@ -92,9 +92,10 @@ fn a_runaway_query_ends_at_a_limit_and_the_daemon_keeps_serving() {
         assert!(reply.status == 422 && reply.body.contains(limit), "{request}: {}", reply.body);
     };
     assert_exceeds(json!({"statement": endless, "timeout_ms": 50}), "time limit");
+    let sort_limit = if logbus_platform::IS_PORTABLE { "memory limit" } else { "for temporary files" };
     for (select, limit) in [
         ("group_concat(hex(zeroblob(500000))) FROM (SELECT n FROM numbers LIMIT 9)", "MiB"),
-        ("randomblob(9), zeroblob(4e6) FROM numbers ORDER BY 1", "for temporary files"),
+        ("randomblob(9), zeroblob(4e6) FROM numbers ORDER BY 1", sort_limit),
     ] {
         assert_exceeds(json!({"statement": format!("{ENDLESS} SELECT {select}")}), limit);
     }

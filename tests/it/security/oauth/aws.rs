@@ -49,10 +49,13 @@ impl MockBroker {
         std::fs::write(&file, settings).unwrap();
         let mut command = logbus(["brokers", "api-versions", "--timeout", "10s", "-b"]);
         command.arg(&self.address).arg("--command-config").arg(file).env("HOME", home);
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("AWS_")) {
-            command.env_remove(name);
-        }
+        command.env_remove("AWS_CONFIG_FILE").env_remove("AWS_SHARED_CREDENTIALS_FILE");
         command_result(command.envs(environment.iter().copied()).output().unwrap())
+    }
+
+    /// Returns the SASL messages since the last call.
+    pub(super) fn take_messages(&self) -> Vec<Bytes> {
+        self.received.lock().unwrap().drain(..).map(|(_, message)| message).collect()
     }
 
     /// Returns whether every recorded message is one that `expected` produces for a time in the last 15 minutes.
@@ -69,10 +72,10 @@ impl MockBroker {
     }
 }
 
-const ACKNOWLEDGED: &str = r#"{"version":"2020_10_22","request-id":"1"}"#;
-const AGENT: &str = concat!("logbus/", env!("CARGO_PKG_VERSION"));
+pub(super) const ACKNOWLEDGED: &str = r#"{"version":"2020_10_22","request-id":"1"}"#;
+pub(super) const AGENT: &str = concat!("logbus/", env!("CARGO_PKG_VERSION"));
 
-fn iam(options: &str) -> String {
+pub(super) fn iam(options: &str) -> String {
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=AWS_MSK_IAM\n\
          sasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required {options};\n\
@@ -94,8 +97,7 @@ fn tools_authenticate_to_amazon_msk_with_the_available_credentials() {
         .unwrap();
     let printed = r#"{"Version":1,"AccessKeyId":"ROLE","SecretAccessKey":"secret","SessionToken":"t/1"}"#;
     std::fs::write(home.path().join("printed"), printed).unwrap();
-    let config = "[profile ops]\nregion = eu-west-1\n[profile role]\nregion = eu-west-2\ncredential_process = cat $HOME/printed\n\
-                  [profile assumed]\nrole_arn = arn:aws:iam::1:role/x\nsource_profile = ops\n";
+    let config = "[profile ops]\nregion = eu-west-1\n[profile role]\nregion = eu-west-2\ncredential_process = cat $HOME/printed\n";
     std::fs::write(own.join("config"), config).unwrap();
     let environment = [
         ("AWS_ACCESS_KEY_ID", "ENV"),
@@ -114,9 +116,8 @@ fn tools_authenticate_to_amazon_msk_with_the_available_credentials() {
     }
 
     for (options, environment, expected_error) in [
-        ("", &[][..], "there is no profile default in ~/.aws"),
-        ("awsRoleArn=\"arn:aws:iam::1:role/x\"", &environment[..], "awsRoleArn requires a call to AWS STS"),
-        ("awsProfileName=\"assumed\"", &environment[..], "cannot use awsProfileName=assumed: role_arn"),
+        ("", &[("AWS_REGION", "us-east-1")][..], "AWS_EC2_METADATA_DISABLED is true"),
+        ("awsProfileName=\"gone\"", &environment[..], "cannot use awsProfileName=gone: there is no profile gone"),
         ("", &environment[..3], "the host name localhost contains no region: set AWS_REGION"),
     ] {
         let done = listener.run(&iam(options), environment, home.path());

@@ -28,7 +28,9 @@ fn with_all_checkpoints() -> Node {
     node.delete_records(Offset(2));
     node.clean(NOW);
     node.checkpoint(true);
-    assert!(!stored(&node).contains(&0), "{:?}", stored(&node));
+    // The portable version does not store written offsets.
+    let files = if logbus_platform::IS_PORTABLE { 4 } else { 5 };
+    assert!(!stored(&node)[..files].contains(&0), "{:?}", stored(&node));
     node
 }
 

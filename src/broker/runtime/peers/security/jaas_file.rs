@@ -15,6 +15,7 @@ pub(super) fn own_login(listener: &str, mechanism: &str) -> Option<String> {
 /// Returns the module that has credentials for a mechanism. A section may have a module for each one.
 fn select<'a>(modules: &'a [LoginModule], mechanism: &str) -> Option<&'a LoginModule> {
     let class = match mechanism {
+        "GSSAPI" => return modules.iter().find(|module| module.simple_name() == logbus_kerberos::LOGIN_MODULE),
         "OAUTHBEARER" => return modules.iter().find(|module| module.simple_name() == "OAuthBearerLoginModule"),
         "PLAIN" => "PlainLoginModule",
         _ => "ScramLoginModule",

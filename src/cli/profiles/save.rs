@@ -1,0 +1,157 @@
+//! Completes, validates and saves a profile, for `create` and `import`.
+
+use crate::client_file;
+use crate::error::CliError;
+use crate::output::print_out;
+use crate::route::RouteOptions;
+use logbus_client::{ClientConfig, ClientError, Guard, Properties};
+use logbus_client_files::{BOOTSTRAP, Draft, Privileged};
+use logbus_connect::{ConnectClusters, URL_CONFIG};
+use logbus_machine::profiles::Profiles;
+use logbus_records::{FORMAT_CONFIGS, FormatRules};
+use logbus_registry::RegistryClient;
+
+/// Options shared by `create` and `import`: further configs, the URLs of services, and the profile's restrictions.
+#[derive(Debug, clap::Args)]
+pub struct SaveOptions {
+    /// Set a client config; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    settings: Vec<String>,
+    /// URLs of Kafka Connect workers, separated by commas
+    #[arg(long, value_name = "URL,…")]
+    connect_url: Option<String>,
+    /// Add a named Connect cluster with the URLs of its workers; may be repeated
+    #[arg(long, value_name = "NAME=URL,…", value_parser = crate::configs::parse_pair)]
+    connect_cluster: Vec<(String, String)>,
+    /// URLs of the Schema Registry, separated by commas
+    #[arg(long, value_name = "URL,…")]
+    schema_registry: Option<String>,
+    /// Hide these fields of records in the web console, such as card.number or '*password*'
+    #[arg(long, value_name = "FIELD,…", value_delimiter = ',')]
+    mask: Vec<String>,
+    /// Formats of keys by topic pattern, such as 'counts-*=long'; `logbus consume --help` lists the formats
+    #[arg(long, value_name = "TOPIC=FORMAT,…", value_delimiter = ',')]
+    key_format: Vec<String>,
+    /// Formats of values by topic pattern, such as events=msgpack
+    #[arg(long, value_name = "TOPIC=FORMAT,…", value_delimiter = ',')]
+    value_format: Vec<String>,
+    /// Reject all commands that change the cluster
+    #[arg(long)]
+    read_only: bool,
+    /// Protect topics and groups that match this glob, such as 'prod-*', from deletion, trimming, offset resets and
+    /// config changes that can lose records
+    #[arg(long, value_name = "GLOB")]
+    protect: Vec<String>,
+    /// Replace an existing profile with the same name
+    #[arg(long)]
+    force: bool,
+    /// Accept settings in the file that run a program or redirect connections
+    #[arg(long)]
+    trust: bool,
+    #[command(flatten)]
+    route: RouteOptions,
+}
+
+impl SaveOptions {
+    /// Returns the options that make sense for only one cluster, and whether each was given.
+    pub(super) fn for_one_cluster(&self) -> [(&'static str, bool); 4] {
+        [
+            ("--set", !self.settings.is_empty()),
+            ("--connect-url", self.connect_url.is_some()),
+            ("--connect-cluster", !self.connect_cluster.is_empty()),
+            ("--schema-registry", self.schema_registry.is_some()),
+        ]
+    }
+
+    /// Adds the options to the settings that were read from `source`, validates the result, and saves the profile.
+    pub(super) fn save(
+        &self,
+        name: &str,
+        source: &str,
+        mut draft: Draft,
+        bootstrap: Option<&str>,
+    ) -> Result<(), CliError> {
+        let mut typed = Properties::default();
+        for setting in &self.settings {
+            let (key, value) = setting
+                .split_once('=')
+                .ok_or_else(|| CliError::usage(format!("invalid --set {setting}: expected KEY=VALUE")))?;
+            typed.set(key, value);
+        }
+        if let Some(bootstrap) = bootstrap {
+            typed.set(BOOTSTRAP, bootstrap);
+        }
+        let mut privileged = draft.privileged();
+        typed.iter().for_each(|(key, value)| draft.set(key, value));
+        let translated = draft.translate().map_err(|problem| client_file::invalid(source, problem))?;
+        let mut properties = client_file::report(source, translated);
+        self.route.apply(&mut properties)?;
+        self.route.apply(&mut typed)?;
+        // A setting that an option has replaced or removed is no longer the file's.
+        privileged.retain(|setting| typed.get(&setting.key).is_none() && properties.get(&setting.key).is_some());
+        if !self.trust && !privileged.is_empty() {
+            return Err(untrusted(source, &privileged));
+        }
+        self.apply(&mut properties)?;
+        validate(&properties)?;
+        Profiles::of_user()?.save(name, &properties, self.force)?;
+        print_out(&format!("saved profile {name}\n"))?;
+        Ok(())
+    }
+
+    /// Adds the services and the restrictions.
+    fn apply(&self, properties: &mut Properties) -> Result<(), CliError> {
+        if let Some(url) = &self.connect_url {
+            properties.set(URL_CONFIG, url);
+        }
+        let mut names = Vec::from_iter(self.connect_url.as_ref().map(|_| logbus_connect::DEFAULT_NAME));
+        for (name, url) in &self.connect_cluster {
+            logbus_connect::check_name(name)?;
+            if names.contains(&name.as_str()) {
+                return Err(CliError::usage(format!("two Connect clusters are named {name}")).with_hint("rename one"));
+            }
+            names.push(name);
+            properties.set(logbus_connect::url_config(name), url);
+        }
+        if let Some(url) = &self.schema_registry {
+            properties.set(logbus_registry::URL_CONFIG, url);
+            RegistryClient::from_properties(None, &properties.resolved()?)?;
+        }
+        if !self.mask.is_empty() {
+            properties.set(logbus_records::MASK_CONFIG, self.mask.join(","));
+        }
+        for (config, rules) in FORMAT_CONFIGS.into_iter().zip([&self.key_format, &self.value_format]) {
+            if !rules.is_empty() {
+                properties.set(config, rules.join(","));
+            }
+        }
+        if self.read_only {
+            properties.set(Guard::READ_ONLY, "true");
+        }
+        if !self.protect.is_empty() {
+            properties.set(Guard::PROTECT, self.protect.join(","));
+        }
+        Ok(())
+    }
+}
+
+/// Reports an invalid configuration now, instead of when the profile is first used.
+fn validate(properties: &Properties) -> Result<(), CliError> {
+    if properties.get(BOOTSTRAP).is_none() {
+        let hint = format!("add -b HOST:PORT, or set {BOOTSTRAP} or the brokers in the file");
+        return Err(CliError::from(ClientError::Config("no bootstrap server is specified".into())).with_hint(hint));
+    }
+    ClientConfig::from_properties(None, properties)?;
+    ConnectClusters::from_properties(properties)?;
+    logbus_records::Mask::try_from_properties(properties).map_err(CliError::usage)?;
+    FormatRules::both_from_properties(properties).map_err(CliError::usage)?;
+    Ok(())
+}
+
+fn untrusted(source: &str, settings: &[Privileged]) -> CliError {
+    // A command line or a proxy's URL may contain a secret, so the values are not shown.
+    let describe = |setting: &Privileged| format!("{} {}", setting.key, setting.effect);
+    CliError::failed(format!("{source} has settings that run a program or redirect connections"))
+        .with_details(settings.iter().map(describe).collect())
+        .with_hint("review them in the file, and add --trust to accept them")
+}

@@ -1,0 +1,117 @@
+//! The cluster that the bootstrap servers lead to.
+//!
+//! An advertised address can lead somewhere else from this machine: behind a forwarded port, `localhost:9092` may be a
+//! broker of a local cluster. So a connection to an address that the cluster gave us must show the same cluster ID
+//! before anything is sent on it. So must a new connection to the bootstrap server, or a consumer would carry its
+//! offsets into whichever cluster is forwarded there next.
+
+use std::any::Any;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::error::FROM_HERE;
+use crate::{ClientError, Connection, Result};
+use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use logbus_wire::messages::metadata::{MetadataRequest, MetadataResponse};
+
+/// `DescribeClusterRequest.EndpointType` of a controller listener.
+const CONTROLLERS: i8 = 2;
+
+/// What the clients of one bootstrap list know about their cluster.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    bootstrap: Vec<String>,
+    known: Mutex<Option<Known>>,
+    follows_new_cluster: AtomicBool,
+}
+
+#[derive(Debug)]
+struct Known {
+    /// `None` for a cluster that reports no ID.
+    cluster_id: Option<String>,
+    /// The bootstrap server that reported it.
+    source: String,
+}
+
+/// What has been learned so far does not make two configs differ.
+impl PartialEq for Origin {
+    fn eq(&self, other: &Origin) -> bool {
+        self.bootstrap == other.bootstrap
+    }
+}
+
+impl Eq for Origin {}
+
+impl Origin {
+    pub(crate) const fn new(bootstrap: Vec<String>) -> Origin {
+        Origin { bootstrap, known: Mutex::new(None), follows_new_cluster: AtomicBool::new(false) }
+    }
+
+    /// Accepts another cluster at the bootstrap server from now on, as a monitor must after a cluster was created anew.
+    pub(crate) fn follow_new_cluster(&self) {
+        self.follows_new_cluster.store(true, Ordering::Relaxed);
+    }
+
+    fn may_replace(&self, known: &Known, address: &str) -> bool {
+        known.source == address && self.follows_new_cluster.load(Ordering::Relaxed)
+    }
+
+    /// Returns the cluster ID, once it is known.
+    pub(crate) fn cluster_id(&self) -> Option<String> {
+        self.known().as_ref()?.cluster_id.clone()
+    }
+
+    pub(crate) fn bootstrap(&self) -> &[String] {
+        &self.bootstrap
+    }
+
+    fn known(&self) -> MutexGuard<'_, Option<Known>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether `address` can be checked only after a bootstrap server has reported the cluster ID.
+    pub(crate) fn needs_cluster_id(&self, address: &str) -> bool {
+        self.known().is_none() && !self.bootstrap.iter().any(|server| server == address)
+    }
+
+    /// Takes the cluster ID from a response of the server at `address`, if it has one.
+    pub(crate) fn learn(&self, address: &str, response: &dyn Any) {
+        let cluster_id = match (response.downcast_ref(), response.downcast_ref()) {
+            (Some(MetadataResponse { cluster_id, .. }), _) => cluster_id.as_deref(),
+            (_, Some(DescribeClusterResponse { error_code: 0, cluster_id, .. })) => Some(cluster_id.as_str()),
+            _ => return,
+        };
+        let mut known = self.known();
+        let is_source = match &*known {
+            Some(known) => self.may_replace(known, address),
+            None => self.bootstrap.iter().any(|server| server == address),
+        };
+        if is_source {
+            let cluster_id = cluster_id.filter(|id| !id.is_empty()).map(str::to_owned);
+            *known = Some(Known { cluster_id, source: address.to_owned() });
+        }
+    }
+
+    /// Returns the cluster ID that the server at `address` must report.
+    fn expected_at(&self, address: &str) -> Option<String> {
+        self.known().as_ref().filter(|known| !self.may_replace(known, address))?.cluster_id.clone()
+    }
+
+    /// Fails if a new connection leads to another cluster.
+    pub(crate) async fn check(&self, connection: &Connection) -> Result<()> {
+        let Some(expected) = self.expected_at(connection.address()) else { return Ok(()) };
+        let actual = if connection.version_of::<MetadataRequest>().is_ok() {
+            connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await?.cluster_id
+        } else if connection.version_of::<DescribeClusterRequest>().is_ok() {
+            let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
+            Some(connection.send(&request).await?.cluster_id)
+        } else {
+            // A controller before Kafka 3.7, which accepts no admin requests.
+            None
+        };
+        // A controller gives no ID to a principal that it would deny everything else too.
+        let Some(actual) = actual.filter(|actual| !actual.is_empty() && *actual != expected) else { return Ok(()) };
+        let why = format!("{FROM_HERE}, the address leads to cluster {actual} instead of {expected}");
+        Err(ClientError::Unreachable { tried: vec![(connection.address().to_owned(), why)] })
+    }
+}

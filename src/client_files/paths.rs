@@ -1,0 +1,17 @@
+//! Makes the paths in other tools' files absolute, so that a profile works in every directory.
+
+use std::path::{Path, PathBuf};
+
+use logbus_config::has_placeholder;
+
+/// Expands `~/`, and resolves a relative path against the current directory, or against `fallback` if it exists only there.
+pub fn absolute(path: &str, fallback: Option<&Path>) -> String {
+    if has_placeholder(path) {
+        return path.to_owned();
+    }
+    let in_home = path.strip_prefix("~/").and_then(|rest| Some(PathBuf::from(std::env::var_os("HOME")?).join(rest)));
+    let written = in_home.unwrap_or_else(|| PathBuf::from(path));
+    let beside = fallback.map(|directory| directory.join(&written)).filter(|other| !written.exists() && other.exists());
+    let chosen = beside.unwrap_or(written);
+    std::path::absolute(&chosen).unwrap_or(chosen).display().to_string()
+}
