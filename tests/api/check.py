@@ -18,7 +18,7 @@ from rustdoc import Workspace
 
 HERE = Path(__file__).resolve().parent
 # Types without a public path that moved to another crate since the release. Their old crate re-exports them.
-MOVED = {"(logbus_admin)::Role": "(logbus_actions)::Role"}
+MOVED = {"(logbus_admin)::Role": "(logbus_grants)::Role"}
 ADVICE = {
     "break": "Restore it; a renamed item keeps a #[deprecated] alias in its crate's compat.rs.",
     "new": "Keep it private, mark it #[doc(hidden)], or add `new PATH` to tests/api/changes.txt.",

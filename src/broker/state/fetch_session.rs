@@ -34,6 +34,7 @@ const QUIET_AFTER_MS: i64 = 10_000;
 
 /// Like [`full_scan_interval_ms`], for a cluster whose metadata is unchanged. A follower loses at most a sixth of
 /// `lag_max_ms` when an idle partition receives records.
+#[doc(hidden)]
 pub fn quiet_scan_interval_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
     let longest = ((lag_max_ms - fetch_wait_ms) / 6).min(MAX_QUIET_SCAN_INTERVAL_MS);
     longest.max(full_scan_interval_ms(lag_max_ms, fetch_wait_ms))
@@ -229,16 +230,19 @@ impl<A: Default> FetchSessions<A> {
 
     /// Sets the interval from [`quiet_scan_interval_ms`]. The caller must then report each metadata change.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_quiet_scans(self, quiet_scan_ms: i64) -> FetchSessions<A> {
         FetchSessions { quiet_scan_ms, ..self }
     }
 
     /// Records that the metadata has changed.
+    #[doc(hidden)]
     pub const fn metadata_changed(&mut self, now: TimestampMs) {
         self.metadata_changed_at = now;
     }
 
     /// Returns whether a session exists and has partitions.
+    #[doc(hidden)]
     pub fn has_partitions(&self, id: i32) -> bool {
         self.sessions.get(&id).is_some_and(|session| !session.slot_by_key.is_empty())
     }
@@ -271,6 +275,7 @@ impl<A: Default> FetchSessions<A> {
     ///
     /// # Errors
     /// See [`FetchSessions::plan`].
+    #[doc(hidden)]
     pub fn plan_watched(
         &mut self,
         request: &SessionRequest<'_>,
