@@ -81,6 +81,14 @@ def apply_reassignment(c: Check) -> None:
     c.eventually(lambda: c.oracle.config_value("topic", topic, FOLLOWER_REPLICAS), "", "throttled replicas")
 
 
+@row("partitions reassign move", access=Access.EXCLUSIVE)
+def move_chosen_partition(c: Check) -> None:
+    topic = c.new_topic(["a", "b"], replicas=[1])
+    c.run(f"partitions reassign move {topic}:0 --replicas 2 --execute", cluster_acl=True)
+    c.eventually(lambda: c.oracle.replicas(topic), [[2]])
+    c.equal(c.oracle.values(topic), ["a", "b"])
+
+
 @row("partitions reassign status", access=Access.EXCLUSIVE)
 def reassignment_status(c: Check) -> None:
     topic = None if c.limited else stalled_reassignment(c)
