@@ -19,7 +19,7 @@ use logbus::wire::messages::metadata::MetadataRequest;
 
 use super::{PARTITIONS, batch_of, connect, create_topic, encode_request, produce, ready_response, send};
 
-/// A broker that the replay stands in for.
+/// A broker that the replay simulates.
 struct Follower {
     replica: ReplicaState,
     session: Session,

@@ -32,7 +32,7 @@ impl RouteOptions {
         self.given().map(|(name, value)| format!(" {name} {}", shell_word(value))).collect()
     }
 
-    /// Sets the configs that the options stand for, and checks the resulting route.
+    /// Sets the config of each option, and checks the resulting route.
     pub(crate) fn apply(&self, properties: &mut Properties) -> Result<(), CliError> {
         if self.proxy.as_ref().is_some_and(|url| url.contains('@')) {
             return Err(CliError::usage(

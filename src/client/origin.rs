@@ -47,7 +47,7 @@ impl Origin {
         Origin { bootstrap, known: Mutex::new(None), follows_new_cluster: AtomicBool::new(false) }
     }
 
-    /// Accepts another cluster at the bootstrap server from now on, as a monitor must after a cluster was created anew.
+    /// Accepts another cluster at the bootstrap server from now on, as a monitor must after a cluster was recreated.
     pub(crate) fn follow_new_cluster(&self) {
         self.follows_new_cluster.store(true, Ordering::Relaxed);
     }

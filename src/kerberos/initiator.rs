@@ -11,7 +11,7 @@ use crate::krb5::{MemoryCache, default_keytab, default_realm, host_realm};
 use crate::login::{Location, Login};
 use crate::renewal::{CacheRenewer, RenewalPolicy};
 
-/// Time for which a failed login stands in for new attempts, so that reconnecting clients do not flood the KDC.
+/// Time for which a failed login is reported again without a retry, so that reconnecting clients do not flood the KDC.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The principals of an authentication.

@@ -131,7 +131,7 @@ pub async fn check(cluster: &Cluster, id: i32) -> Result<(Verdict, Vec<Blocker>)
     let mut evidence = Evidence::gather(cluster).await?;
     let metadata = cluster.metadata(Topics::All).await?;
     evidence.check_zookeeper(cluster).await;
-    // A hung broker may need the restart. One that works for everybody else does not, and could not be watched.
+    // A hung broker may need the restart. One that other machines can reach does not, and could not be observed.
     let is_hung = |who: &&Missing| {
         matches!(who, Missing::Broker { id: silent, .. } if *silent == id) && !who.is_unreachable_from_here()
     };

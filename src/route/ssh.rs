@@ -78,7 +78,7 @@ impl Destination {
         let prompts = match &*tunnel {
             Tunnel::Failed { at, reason } if at.elapsed() < RESTART_DELAY => return Err(reason.clone()),
             Tunnel::NotStarted => Prompts::Allowed,
-            // By now the terminal may belong to `top`, or nobody may be watching.
+            // By now the terminal may belong to `top`, or the command may be unattended.
             _ => Prompts::Forbidden,
         };
         let started = SshProcess::start(&self.0, prompts);

@@ -1,4 +1,4 @@
-//! Tells a cluster whose advertised addresses do not work from this machine from one whose brokers are down.
+//! Distinguishes advertised addresses that do not work from this machine from brokers that are down.
 //!
 //! A bootstrap server that responds is one of the listed brokers. If none of their addresses accepts a connection, the
 //! fault is in the way to them, and neither waiting nor a restart helps.
