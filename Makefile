@@ -12,7 +12,7 @@ export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 export AWS_EC2_METADATA_DISABLED := true
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-alerts test-kerberos test-routes test-restart test-versions versions-smoke test-sql test-ktls test-portable cross-check screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-buckets test-tiering test-alerts test-kerberos test-routes test-restart test-versions versions-smoke test-sql test-ktls test-portable cross-check screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -42,10 +42,10 @@ lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory test-api lint
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-alerts test-kerberos test-routes test-restart test-versions test-sql test-ktls test-portable cross-check parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
+test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-buckets test-tiering test-alerts test-kerberos test-routes test-restart test-versions test-sql test-ktls test-portable cross-check parity flights sim chaos contract package-test container-test ## Run both tiers, as root (about two hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
-	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories
+	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories a_thousand_sequences_of_unclean_elections
 	@scripts/skip --summary
 
 test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
@@ -98,6 +98,14 @@ test-migration: setup release ## Migrate clusters from Apache Kafka and back, un
 test-mirror: setup release ## Cut over and fail over from Kafka 3.6 with logbus copy, and run its MirrorMaker 2 connectors
 	.cache/venv/bin/python tests/mirror/cutover.py --logbus $(RELEASE)
 	.cache/venv/bin/python tests/mirror/mirror_maker.py --logbus $(RELEASE)
+
+test-buckets: release ## Test backups in an S3 store (SeaweedFS): kills, two writers, wrong keys and pruning
+	python3 tests/buckets/backups.py --logbus $(RELEASE)
+
+test-tiering: setup release ## Test tiered topics with SeaweedFS, against Kafka 4.4 and under chaos, as root (ROWS=10000 MINUTES=1 for less)
+	.cache/venv/bin/python tests/tiering/flights.py --logbus $(RELEASE) $(if $(ROWS),--rows $(ROWS))
+	.cache/venv/bin/python tests/tiering/compare.py --logbus $(RELEASE)
+	tests/chaos/run.py --logbus $(RELEASE) --tiered --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED))
 
 test-alerts: setup release ## Send the alerts of Apache Kafka and Connect to Alertmanager and a webhook
 	.cache/venv/bin/python tests/alerts/incidents.py --logbus $(RELEASE)

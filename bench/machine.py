@@ -80,7 +80,10 @@ def drop_from_cache(directory):
     """Takes the files below a directory out of the page cache; needs no rights."""
     for folder, _, names in os.walk(directory):
         for name in names:
-            fd = os.open(os.path.join(folder, name), os.O_RDONLY)
+            try:
+                fd = os.open(os.path.join(folder, name), os.O_RDONLY)
+            except FileNotFoundError:
+                continue
             try:
                 os.fdatasync(fd)
                 os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)

@@ -13,6 +13,7 @@ use logbus_grants as grants;
 use logbus_model::SuggestedCommand;
 use logbus_ops::configs::impact::{Impact, preview};
 use logbus_ops::configs::{self, Change, Resource, ResourceType, Source};
+use logbus_ops::tiering::protection;
 use logbus_text::{display, table::Table};
 
 /// Changes the configs of one resource.
@@ -73,10 +74,12 @@ impl Action for AlterConfigs {
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, for_preview: bool) -> Result<Plan> {
+        let proposed = [(self.resource.clone(), self.changes.clone())];
+        protection::check_configs(cluster, &proposed).await?;
         if !self.measures_impact {
             return Ok(Plan::default());
         }
-        let impact = preview(cluster, &[(self.resource.clone(), self.changes.clone())]).await?;
+        let impact = preview(cluster, &proposed).await?;
         // The validation fails for the same reasons, with a better message.
         Ok(Plan { impact, before: if for_preview { self.overrides(cluster).await.ok() } else { None } })
     }

@@ -34,6 +34,8 @@ pub(crate) fn continues((alert, alert_severity): Rated<'_>, (found, found_severi
             // A broker that has returned must still catch up.
             (Kind::BrokerDown | Kind::LogDirOffline, Kind::ReplicasLagging) => true,
             (Kind::DiskFilling, Kind::DiskFull) => true,
+            // A restarted daemon has not yet seen the backlog grow, so it only warns.
+            (Kind::UploadsNotStarting, Kind::UploadsNotStarting) => true,
             (alert, found) => alert == found && found_severity <= alert_severity,
         }
 }

@@ -80,6 +80,7 @@ impl<'a> Evidence<'a> {
             (Kind::BrokerDown | Kind::NoController, _) => self.has(Part::Brokers),
             (Kind::LogDirOffline | Kind::DiskFull | Kind::DiskFilling, _) => self.has(Part::Sizes),
             (Kind::ReplicasLagging | Kind::PartitionsOffline | Kind::UnderMinIsr, _) => self.trust.is_vouched,
+            (kind, _) if kind.is_about_tiers() => self.cluster.current_tiers().is_some(),
             (Kind::CoordinatorUnavailable | Kind::QuorumDegraded, _) if !has_controller => false,
             // Workers stop responding when they cannot reach their topics.
             (Kind::ConnectUnreachable, _) => has_controller && !self.has_unavailable_partitions(),
@@ -101,6 +102,7 @@ impl<'a> Evidence<'a> {
         match (id.kind, &id.subject) {
             (Kind::ClusterUnreachable | Kind::NoController, _) => true,
             (Kind::ConnectUnreachable, _) => self.cluster.connect_outages().is_empty(),
+            (kind, _) if kind.is_about_tiers() => self.cluster.are_uploads_known(),
             (kind, Subject::Broker(broker)) => self.trust.is_vouched && self.clears_broker(kind, *broker),
             // Another finding may have taken over the partitions.
             (Kind::PartitionsOffline, _) => self.trust.is_vouched && self.impacts.iter().all(|(_, i)| i.offline == 0),

@@ -43,6 +43,8 @@ pub mod response_cache;
 pub mod session_changes;
 pub mod share_fetch;
 pub(crate) mod share_state;
+#[doc(hidden)]
+pub mod tiering;
 pub mod transactions;
 pub mod waiters;
 pub mod workers;

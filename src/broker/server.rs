@@ -151,6 +151,9 @@ impl Server {
 
         listeners.serve(sockets);
         config_warnings::start(&broker);
+        if let Some(tiering) = broker.replicas.tiering() {
+            tiering.start(&broker);
+        }
         let threads = threads::start_maintenance(&broker, &health)?;
         health.started(lifecycle.as_ref().map(|lifecycle| (broker.id, lifecycle.epoch())));
         let advertised = if is_broker {
@@ -216,6 +219,9 @@ impl Server {
                 Ok(_) => info!("controlled shutdown finished"),
                 Err(_) => info!("controlled shutdown timed out; shutting down anyway"),
             }
+        }
+        if let Some(tiering) = self.broker.replicas.tiering().cloned() {
+            let _ = tokio::task::spawn_blocking(move || tiering.stop()).await;
         }
         // Transfer quorum leadership while the listeners are open, because the new leader announces itself through
         // them.

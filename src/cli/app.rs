@@ -239,6 +239,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.into_iter().collect();
     // A tool may connect to a thousand brokers. If it runs out of files after all, that error names the cause.
     let _ = logbus_platform::process::raise_file_limit();
+    logbus_client::set_warning_handler(super::note::warn_from_client);
     // Kafka's tools have their own option syntax, so dispatch to them before clap parses anything.
     for at in 0..2 {
         if let Some(name) = args.get(at).and_then(|arg| arg.to_str()).filter(|name| kafka::is_tool(name)) {
@@ -248,11 +249,13 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     if args.get(1).is_some_and(|word| word == complete::NAME) {
         return complete::run(&args[2..]);
     }
-    let parsed = command().try_get_matches_from(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
+    let mut definition = command();
+    let parsed = definition.try_get_matches_from_mut(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
     let (cli, matches) = match parsed {
         Ok(parsed) => parsed,
         Err(e) => return report_parse_error(&args, &e),
     };
+    super::follow_up::remember(definition, &matches);
     let Some(command) = cli.command else {
         print!("{WELCOME}");
         return ExitCode::SUCCESS;

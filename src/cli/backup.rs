@@ -2,6 +2,7 @@
 
 mod create;
 mod list;
+mod prune;
 mod restore;
 mod verify;
 
@@ -9,12 +10,13 @@ use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 use super::progress::PercentBar;
-use logbus_ops::backup::{Backup, BackupError};
+use logbus_ops::backup::{Backup, BackupError, Location};
 use logbus_ops::topic_patterns::TopicSelection;
 
 /// The `backup` subcommands.
@@ -28,6 +30,8 @@ pub enum Verb {
     Verify(verify::Args),
     /// Restore a backup; shows the plan unless --execute is given
     Restore(restore::Args),
+    /// Remove old records from a backup; shows the plan unless --execute is given
+    Prune(prune::Args),
 }
 
 impl Verb {
@@ -38,6 +42,7 @@ impl Verb {
             Verb::List(args) => args.run(),
             Verb::Verify(args) => args.run(),
             Verb::Restore(args) => args.run(),
+            Verb::Prune(args) => args.run(),
         }
     }
 }
@@ -68,17 +73,42 @@ impl Contents {
     }
 }
 
+/// The options for a backup in a bucket.
+#[derive(Debug, clap::Args)]
+struct BucketArgs {
+    /// Timeout of one request to a bucket, including its retries
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = crate::display::parse_duration)]
+    bucket_timeout: Duration,
+}
+
+impl BucketArgs {
+    /// Returns the location of a URL, or `None` for a path.
+    fn url(&self, path: &Path) -> Result<Option<Location>, CliError> {
+        Ok(Location::from_url(path, self.bucket_timeout)?)
+    }
+
+    /// Returns the location of a URL or a directory.
+    fn location(&self, path: &Path) -> Result<Location, CliError> {
+        Ok(self.url(path)?.unwrap_or_else(|| Location::directory(path)))
+    }
+}
+
 /// The argument that names an existing backup.
 #[derive(Debug, clap::Args)]
 struct Source {
-    /// Backup directory, file that holds a stream, or `-` for stdin
+    /// Backup directory, URL such as s3://BUCKET/PATH, file that holds a stream, or `-` for stdin
     #[arg(value_name = "PATH")]
     path: PathBuf,
+    #[command(flatten)]
+    bucket: BucketArgs,
 }
 
 impl Source {
     /// Opens the backup. To read a pipe more than once, pass a directory for a temporary copy.
     fn open(&self, spool: Option<&Path>) -> Result<Backup, CliError> {
+        if let Some(location) = self.bucket.url(&self.path)? {
+            return Ok(Backup::open_at(&location)?);
+        }
         let bar = PercentBar::new("reading");
         let on_progress = &mut |done, total| bar.show(done, total);
         if self.path != Path::new("-") {

@@ -72,7 +72,7 @@ impl Connect {
     /// line, an explicitly named profile, LOGBUS_BOOTSTRAP_SERVER and the current profile.
     pub fn settings(&self) -> Result<(ClientConfig, Properties), CliError> {
         let (config, properties) = self.settings_without_login()?;
-        config.route().prepare();
+        config.route().prepare(config.connect_timeout);
         Ok((config, properties))
     }
 
@@ -319,7 +319,7 @@ impl Connect {
     pub fn cluster_or_controllers(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
         let is_named = self.bootstrap.is_some() || self.profile.is_some() || controllers.bootstrap_controller.is_some();
         let (mut config, _) = self.read_settings(is_named)?;
-        config.route().prepare();
+        config.route().prepare(config.connect_timeout);
         match &controllers.bootstrap_controller {
             None => {
                 *self.unverified.lock() = Some(config.clone());

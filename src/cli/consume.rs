@@ -4,6 +4,7 @@ mod ends;
 mod format;
 mod printer;
 mod search;
+mod stalls;
 
 use std::collections::BTreeSet;
 use std::io::{BufWriter, IsTerminal as _};
@@ -14,6 +15,7 @@ use std::time::{Duration, Instant};
 use ends::Ends;
 use format::Formatter;
 use printer::{Printer, Stop, Totals};
+use stalls::Stalls;
 
 use super::connect::{Connect, block_on};
 use super::decoding::Decoding;
@@ -24,6 +26,9 @@ use logbus_model::{TimestampMs, plural};
 use logbus_ops::bounded::Omission;
 use logbus_ops::read::parse_start;
 use logbus_records::{Decoder, Query};
+
+/// Maximum duration of a poll.
+const POLL: Duration = Duration::from_secs(1);
 
 /// Consume records from a topic
 #[derive(Debug, clap::Args)]
@@ -170,6 +175,8 @@ impl Args {
     ) -> Result<Ends, CliError> {
         let known = cluster.topic(&self.topic, true).await?;
         let mut ends = Ends::default();
+        let is_bounded = self.until.is_some() || self.max_messages.is_some() || self.idle.is_some();
+        let mut stalls = Stalls::new(is_bounded.then_some(cluster.config().api_timeout));
         let mut consumer = if config.group.is_some() && self.partitions.is_empty() && self.from.is_none() {
             Consumer::subscribe(cluster, config, vec![self.topic.clone()])?
         } else {
@@ -193,7 +200,7 @@ impl Args {
                 ends = Ends::find(&cluster, &all, until, config.isolation).await?;
             }
             let wanted = chosen.iter().map(|p| ((self.topic.clone(), *p), from)).collect();
-            Consumer::assign(cluster, config, wanted).await.map_err(ends::offset_error)?
+            Consumer::assign(cluster, config, wanted).await.map_err(ends::read_error)?
         };
         let mut printer = Printer {
             format: &self.format,
@@ -217,7 +224,8 @@ impl Args {
             if printer.is_full() || (self.until.is_some() && printer.open.is_empty()) {
                 break Ok(());
             }
-            let wait = self.idle.map_or(Duration::from_secs(1), |idle| idle.saturating_sub(last.elapsed()));
+            let idle = self.idle.filter(|_| consumer.stall().is_none());
+            let wait = idle.map_or(POLL, |idle| idle.saturating_sub(last.elapsed()).min(POLL));
             ends.before_poll(&consumer);
             let polled = tokio::select! {
                 polled = consumer.poll(wait) => polled,
@@ -228,15 +236,19 @@ impl Args {
                 Err(e) => break Err(e.into()),
             };
             ends.after_poll(&mut consumer, &batches, &mut printer.open);
-            if !batches.is_empty() {
-                last = Instant::now();
-            }
             match printer.print(&batches, &mut consumer, &mut out) {
                 Ok(()) => {}
                 Err(Stop::Closed) => break Ok(()),
                 Err(Stop::Failed(error)) => break Err(error),
             }
-            if self.idle.is_some_and(|idle| last.elapsed() >= idle) {
+            if !batches.is_empty() {
+                last = Instant::now();
+            }
+            if let Err(error) = stalls.check(consumer.stall(), last.elapsed(), &printer.progress) {
+                break Err(error);
+            }
+            // A partition that cannot be read is not idle.
+            if self.idle.is_some_and(|idle| last.elapsed() >= idle) && consumer.stall().is_none() {
                 break Ok(());
             }
         };

@@ -1,13 +1,16 @@
 //! `logbus dump-log`: prints the contents of partition files.
 //!
 //! Files are printed as `kafka-dump-log` prints them, and directories as a table of segments, unless `-o` selects
-//! another format. The command also summarizes producers and transactions, and rebuilds indexes.
+//! another format. The command also summarizes producers and transactions, and rebuilds indexes. `remote` does the
+//! same for the objects of tiered topics.
 
 mod chunks;
 mod error;
 mod lines;
+mod paths;
 mod progress;
 mod rebuild;
+mod remote;
 mod segments;
 mod summary;
 
@@ -17,6 +20,7 @@ use std::sync::{Arc, OnceLock};
 
 use chunks::{Chunk, ChunkedOutput};
 use clap::{Args, ValueEnum};
+use paths::{PathGroup, bytes_to_read, directories, group_paths, total_bytes};
 use progress::{FileProgress, Progress};
 use summary::Summary;
 
@@ -32,12 +36,13 @@ use logbus_kafka_tools::grammar::jopt;
 use logbus_kafka_tools::grammar::usage::{Stop, Streams};
 use logbus_kafka_tools::node::dump_log::{OPTIONS, dump_files_with_schemas};
 use logbus_model::TimestampMs;
-use logbus_offline::dump::{Decoder, Filter, KeyMatch, Plain, cores, expand, in_order, partitions};
+use logbus_offline::dump::{Decoder, Filter, KeyMatch, Plain, cores, expand, in_order};
 
 /// Arguments of `logbus dump-log`.
 #[derive(Args, Clone, Debug)]
 pub struct DumpLog {
-    /// Files, partition directories or log directories; quoted globs (*, ? and []) are expanded
+    /// Files, partition directories or log directories; quoted globs (*, ? and []) are expanded. For tiered topics, the
+    /// URL of an object or a directory in the bucket (s3://, gs://, az:// or file://)
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     /// Print every record with its key and value
@@ -132,13 +137,8 @@ enum Decode {
     Metadata,
 }
 
-/// Consecutive paths that are printed in the same way.
-enum PathGroup {
-    /// Directories to print as one table of segments.
-    Table(Vec<PathBuf>),
-    /// Files whose contents are printed.
-    Files(Vec<PathBuf>),
-}
+/// A function that writes a dump to stdout and stderr.
+type Dump<'a> = dyn FnMut(&Progress, &mut dyn Write, &mut dyn Write) -> Result<Exit, CliError> + 'a;
 
 impl DumpLog {
     /// Runs the command. The exit code is non-zero if a path could not be read.
@@ -152,7 +152,9 @@ impl DumpLog {
                 self.decoding.decoder(&Connect::new(None, self.profile.clone(), self.command_config.clone()))?;
             self.schemas.get_or_init(|| Arc::new(decoder));
         }
-        let stdout = io::stdout();
+        if let Some(urls) = remote::urls(&self.paths)? {
+            return remote::run(self, &urls, &filter);
+        }
         let mut paths = Vec::new();
         let mut code = Exit::Done;
         for path in &self.paths {
@@ -161,12 +163,21 @@ impl DumpLog {
                 Err(error) => code = print_error(path, ShowError::Io(error), &mut io::stderr()),
             }
         }
-        let progress = Progress::new(paths.iter().map(|path| total_bytes(path)).sum());
+        let total = paths.iter().map(|path| total_bytes(path)).sum();
+        self.with_streams(total, &mut |progress, out, err| {
+            let done = self.dump(&paths, &filter, progress, out, err)?;
+            Ok(if code == Exit::Done { done } else { code })
+        })
+    }
+
+    /// Calls `dump` with stdout, stderr and a progress bar for `total_bytes`.
+    fn with_streams(&self, total_bytes: u64, dump: &mut Dump<'_>) -> Result<Exit, CliError> {
+        let stdout = io::stdout();
+        let progress = Progress::new(total_bytes);
         let beside = progress.wrap(stdout.lock(), stdout.is_terminal());
         let mut out = io::BufWriter::with_capacity(64 << 10, EscapingWriter::new(beside, stdout.is_terminal()));
-        let done = self.dump(&paths, &filter, &progress, &mut out, &mut progress.wrap(io::stderr(), true))?;
+        let code = dump(&progress, &mut out, &mut progress.wrap(io::stderr(), true))?;
         progress.finish();
-        let code = if code == Exit::Done { done } else { code };
         let flushed = out.flush();
         self.schemas.get().into_iter().for_each(|decoder| print_warnings(decoder));
         match flushed {
@@ -200,7 +211,7 @@ impl DumpLog {
     ) -> Result<Exit, CliError> {
         let mut code = Exit::Done;
         if self.rebuild_indexes || self.summary.is_some() {
-            let directories = self.directories(paths, &mut code, err);
+            let directories = directories(paths, &mut code, err);
             let done = match self.summary {
                 _ if directories.is_empty() => return Ok(code),
                 None => rebuild::run(
@@ -226,7 +237,7 @@ impl DumpLog {
                 Err(failure) => Err(CliError::failed(failure.to_string())),
             };
         }
-        for work in self.group_paths(paths, &mut code, err) {
+        for work in group_paths(paths, self.wants_records(), &mut code, err) {
             let done = match work {
                 PathGroup::Table(directories) => segments::table(&directories, &self.output, progress, out, err),
                 PathGroup::Files(files) => self.dump_files(&files, filter, progress, &mut code, out, err),
@@ -242,65 +253,6 @@ impl DumpLog {
             }
         }
         Ok(code)
-    }
-
-    /// Resolves paths to partition directories, each with its selected segments. Prints an error for any other path.
-    fn directories(&self, paths: &[PathBuf], code: &mut Exit, err: &mut dyn Write) -> Vec<(PathBuf, Vec<PathBuf>)> {
-        let mut found: Vec<(PathBuf, Vec<PathBuf>)> = Vec::new();
-        for path in paths {
-            let is_log = path.extension().is_some_and(|extension| extension == "log") && path.is_file();
-            let named = if is_log {
-                let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-                Ok(vec![(parent.to_path_buf(), vec![path.clone()])])
-            } else {
-                partition_dirs(path).map(|all| {
-                    let logs = |dir: &PathBuf| segment_files(dir).unwrap_or_default();
-                    all.into_iter().map(|dir| (dir.clone(), logs(&dir))).collect()
-                })
-            };
-            match named {
-                Ok(all) => {
-                    for (directory, logs) in all {
-                        match found.iter_mut().find(|(known, _)| *known == directory) {
-                            Some((_, known)) => {
-                                known.extend(logs.into_iter().filter(|log| !known.contains(log)).collect::<Vec<_>>())
-                            }
-                            None => found.push((directory, logs)),
-                        }
-                    }
-                }
-                Err(failure) => *code = print_error(path, failure, err),
-            }
-        }
-        found
-    }
-
-    /// Groups consecutive paths into directories and files, keeping their order. Prints an error for a directory that
-    /// cannot be used.
-    fn group_paths(&self, paths: &[PathBuf], code: &mut Exit, err: &mut dyn Write) -> Vec<PathGroup> {
-        let mut all = Vec::new();
-        for path in paths {
-            if !path.is_dir() {
-                push_file(&mut all, path.clone());
-                continue;
-            }
-            match partition_dirs(path) {
-                Ok(directories) if self.wants_records() => {
-                    for directory in directories {
-                        segment_files(&directory)
-                            .unwrap_or_default()
-                            .into_iter()
-                            .for_each(|log| push_file(&mut all, log));
-                    }
-                }
-                Ok(directories) => match all.last_mut() {
-                    Some(PathGroup::Table(run)) => run.extend(directories),
-                    _ => all.push(PathGroup::Table(directories)),
-                },
-                Err(failure) => *code = print_error(path, failure, err),
-            }
-        }
-        all
     }
 
     /// Dumps files in parallel and prints their output in the original order.
@@ -353,6 +305,10 @@ impl DumpLog {
 
     const fn wants_contents(&self) -> bool {
         self.print_data_log || self.offsets_decoder || self.transaction_log_decoder || self.cluster_metadata_decoder
+    }
+
+    const fn only_verifies_indexes(&self) -> bool {
+        self.verify_index_only || self.index_sanity_check
     }
 
     const fn wants_records(&self) -> bool {
@@ -454,7 +410,7 @@ impl DumpLog {
         progress: &mut FileProgress<'_>,
         out: &mut dyn Write,
     ) -> Result<(), ShowError> {
-        if self.verify_index_only || self.index_sanity_check {
+        if self.only_verifies_indexes() {
             let error = CliError::usage("--verify-index-only and --index-sanity-check do not support -o");
             return Err(ShowError::Cli(
                 error.with_hint("use --rebuild-indexes --dry-run to check indexes in any output format"),
@@ -488,43 +444,6 @@ impl DumpLog {
             true => Ok(()),
             false => Err(ShowError::Message("not a log segment, index or snapshot".to_owned())),
         }
-    }
-}
-
-fn push_file(all: &mut Vec<PathGroup>, file: PathBuf) {
-    match all.last_mut() {
-        Some(PathGroup::Files(run)) => run.push(file),
-        _ => all.push(PathGroup::Files(vec![file])),
-    }
-}
-
-/// Returns the partition directories at or under `path`.
-fn partition_dirs(path: &Path) -> Result<Vec<PathBuf>, ShowError> {
-    let found = partitions(path)?;
-    if found.is_empty() {
-        return Err(ShowError::Message("no log segments in this directory".to_owned()));
-    }
-    Ok(found)
-}
-
-fn segment_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    Ok(logbus_offline::dump::segments(directory)?.into_iter().map(|(log, _)| log).collect())
-}
-
-/// Returns the total size of the log segments at or under `path`, for the progress bar.
-fn total_bytes(path: &Path) -> u64 {
-    if !path.is_dir() {
-        return bytes_to_read(path);
-    }
-    let directories = partitions(path).unwrap_or_default();
-    directories.iter().flat_map(|dir| segment_files(dir).unwrap_or_default()).map(|log| bytes_to_read(&log)).sum()
-}
-
-/// Returns the size of a log segment or metadata snapshot. Indexes and producer snapshots are small and count as 0.
-fn bytes_to_read(path: &Path) -> u64 {
-    match path.extension().and_then(|extension| extension.to_str()) {
-        Some("log" | "checkpoint") => path.metadata().map_or(0, |metadata| metadata.len()),
-        _ => 0,
     }
 }
 

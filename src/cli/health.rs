@@ -162,7 +162,8 @@ fn causes(findings: &[Finding]) -> String {
     }
     let mut text = format!("\n{}:\n", plural(findings.len(), "finding"));
     for finding in findings.iter().take(MAX_FINDINGS) {
-        text.push_str(&format!("  {}\n    next: {}\n", cell(&finding.to_string()), cell(&finding.next)));
+        let next = crate::follow_up::complete(&format!("next: {}", cell(&finding.next)));
+        text.push_str(&format!("  {}\n    {next}\n", cell(&finding.to_string())));
     }
     if findings.len() > MAX_FINDINGS {
         text.push_str(&format!("  and {} more, which -o json lists\n", findings.len() - MAX_FINDINGS));

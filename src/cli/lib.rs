@@ -33,6 +33,7 @@ mod error;
 mod examples;
 mod explain;
 mod features;
+mod follow_up;
 mod groups;
 mod health;
 mod isr;

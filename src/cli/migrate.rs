@@ -132,11 +132,17 @@ async fn check_nodes(
     to: Software,
     files: &[NodeConfig],
 ) -> Result<Vec<Finding>, OpsError> {
-    let mut checked = Vec::new();
-    for file in files.iter().filter(|_| to == Software::Logbus) {
-        checked.push(file.check(status.voters().count()).await);
+    let (mut checked, mut storage) = (Vec::new(), Vec::new());
+    for file in files {
+        if to == Software::Kafka {
+            storage.push(file.storage_in_kafka());
+            continue;
+        }
+        let (findings, tiered) = file.check(status.voters().count()).await;
+        checked.push(findings);
+        storage.push(tiered);
     }
-    migration::check(cluster, status, to, &checked, max_feature_level).await
+    migration::check_with_storage(cluster, status, to, &checked, &storage, max_feature_level).await
 }
 
 impl Args {

@@ -17,7 +17,7 @@ macro_rules! note {
 
 /// Implements `note!`.
 pub fn line(message: Arguments<'_>) {
-    let message = format!("{message}\n");
+    let message = super::follow_up::complete(&format!("{message}\n"));
     let message = terminal::for_err(&message);
     if !super::watch::capture_stderr(&message) {
         let _ = std::io::stderr().write_all(message.as_bytes());
@@ -29,6 +29,29 @@ pub fn warn(messages: &[String]) {
     for message in messages {
         note!("warning: {}", terminal::line_for_err(message));
     }
+}
+
+/// The client's warnings that wait for the end of [`with_client_warnings_deferred`].
+static DEFERRED: Mutex<Option<Vec<String>>> = Mutex::new(None);
+
+/// Prints a warning of the Kafka client, or logs it in a server.
+pub(crate) fn warn_from_client(message: &str) {
+    if tracing::dispatcher::get_default(|log| !log.is::<tracing::subscriber::NoSubscriber>()) {
+        tracing::warn!("{message}");
+    } else if let Some(deferred) = DEFERRED.lock().as_mut() {
+        deferred.push(message.to_owned());
+    } else {
+        warn(&[message.to_owned()]);
+    }
+}
+
+/// Runs a full-screen view, and prints the client's warnings after it.
+pub(crate) fn with_client_warnings_deferred<T>(view: impl FnOnce() -> T) -> T {
+    *DEFERRED.lock() = Some(Vec::new());
+    let result = view();
+    let deferred = DEFERRED.lock().take();
+    warn(&deferred.unwrap_or_default());
+    result
 }
 
 /// Warns about client properties that will not have the intended effect. Each warning is printed once, because a

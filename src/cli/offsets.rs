@@ -7,8 +7,8 @@ use super::display;
 use super::error::{CliError, Exit};
 use super::output::Listing;
 use super::table::Table;
-use logbus_client::{ClientError, Isolation, OffsetAt};
-use logbus_model::TimestampMs;
+use logbus_client::{Isolation, OffsetAt, is_leader_missing, lookup_error};
+use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::offsets;
 
 /// The `offsets` subcommands.
@@ -55,6 +55,15 @@ fn parse_at(text: &str) -> Result<At, String> {
     }))
 }
 
+/// The hint for partitions that no leader serves.
+pub(crate) const LEADERLESS_HINT: &str =
+    "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
+
+fn lookup_failure(partitions: &str, code: ErrorCode) -> CliError {
+    let error = CliError::from(lookup_error(partitions, code));
+    if is_leader_missing(code) && !error.has_hint() { error.with_hint(LEADERLESS_HINT) } else { error }
+}
+
 impl Verb {
     /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
@@ -95,10 +104,7 @@ impl GetArgs {
         let failed = rows.iter().filter(|r| r.error.is_some()).count();
         if let Some((row, code)) = rows.iter().find_map(|row| Some((row, row.error?))) {
             let more = if failed > 1 { format!(" and {} more", failed - 1) } else { String::new() };
-            let subject = format!("cannot look up the offset of {}-{}{more}", row.topic, row.partition);
-            let error = CliError::from(ClientError::refused(subject, code, None));
-            let hint = "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
-            if error.has_hint() { error.print() } else { error.with_hint(hint).print() }
+            lookup_failure(&format!("{}-{}{more}", row.topic, row.partition), code).print();
         }
         Ok(match failed {
             0 => Exit::Done,

@@ -23,6 +23,7 @@ use logbus_runbooks::runbook::disk_full::DiskFull;
 use logbus_runbooks::runbook::hanging_transaction::HangingTransaction;
 use logbus_runbooks::runbook::lost_controller::LostController;
 use logbus_runbooks::runbook::skewed_partitions::SkewedPartitions;
+use logbus_runbooks::runbook::stalled_uploads::StalledUploads;
 use logbus_runbooks::runbook::under_replicated::UnderReplicated;
 
 /// Diagnose and fix common incidents
@@ -96,7 +97,7 @@ enum Verb {
         /// Move replicas to another log directory of the same broker
         #[arg(long = "move")]
         move_replicas: bool,
-        /// Permanently delete this topic's old records if a disk is still full after the other steps
+        /// Permanently delete this topic's old records if a disk is still full after the other steps; skips a tiered topic
         #[arg(long, value_name = "TOPIC", requires = "keep")]
         trim: Option<String>,
         /// Age of the oldest record that --trim keeps
@@ -175,6 +176,20 @@ For a rolling restart, use `logbus brokers restart`.")]
         #[command(flatten)]
         common: Common,
     },
+    /// Find out why tiered topics are not uploaded
+    #[command(after_help = "Examples:
+  logbus runbook stalled-uploads
+  logbus runbook stalled-uploads --repair-with ./renew-bucket-keys.sh --execute")]
+    StalledUploads {
+        /// Check only this topic; may be repeated
+        #[arg(long = "topic", value_name = "TOPIC")]
+        topics: Vec<String>,
+        /// Shell command that repairs the cause; the runbook then waits for the uploads
+        #[arg(long, value_name = "COMMAND", value_parser = parse_hook)]
+        repair_with: Option<Hook>,
+        #[command(flatten)]
+        common: Common,
+    },
     /// Migrate from or to Apache Kafka, node by node
     Migrate(migrate::runbook::Args),
 }
@@ -204,6 +219,7 @@ impl Args {
             Verb::SkewedPartitions { topics, factor, throttle, plan, common } => {
                 common.run(&SkewedPartitions { topics, factor, throttle, plan_file: plan })
             }
+            Verb::StalledUploads { topics, repair_with, common } => common.run(&StalledUploads { topics, repair_with }),
             Verb::Migrate(args) => args.run(),
         }
     }

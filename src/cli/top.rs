@@ -187,7 +187,9 @@ impl Args {
         let source = ClusterSource::new(&cluster).with_connect_clients(connect.unwrap_or_default());
         let source = source.with_decoder(self.decoding.decoder(&self.connect)?);
         let result = match self.output {
-            OutputFormat::Table => runtime.block_on(tui::run_view(source, runner, options, opens_clients)),
+            OutputFormat::Table => crate::note::with_client_warnings_deferred(|| {
+                runtime.block_on(tui::run_view(source, runner, options, opens_clients))
+            }),
             OutputFormat::Json => match runtime.block_on(tui::poll_view(source, options, opens_clients)) {
                 Ok((snapshot, missing)) => {
                     Output::json().show("top", &Tabs::new(&snapshot), Vec::new, |_, _| Table::new(&[]))?;

@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 
 pub use config::{ConsumerConfig, GroupProtocol, StartAt};
 use positions::Position;
+pub use positions::Stall;
 use protocol::ConsumerMember;
 
 use super::committed::Committer;
@@ -192,6 +193,12 @@ impl Consumer {
     /// is not known yet.
     pub fn positions(&self) -> impl Iterator<Item = (&At, i64)> {
         self.positions.iter().map(|(at, p)| (at, p.consumed))
+    }
+
+    /// Returns the longest stall of any partition. `poll` retries these errors without limit, and does not return them.
+    #[doc(hidden)]
+    pub fn stall(&self) -> Option<&Stall> {
+        self.positions.values().filter_map(|position| position.stall.as_deref()).min_by_key(|stall| stall.since)
     }
 
     /// Records that a partition was consumed only up to `next`, for a caller that did not use all that `poll` returned.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::read_error::{READ_HINT, needs_read_hint};
 use super::security::{SaslFailure, TlsFailure};
 use super::{ErrorKind, capabilities, error_text};
 use logbus_credentials::store::StoreError;
@@ -251,6 +252,7 @@ impl ClientError {
             ClientError::NoController { .. } => {
                 "a majority of the voters must be up; `logbus quorum describe` lists them".into()
             }
+            ClientError::Refused { subject, code, .. } if needs_read_hint(subject, *code) => READ_HINT.into(),
             ClientError::Refused { code, message, .. } => match code {
                 ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the existing topics".into(),
                 ErrorCode::BrokerIdNotRegistered => "`logbus brokers list` shows the registered brokers".into(),

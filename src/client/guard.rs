@@ -332,6 +332,7 @@ mod tests {
         for (setting, value) in [
             ("retention.bytes", Some("1")),
             ("retention.ms", None),
+            ("remote.storage.enable", None),
             ("cleanup.policy", Some("compact")),
             ("unclean.leader.election.enable", Some("true")),
         ] {

@@ -102,19 +102,37 @@ pub fn is_known_config(name: &str) -> bool {
         || is_provider_setting(name)
 }
 
+fn nearest_config(name: &str) -> Option<&'static str> {
+    nearest_of(name, JAVA_CONFIGS.iter().copied().chain(CONNECT_CONFIGS).chain(REGISTRY_CONFIGS).chain(LOGBUS_CONFIGS))
+}
+
+/// Returns whether the name of a setting must not be shown. A password that was wrapped onto a line of its own is
+/// parsed as a name, usually without a value.
+pub fn may_be_part_of_value(name: &str, value: &str) -> bool {
+    let is_dotted = name.contains('.')
+        && name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
+    let is_variable = name.contains('_') && name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
+    let is_setting = (is_dotted || is_variable) && !value.trim().trim_matches('=').is_empty();
+    !is_setting && !is_known_config(name) && nearest_config(name).is_none()
+}
+
 impl Properties {
     /// Returns warnings about likely mistakes: one for each unknown config name, with the closest known name, and one
     /// for each value that Java would decode incorrectly.
     pub fn remarks(&self) -> Vec<String> {
         let unknown = self.iter().filter(|(name, _)| !is_known_config(name));
-        let remark = |(name, _): (&str, &str)| match nearest_of(
-            name,
-            JAVA_CONFIGS.iter().copied().chain(CONNECT_CONFIGS).chain(REGISTRY_CONFIGS).chain(LOGBUS_CONFIGS),
-        ) {
+        let remark = |(name, value): (&str, &str)| match nearest_config(name) {
             Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
+            None if may_be_part_of_value(name, value) => {
+                "a line is not a known setting, and is not shown because it may be a part of a password: write each \
+                 value on the line of its key"
+                    .to_owned()
+            }
             None => format!("unknown setting {name}: it has no effect"),
         };
-        let misread = self.iter().filter(|(_, value)| is_misread(value)).map(|(name, _)| {
+        let shown = self.iter().filter(|(name, value)| !may_be_part_of_value(name, value));
+        let misread = shown.filter(|(_, value)| is_misread(value)).map(|(name, _)| {
             format!(
                 "{name} contains non-ASCII UTF-8 characters, which are read as ISO-8859-1, as in Java: write them as \
                  \\uXXXX"
@@ -144,6 +162,14 @@ mod tests {
                 "unknown setting my.plugin.switch: it has no effect"
             ]
         );
+    }
+
+    #[test]
+    fn a_password_on_a_line_of_its_own_is_not_shown() {
+        for line in ["s3cret", "s3cret==", "my.s3cret", "s3cret/x+y=z", "s3cret horse staple", "S3cret:blå"] {
+            let remarks = Properties::parse(format!("ssl.key.password=\n{line}").as_bytes()).unwrap().remarks();
+            assert!(remarks.len() == 1 && !remarks[0].contains("3cret"), "{line}: {remarks:?}");
+        }
     }
 
     #[test]

@@ -31,6 +31,7 @@ mod outage;
 mod peek;
 mod producer;
 mod properties;
+mod read_error;
 mod records;
 mod routing;
 pub mod scripted;
@@ -40,6 +41,7 @@ mod share;
 pub mod text_file;
 mod unresponsive;
 mod visibility;
+mod warning;
 
 pub use backoff::Backoff;
 pub use cluster::{Cluster, Target};
@@ -59,8 +61,6 @@ pub use offsets::{At, FoundOffset, Isolation, OffsetAt};
 pub use peek::Peeked;
 pub use producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
 pub use properties::Properties;
-#[doc(hidden)]
-pub use records::fetch_error;
 pub use records::{AbortedTransactions, for_each_record};
 pub use routing::Routed;
 pub use security::Security;
@@ -73,13 +73,16 @@ pub use unresponsive::describe_quorum_request;
 pub use {
     capabilities::Capability,
     config::route,
+    consumer::Stall,
     denials::Permission,
     error::{ROUTE_HINT, is_unreachable_from_here, unreachable_from_here},
     error_kind::{ErrorKind, error_text},
     guard::check_grant,
-    known_configs::is_known_config,
+    known_configs::{is_known_config, may_be_part_of_value},
+    read_error::{READ_HINT, fetch_error, is_leader_missing, is_unreadable_log, lookup_error},
     secret::Secret,
     visibility::Visibility,
+    warning::set_warning_handler,
 };
 
 pub use crate::compat::root::*;

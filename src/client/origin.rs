@@ -3,13 +3,14 @@
 //! An advertised address can lead somewhere else from this machine: behind a forwarded port, `localhost:9092` may be a
 //! broker of a local cluster. So a connection to an address that the cluster gave us must show the same cluster ID
 //! before anything is sent on it. So must a new connection to the bootstrap server, or a consumer would carry its
-//! offsets into whichever cluster is forwarded there next.
+//! offsets into whichever cluster is forwarded there next. If there is no ID to compare, the user gets a warning.
 
 use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::error::FROM_HERE;
+use crate::warning::warn_once;
 use crate::{ClientError, Connection, Result};
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataResponse};
@@ -92,26 +93,48 @@ impl Origin {
         }
     }
 
-    /// Returns the cluster ID that the server at `address` must report.
+    /// Returns the cluster ID that the server at `address` must report. Warns if the cluster has none.
     fn expected_at(&self, address: &str) -> Option<String> {
-        self.known().as_ref().filter(|known| !self.may_replace(known, address))?.cluster_id.clone()
+        let (cluster_id, source) = {
+            let known = self.known();
+            let known = known.as_ref().filter(|known| !self.may_replace(known, address))?;
+            (known.cluster_id.clone(), known.source.clone())
+        };
+        if cluster_id.is_none() && source != address {
+            warn_once(&format!(
+                "cannot verify that the advertised addresses lead to the cluster of {source}: it reports no cluster ID"
+            ));
+        }
+        cluster_id
     }
 
     /// Fails if a new connection leads to another cluster.
     pub(crate) async fn check(&self, connection: &Connection) -> Result<()> {
-        let Some(expected) = self.expected_at(connection.address()) else { return Ok(()) };
-        let actual = if connection.version_of::<MetadataRequest>().is_ok() {
+        let address = connection.address();
+        let Some(expected) = self.expected_at(address) else { return Ok(()) };
+        let is_broker = connection.version_of::<MetadataRequest>().is_ok();
+        let actual = if is_broker {
             connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await?.cluster_id
         } else if connection.version_of::<DescribeClusterRequest>().is_ok() {
             let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
             Some(connection.send(&request).await?.cluster_id)
         } else {
-            // A controller before Kafka 3.7, which accepts no admin requests.
             None
         };
-        // A controller gives no ID to a principal that it would deny everything else too.
-        let Some(actual) = actual.filter(|actual| !actual.is_empty() && *actual != expected) else { return Ok(()) };
-        let why = format!("{FROM_HERE}, the address leads to cluster {actual} instead of {expected}");
-        Err(ClientError::Unreachable { tried: vec![(connection.address().to_owned(), why)] })
+        let found = match actual.filter(|actual| !actual.is_empty()) {
+            Some(actual) if actual == expected => return Ok(()),
+            Some(actual) => format!("cluster {actual}"),
+            // All brokers of a cluster report its ID, to any principal.
+            None if is_broker => "a cluster without an ID".to_owned(),
+            None => {
+                warn_once(&format!(
+                    "cannot verify that the controller at {address} belongs to cluster {expected}: that needs Kafka \
+                     3.7 or later, and Describe on the cluster"
+                ));
+                return Ok(());
+            }
+        };
+        let why = format!("{FROM_HERE}, the address leads to {found} instead of {expected}");
+        Err(ClientError::Unreachable { tried: vec![(address.to_owned(), why)] })
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{At, ClientError, Result};
-use logbus_model::{ErrorCode, Offset};
+use super::{ClientError, Result};
+use logbus_model::Offset;
 use logbus_wire::batch::{BatchError, BatchHeader};
 use logbus_wire::batch::{ControlRecordType, Record, RecordsIter, batches, validate_crc};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
@@ -77,12 +77,6 @@ pub fn for_each_record(
         next = header.next_offset().0;
     }
     Ok(next)
-}
-
-/// Returns the error for a partition's error code in a Fetch response.
-pub fn fetch_error((topic, partition): &At, offset: i64, code: ErrorCode) -> ClientError {
-    let place = if code == ErrorCode::CorruptMessage { format!(" at offset {offset}") } else { String::new() };
-    ClientError::refused(format!("cannot fetch {topic}-{partition}{place}"), code, None)
 }
 
 pub(super) fn batch_error(partition: &str, offset: i64, source: BatchError) -> ClientError {

@@ -23,6 +23,9 @@ pub use peer::PeerInfo;
 pub(crate) use probe::speaks_plain_over;
 pub use probe::{is_tls_record, speaks_plain};
 pub use sasl::{Carrier, Sasl, SaslFailure};
+// For buckets. Not part of the library's stable API.
+#[doc(hidden)]
+pub use sasl::{aws_default_key, aws_service_defaults};
 pub use tls::{CertificateProblem, ProblemKind, Tls, TlsFailure, host_of};
 
 use super::{ClientError, Properties, Result};

@@ -116,8 +116,8 @@ pub fn detect(text: &str) -> Result<Format, Problem> {
 /// Checks that a loaded file may be used without a cluster on the command line.
 ///
 /// # Errors
-/// If the file has no bootstrap servers but seems to name them in a way that logbus does not read, or if none of its
-/// settings is known and no environment variable names a cluster. The command could then run on the wrong cluster.
+/// If the file has no bootstrap servers but seems to name them in a way that logbus does not read, or if it has no
+/// known setting and no environment variable names a cluster. The command could then run on the wrong cluster.
 pub fn check_names_cluster(file: &Properties, is_in_environment: bool) -> Result<(), Problem> {
     if file.get(BOOTSTRAP).is_some() {
         return Ok(());
@@ -125,7 +125,7 @@ pub fn check_names_cluster(file: &Properties, is_in_environment: bool) -> Result
     let unknown: Vec<&str> = file.iter().map(|(key, _)| key).filter(|key| !is_known_config(key)).collect();
     let message = if let Some(key) = unknown.iter().find(|key| seems_to_name_brokers(key)) {
         format!("the file has the unknown setting {} instead of {BOOTSTRAP}", key.escape_debug())
-    } else if !is_in_environment && !unknown.is_empty() && unknown.len() == file.iter().count() {
+    } else if !is_in_environment && unknown.len() == file.iter().count() {
         "the file has no known client setting, and does not name a cluster".to_owned()
     } else {
         return Ok(());

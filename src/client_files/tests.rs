@@ -228,13 +228,15 @@ fn a_file_in_another_format_is_not_loaded() {
 #[test]
 fn a_file_that_names_its_cluster_in_an_unknown_way_needs_one_on_the_command_line() {
     let is_usable = |text: &str| check_names_cluster(&loaded(text).unwrap().properties, false).is_ok();
-    for text in ["", "client.id=a\nmy.plugin=1", "bootstrap.servers=a:1\nKAFKA_BROKERS=b", "metadata.broker.list=a"] {
+    for text in ["client.id=a\nmy.plugin=1", "bootstrap.servers=a:1\nKAFKA_BROKERS=b", "metadata.broker.list=a"] {
         assert!(is_usable(text), "{text}");
     }
     for key in ["bootstrap.server", "boostrap.servers", "spring.kafka.bootstrap-servers", "KAFKA_BROKERS"] {
         assert!(!is_usable(&format!("client.id=a\n{key}=a:1")), "{key}");
     }
-    assert!(!is_usable("HOST=a\nPORT=1"));
+    for text in ["", "# later\n", "HOST=a\nPORT=1"] {
+        assert!(!is_usable(text), "{text}");
+    }
     let is_usable_with_variable = |text: &str| check_names_cluster(&loaded(text).unwrap().properties, true).is_ok();
     assert!(is_usable_with_variable("my.plugin=1") && !is_usable_with_variable("KAFKA_BROKERS=a:1"));
 }

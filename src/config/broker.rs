@@ -100,10 +100,15 @@ impl BrokerConfig {
             }
         }
         let file = Layer::from_file(file)?;
-        let warnings =
-            properties.iter().filter_map(|(name, _)| effect::in_file(name, file.values.get(name)?)).collect();
         let config = BrokerConfig::resolve(file.clone(), Layer::default(), Layer::default());
-        Ok((config.map_err(|error| file.hide_value(error))?, warnings))
+        let config = config.map_err(|error| file.hide_value(error))?;
+        let is_for_plugin = |warning: &Warning| {
+            let mut prefixes = effect::PLUGIN_PREFIXES.into_iter().filter_map(|setting| config.text(setting));
+            matches!(warning, Warning::Unknown { name, .. } if prefixes.any(|prefix| name.starts_with(prefix)))
+        };
+        let warnings = properties.iter().filter_map(|(name, _)| effect::in_file(name, file.values.get(name)?));
+        let warnings = warnings.filter(|warning| !is_for_plugin(warning)).collect();
+        Ok((config, warnings))
     }
 
     /// Returns this config with the dynamic configs from the metadata log applied: first the cluster-wide defaults,
@@ -191,6 +196,14 @@ impl BrokerConfig {
     pub fn raw(&self, name: &str) -> Option<&str> {
         let layers = [&self.inner.dynamic_broker, &self.inner.dynamic_cluster, &self.inner.file];
         layers.into_iter().find_map(|layer| layer.values.get(name)).map(String::as_str)
+    }
+
+    /// Returns the settings of the config file that start with `prefix`, without it. Dynamic configs are left out,
+    /// because any name can be stored as one. Values may be secrets.
+    #[doc(hidden)]
+    pub fn static_with_prefix<'a>(&'a self, prefix: &str) -> BTreeMap<&'a str, &'a str> {
+        let settings = self.inner.file.values.iter();
+        settings.filter_map(|(name, value)| Some((name.strip_prefix(prefix)?, value.as_str()))).collect()
     }
 
     /// Returns a setting's value for a listener. `listener.name.NAME.SETTING` takes precedence over the plain setting.

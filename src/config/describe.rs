@@ -262,6 +262,15 @@ mod tests {
     }
 
     #[test]
+    fn settings_of_tiered_storage_plugins_draw_no_warning_and_are_described_without_their_value() {
+        let file = "remote.log.storage.manager.impl.prefix=mine.\nmine.key=hidden\nrsm.config.key=hidden\n\
+                    rlmm.config.key=hidden\nlogbus.remote.storage.secret.access.key=hidden";
+        let (broker, warnings) = BrokerConfig::from_properties(&Properties::parse_str(file)).unwrap();
+        assert_eq!(warnings, []);
+        assert!(!format!("{:?}", describe_broker(&broker, false)).contains("\"hidden\""));
+    }
+
+    #[test]
     fn the_cluster_wide_default_shows_only_what_is_set_there() {
         let broker = BrokerConfig::standalone().with_dynamic([("log.cleaner.threads", "2")], []).unwrap();
         let entries = describe_broker(&broker, true);

@@ -11,6 +11,10 @@ pub const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAware
 /// Authorizer settings, which Kafka does not list among the broker configs.
 const AUTHORIZER_SETTINGS: &[&str] = &["super.users", "allow.everyone.if.no.acl.found"];
 
+/// The settings that hold the prefixes of the tiered storage plugins' own settings.
+pub(crate) const PLUGIN_PREFIXES: [&str; 2] =
+    ["remote.log.storage.manager.impl.prefix", "remote.log.metadata.manager.impl.prefix"];
+
 /// Settings from before Kafka 4 that many config files still contain.
 const REMOVED: &[&str] = &[
     "zookeeper.",
@@ -93,9 +97,6 @@ pub fn when_dynamic(scope: Scope, name: &str, value: &str) -> Option<Warning> {
         return of_broker(name, value).or_else(|| is_startup_only(base_name(name)).then(|| ignored(name, reason)));
     }
     match table::find(scope, name) {
-        Some(_) if name == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true") => {
-            Some(Warning::Awaits { name: name.to_owned(), what: "tiered storage" })
-        }
         Some(setting) => of_row(name, setting),
         None if REMOVED.iter().any(|removed| removed.strip_prefix("log.") == Some(name)) => {
             Some(Warning::Removed(name.to_owned()))
@@ -108,7 +109,7 @@ pub fn when_dynamic(scope: Scope, name: &str, value: &str) -> Option<Warning> {
 /// do not count, because they matter only if a topic uses it.
 pub fn names_plug_in(name: &str, value: &str) -> bool {
     let Some(warning @ Warning::Ignored { .. }) = of_broker(name, value) else { return false };
-    let is_class = (name.ends_with(".class") || name.ends_with(".class.name")) && !name.starts_with("remote.log.");
+    let is_class = name.ends_with(".class") || name.ends_with(".class.name");
     warning.weakens_security() || (is_class && is_class_outside(value, "org.apache.kafka."))
 }
 
@@ -145,7 +146,7 @@ fn of_row(name: &str, setting: &Setting) -> Option<Warning> {
 }
 
 fn without_row(name: &str, base: &str) -> Option<Warning> {
-    if AUTHORIZER_SETTINGS.contains(&name) || crate::is_provider_setting(name) {
+    if AUTHORIZER_SETTINGS.contains(&name) || crate::is_provider_setting(name) || has_default_plugin_prefix(name) {
         None
     } else if REMOVED.iter().any(|removed| base == *removed || (removed.ends_with('.') && base.starts_with(removed))) {
         Some(Warning::Removed(name.to_owned()))
@@ -161,6 +162,13 @@ fn is_startup_only(base: &str) -> bool {
     (is_read_only && base != "connections.max.reauth.ms")
         || table::STARTUP_ONLY.contains(&base)
         || AUTHORIZER_SETTINGS.contains(&base)
+        || has_default_plugin_prefix(base)
+}
+
+/// Returns whether a name starts with `rsm.config.` or `rlmm.config.`.
+fn has_default_plugin_prefix(name: &str) -> bool {
+    let default = |setting| table::find(Scope::Broker, setting)?.default;
+    PLUGIN_PREFIXES.into_iter().filter_map(default).any(|prefix| name.starts_with(prefix))
 }
 
 fn is_class_outside(value: &str, package: &str) -> bool {
@@ -215,6 +223,8 @@ mod tests {
         assert_eq!(warns("leader.replication.throttled.rate"), (true, false));
         assert_eq!(warns("super.users"), (false, true));
         assert_eq!(warns("listeners"), (false, true));
+        assert_eq!(warns("rsm.config.storage.s3.bucket.name"), (false, true));
+        assert_eq!(warns("rlmm.config.remote.log.metadata.topic.min.isr"), (false, true));
         assert_eq!(warns("listener.name.a.sasl.login.refresh.window.factor"), (false, true));
         assert_eq!(warns("listener.name.a.oauthbearer.sasl.oauthbearer.expected.issuer"), (false, true));
     }
@@ -223,7 +233,5 @@ mod tests {
     fn the_effect_depends_on_the_value() {
         assert_eq!(in_file("replica.selector.class", RACK_AWARE_SELECTOR), None);
         assert!(names_plug_in("replica.selector.class", "a.Mine"));
-        let warns = |value| when_dynamic(Scope::Topic, "remote.storage.enable", value).is_some();
-        assert_eq!(["false", "true"].map(warns), [false, true]);
     }
 }

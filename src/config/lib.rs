@@ -31,6 +31,8 @@ pub use listener::{Listener, ListenerError, SecurityProtocol};
 pub use providers::{Providers, UnresolvedPlaceholder, has_placeholder, is_provider_setting};
 pub use setting::{Importance, Scope, Setting, Type, Update, Valid};
 pub use system_properties::system_property;
+#[doc(hidden)]
+pub use topic::effective_topic_value;
 pub use topic::{CleanupPolicy, TimestampType, TopicCompression, TopicConfig};
 pub use validate::{
     ConfigValidationError, validate_broker_config, validate_client_metrics_config, validate_group_config,

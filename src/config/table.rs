@@ -238,6 +238,13 @@ mod tests {
                 ("broker", "logbus.log.writeback.enable"),
                 ("broker", "logbus.metrics.exporters"),
                 ("broker", "logbus.quorum.handover.enable"),
+                ("broker", "logbus.remote.storage.access.key.id"),
+                ("broker", "logbus.remote.storage.cache.bytes"),
+                ("broker", "logbus.remote.storage.endpoint"),
+                ("broker", "logbus.remote.storage.region"),
+                ("broker", "logbus.remote.storage.request.timeout.ms"),
+                ("broker", "logbus.remote.storage.secret.access.key"),
+                ("broker", "logbus.remote.storage.url"),
                 ("broker", "logbus.schema.registry.enable"),
                 ("broker", "logbus.schema.registry.listener"),
                 ("broker", "logbus.ssl.ktls.enable")

@@ -79,13 +79,7 @@ impl TopicConfig {
     /// Invalid overrides are ignored. Overrides are validated before they are stored, so only another release can have
     /// written one, and it must not take the partition offline.
     pub fn new<'a>(broker: &BrokerConfig, overrides: impl IntoIterator<Item = (&'a str, &'a str)>) -> TopicConfig {
-        let own: Vec<(&'static str, Value)> = overrides
-            .into_iter()
-            .filter_map(|(name, text)| {
-                let setting = table::find(Scope::Topic, name)?;
-                Some((setting.name, Value::parse_stored(setting, text).ok()?))
-            })
-            .collect();
+        let own = overrides.into_iter().filter_map(|(name, text)| parse_override(name, text)).collect();
         let read = Reader { broker, override_of: own };
         let cleanup = read.list("cleanup.policy");
         TopicConfig {
@@ -138,6 +132,19 @@ impl TopicConfig {
             follower_throttled_replicas: read.list("follower.replication.throttled.replicas"),
         }
     }
+}
+
+/// Returns a topic's effective value of one setting as text, resolved as by [`TopicConfig::new`]. Returns `None` if the
+/// setting is unknown or null.
+#[doc(hidden)]
+pub fn effective_topic_value(broker: &BrokerConfig, overrides: &[(&str, &str)], name: &str) -> Option<String> {
+    let own = overrides.iter().filter(|(known, _)| *known == name).find_map(|(_, text)| parse_override(name, text));
+    own.map(|(_, value)| value).or_else(|| inherited(broker, name)).map(|value| value.to_java())
+}
+
+fn parse_override(name: &str, text: &str) -> Option<(&'static str, Value)> {
+    let setting = table::find(Scope::Topic, name)?;
+    Some((setting.name, Value::parse_stored(setting, text).ok()?))
 }
 
 /// Returns the value that a topic inherits if it does not override a setting (`LogConfig` built from the broker's
@@ -233,6 +240,24 @@ mod tests {
         assert_eq!(topic.compression, TopicCompression::Zstd);
         assert_eq!(topic.cleanup_policy, CleanupPolicy { delete: true, compact: true });
         assert_eq!(TopicConfig::new(&broker, []).retention_ms, 60_000);
+    }
+
+    #[test]
+    fn a_single_value_resolves_like_the_typed_config() {
+        let file = Properties::parse_str("log.retention.minutes=1\nlog.local.retention.ms=7\n");
+        let (broker, _) = BrokerConfig::from_properties(&file).unwrap();
+        let own =
+            [("local.retention.ms", "soon"), ("remote.storage.enable", " TRUE"), ("cleanup.policy", "delete, compact")];
+        for (name, value) in [
+            ("retention.ms", Some("60000")),
+            ("local.retention.ms", Some("7")),
+            ("remote.storage.enable", Some("true")),
+            ("remote.log.copy.disable", Some("false")),
+            ("cleanup.policy", Some("delete,compact")),
+            ("new.setting", None),
+        ] {
+            assert_eq!(effective_topic_value(&broker, &own, name).as_deref(), value, "{name}");
+        }
     }
 
     #[test]

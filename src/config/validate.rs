@@ -32,7 +32,7 @@ pub enum ConfigValidationError {
         /// The value of max.compaction.lag.ms.
         most: i64,
     },
-    /// The topic enables tiered storage, which is not supported.
+    /// The topic enables tiered storage, but the node does not.
     #[error(
         "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
     )]

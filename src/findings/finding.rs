@@ -5,6 +5,8 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::forecasts::{ExpiringBacklog, FillingDisk};
+use crate::remote_metadata::MissingMetadata;
+use crate::uploads::UploadBacklog;
 use crate::{FindingId, Kind, Subject};
 use logbus_ops::health::{Level, Unit};
 
@@ -150,6 +152,10 @@ pub enum Evidence {
     FillingDisk(FillingDisk),
     /// The forecast that retention deletes unread records.
     ExpiringBacklog(ExpiringBacklog),
+    /// Segments that wait for their upload.
+    Uploads(UploadBacklog),
+    /// Remote offsets without a segment.
+    RemoteMetadata(MissingMetadata),
     /// Unhealthy partitions.
     Partitions {
         /// The effects.

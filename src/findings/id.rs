@@ -91,6 +91,23 @@ kinds! {
     NetworkSaturated = "network-saturated",
     /// A broker's certificate is invalid or expires soon.
     CertificateExpiring = "certificate-expiring",
+    /// Uploads to remote storage fail or hang.
+    UploadsFailing = "uploads-failing",
+    /// Closed segments of tiered topics are waiting, and no upload is recorded.
+    UploadsNotStarting = "uploads-not-starting",
+    /// Uploads finish, but do not keep up.
+    UploadsSlow = "uploads-slow",
+    /// An open transaction keeps closed segments from being uploaded.
+    UploadsHeldBack = "uploads-held-back",
+    /// `__remote_log_metadata` has no segment for records that are only in remote storage.
+    RemoteMetadataMissing = "remote-metadata-missing",
+}
+
+impl Kind {
+    /// Returns whether findings of this kind come from the poll of the tiered topics.
+    pub const fn is_about_tiers(self) -> bool {
+        crate::uploads::is_about_uploads(self) || matches!(self, Kind::RemoteMetadataMissing)
+    }
 }
 
 /// The resource that a finding is about.

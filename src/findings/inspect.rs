@@ -10,15 +10,17 @@ use futures_util::future::join_all;
 pub use self::retention::expiring_backlogs;
 
 use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
-use crate::{Condition, Finding, GroupVerdict, Outage, Report, Unknown, connectors, group, sampled};
+use crate::{Condition, Finding, GroupVerdict, Outage, Report, Unknown};
+use crate::{connectors, group, remote_metadata, sampled, uploads};
 use logbus_client::{At, Cluster};
 use logbus_connect::ConnectClusters;
-use logbus_model::SortRows as _;
+use logbus_model::{SortRows as _, TimestampMs};
 use logbus_ops::Result;
 use logbus_ops::causes::Cause;
 use logbus_ops::evidence::Missing;
 use logbus_ops::health::{self, Check, CheckId, Inspection, Level, Limits, Sampling};
 use logbus_ops::lag::{self, Lags, TopicLag};
+use logbus_ops::tiering::{METADATA_TOPIC, Poller};
 
 /// Slightly longer than the default auto-commit interval of 5 s, so that every active consumer commits once.
 pub const GROUP_SAMPLE: Duration = Duration::from_secs(6);
@@ -58,6 +60,7 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
     };
     let Inspection { facts, mut checks, .. } = inspection;
     checks.push(groups_check);
+    checks.extend(Box::pin(check_tiers(cluster, facts.evidence.is_complete(), &mut findings)).await);
     let mut connect_errors = Vec::new();
     if let Some(clusters) = connect {
         let (mut all, mut outages) = (Vec::new(), Vec::new());
@@ -125,6 +128,25 @@ async fn measure(cluster: &Cluster, groups: &BTreeSet<String>, sample: Duration)
     let mut lags = Box::pin(lag::lag(cluster, names.as_deref(), sample)).await?;
     lags.rows.retain(|row| groups.contains(&row.group));
     Ok(lags)
+}
+
+/// Returns the checks of the tiered topics and adds their findings, if the cluster uses tiered storage.
+async fn check_tiers(cluster: &Cluster, all_nodes_respond: bool, findings: &mut Vec<Finding>) -> Vec<Check> {
+    // The checks have just listed the topics.
+    let has_metadata_topic = cluster.leader(METADATA_TOPIC, 0).is_some();
+    let unknown = |reason: &str| Vec::from_iter(has_metadata_topic.then(|| Check::unknown(CheckId::Uploads, reason)));
+    if !all_nodes_respond {
+        return unknown("not checked while nodes do not respond");
+    }
+    match Poller::default().survey(cluster, None).await {
+        Ok(tiers) => {
+            findings.extend(uploads::evaluate(&tiers, TimestampMs::now().0));
+            findings.extend(remote_metadata::evaluate(&tiers));
+            let of_uploads = (has_metadata_topic || !tiers.topics.is_empty()).then(|| uploads::check(&tiers));
+            of_uploads.into_iter().chain(remote_metadata::check(&tiers)).collect()
+        }
+        Err(error) => unknown(&error.to_string()),
+    }
 }
 
 async fn evaluate_groups(

@@ -10,6 +10,8 @@
 //! | [`explanation`] | One group in detail: its rebalances and its stuck partitions |
 //! | [`connectors`] | Kafka Connect |
 //! | [`forecasts`] | Disks that will be full, and unread records that retention will delete |
+//! | [`uploads`] | Tiered topics whose uploads are behind |
+//! | [`remote_metadata`] | Remote records that the metadata topic does not locate |
 //! | [`sampled`] | What only the health checks measure, such as latency and transactions |
 
 pub mod cluster;
@@ -20,8 +22,10 @@ pub mod forecasts;
 pub mod group;
 mod id;
 mod inspect;
+pub mod remote_metadata;
 mod report;
 pub mod sampled;
+pub mod uploads;
 
 pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};

@@ -54,10 +54,11 @@ impl Report {
         self.unknown.iter().find(|unknown| unknown.check == id)
     }
 
-    /// Returns the level of the worst check. It is not `Ok` if ACLs or an outage of Connect may hide a problem.
+    /// Returns the level of the worst check. It is not `Ok` if ACLs, an outage of Connect or unknown uploads may hide a problem.
     pub fn level(&self) -> Level {
         let worst = self.checks.iter().map(|check| check.level).min().unwrap_or(Level::Unknown);
-        let may_hide = [CheckId::Hidden, CheckId::Connectors].into_iter().any(|id| self.unknown_about(id).is_some());
+        let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads];
+        let may_hide = may_hide.into_iter().any(|id| self.unknown_about(id).is_some());
         if worst == Level::Ok && may_hide { Level::Unknown } else { worst }
     }
 
@@ -82,6 +83,8 @@ fn check_of(finding: &Finding) -> CheckId {
         (Kind::UnderMinIsr, _) => CheckId::UnderMinIsr,
         (Kind::HighLag, _) => CheckId::Lag,
         (_, Evidence::Transaction { .. }) => CheckId::HeldBack,
+        (_, Evidence::Uploads(_)) => CheckId::Uploads,
+        (_, Evidence::RemoteMetadata(_)) => CheckId::RemoteMetadata,
         (_, Evidence::Connector { .. }) => CheckId::Connectors,
         (kind, _) => sampled::KINDS.iter().find(|(_, known)| *known == kind).map_or(CheckId::Groups, |(id, _)| *id),
     }

@@ -10,8 +10,9 @@ pub struct RetentionPolicy {
     pub(crate) local_bytes: Option<i64>,
     pub(crate) segment_ms: Option<i64>,
     pub(crate) segment_bytes: Option<i64>,
-    /// Whether a replica's size divided by its offset range is the size of a record.
+    /// Whether a log's size divided by its offset range is the size of a record.
     pub(crate) has_every_offset: bool,
+    is_tiered: bool,
 }
 
 impl RetentionPolicy {
@@ -30,8 +31,20 @@ impl RetentionPolicy {
             local_bytes: limit("local.retention.bytes").filter(|_| is_tiered).or(bytes),
             segment_ms: number("segment.ms"),
             segment_bytes: number("segment.bytes"),
-            has_every_offset: !is_tiered && !has_policy("compact"),
+            has_every_offset: !has_policy("compact"),
+            is_tiered,
         })
+    }
+
+    /// Returns whether the topic has a remote tier, which `retention.bytes` includes.
+    pub const fn is_tiered(&self) -> bool {
+        self.is_tiered
+    }
+
+    /// Returns the policy that applies while uploads are behind: local retention deletes no segment without a copy.
+    #[must_use]
+    pub const fn without_uploads(self) -> RetentionPolicy {
+        RetentionPolicy { local_ms: self.ms, local_bytes: self.bytes, ..self }
     }
 
     /// Returns whether a forecast needs the size of the topic's partitions.

@@ -17,7 +17,7 @@ pub struct Backlog {
     pub lag: i64,
     /// Age of the first unread record by its timestamp, which is also what retention uses.
     pub age_ms: Option<i64>,
-    /// The number of offsets in the log, and its size in bytes.
+    /// The number of offsets in the log, and its size in bytes. Both include a remote tier.
     pub log: Option<(i64, i64)>,
     /// Whether the group is known not to consume the partition.
     pub is_stalled: bool,

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::error::{LogError, ignore_disk_full};
-use super::files::{LEADER_EPOCH_FILE, read_leader_epochs, write_leader_epochs};
+use super::files::{
+    LEADER_EPOCH_FILE, read_leader_epochs, render_leader_epochs, write_atomically, write_leader_epochs,
+};
 use logbus_model::{LeaderEpoch, Offset};
 
 /// The leader epochs of one log, ascending in both epoch and start offset (`LeaderEpochFileCache`).
@@ -173,6 +175,13 @@ impl LeaderEpochs {
         self.entries.drain(..holder);
         self.entries[0].1 = start;
         true
+    }
+
+    /// Replaces all entries, and syncs the file.
+    pub(crate) fn replace(&mut self, entries: &[(LeaderEpoch, Offset)]) -> Result<(), LogError> {
+        write_atomically(&self.path(), render_leader_epochs(entries).as_bytes())?;
+        (self.entries, self.is_dirty, self.synced) = (entries.to_vec(), false, self.written);
+        Ok(())
     }
 
     pub(crate) fn clear(&mut self) -> Result<(), LogError> {

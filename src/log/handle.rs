@@ -57,6 +57,10 @@ pub struct Log {
     pub(super) lost_end: Offset,
     /// The content of `logbus-catch-up`.
     pub(super) catch_up: Option<CatchUp>,
+    /// Whether the log may start below its first segment, in tiered storage.
+    pub(super) is_tiered: bool,
+    /// The offset up to which the segments of a tiered log are known to have a remote copy.
+    pub(super) deletable_end: Offset,
 }
 
 impl Log {

@@ -36,6 +36,8 @@ mod segment;
 mod slice_io;
 mod source;
 pub mod storage;
+#[doc(hidden)]
+pub mod tiered;
 mod time;
 mod truncate;
 mod txn_index;

@@ -79,6 +79,21 @@ impl Log {
         spec: RecoverySpec,
         now: TimestampMs,
     ) -> Result<(Log, RecoveryReport), LogError> {
+        Log::open_tiered(dir, config, spec, false, now)
+    }
+
+    /// Like [`Log::open`]. If `is_tiered` is set, the log keeps a start offset and leader epochs below its first segment.
+    ///
+    /// # Errors
+    /// As for [`Log::open`].
+    #[doc(hidden)]
+    pub fn open_tiered(
+        dir: &Path,
+        config: Arc<LogConfig>,
+        spec: RecoverySpec,
+        is_tiered: bool,
+        now: TimestampMs,
+    ) -> Result<(Log, RecoveryReport), LogError> {
         fs::create_dir_all(dir).at("create", dir)?;
         let dir: Arc<Path> = Arc::from(dir);
         let mut report = RecoveryReport::default();
@@ -135,6 +150,8 @@ impl Log {
             has_pending_indexes: false,
             lost_end: Offset::ZERO,
             catch_up,
+            is_tiered,
+            deletable_end: Offset::ZERO,
         };
         let recovered = log.recover_segments(&listing, spec, &mut report)?;
         log.recover_offsets(spec, &listing.snapshots, now, &mut report)?;
@@ -146,7 +163,7 @@ impl Log {
             let claimed = spec.written;
             let spec = RecoverySpec { written: Offset::ZERO, ..spec };
             let config = Arc::clone(&log.config);
-            let (log, second) = Log::open(&log.dir, config, spec, now)?;
+            let (log, second) = Log::open_tiered(&log.dir, config, spec, is_tiered, now)?;
             report.note(format!("the log ends below its checkpointed written offset {claimed}; scanned it again"));
             report.notes.extend(second.notes);
             report.scanned_bytes += second.scanned_bytes;
@@ -190,6 +207,8 @@ impl Log {
             has_pending_indexes: false,
             lost_end: Offset::ZERO,
             catch_up: None,
+            is_tiered: false,
+            deletable_end: Offset::ZERO,
         }
     }
 
@@ -231,7 +250,7 @@ impl Log {
             }
             Some(end) => self.end = end,
         }
-        self.start = spec.log_start_offset.max(self.segments[0].base);
+        self.start = spec.log_start_offset.max(if self.is_tiered { Offset::ZERO } else { self.segments[0].base });
         self.recovery_point = if spec.clean_shutdown { self.end } else { spec.recovery_point.min(self.end) };
         if !has_file {
             // Keep the leader epochs, which are the only record of the log end offset.
@@ -290,14 +309,19 @@ impl Log {
                 mismatch = Some((epoch, start));
             }
         }
-        if mismatch.is_none() && self.start < self.end {
+        let local_start = self.local_start_offset();
+        if mismatch.is_none() && local_start < self.end {
             let last = self.header_at(self.end + -1)?.filter(|last| last.leader_epoch != LeaderEpoch::NONE);
             mismatch = last
-                .filter(|last| self.epochs.at_offset(last.base_offset.max(self.start)) != Some(last.leader_epoch))
+                .filter(|last| self.epochs.at_offset(last.base_offset.max(local_start)) != Some(last.leader_epoch))
                 .map(|last| (self.epochs.latest().unwrap_or(LeaderEpoch::NONE), last.base_offset));
         }
         let Some((epoch, start)) = mismatch else { return Ok(()) };
         let mut epochs = LeaderEpochs::empty(Arc::clone(&self.dir));
+        // No batch on disk shows the epochs of the remote part.
+        for &(epoch, start) in known.iter().filter(|(_, start)| self.is_tiered && *start < self.segments[0].base) {
+            epochs.assign_in_memory(epoch, start);
+        }
         rebuild_epochs(&self.segments, &mut epochs)?;
         epochs.truncate_from_start(self.start);
         if epochs.entries() == self.epochs.entries() {
@@ -323,13 +347,17 @@ impl Log {
 
     /// Returns whether the batches agree that `epoch` starts at `start`. A corrupt batch counts as agreeing.
     fn epoch_starts_at(&self, epoch: LeaderEpoch, start: Offset) -> Result<bool, LogError> {
-        let from = start.max(self.start);
+        let local_start = self.local_start_offset();
+        let from = start.max(local_start);
+        if self.is_tiered && self.epochs.end_offset_for(epoch, self.end).1 <= local_start {
+            return Ok(true);
+        }
         // Compaction may have removed the first batches of the epoch, or all of them.
         let begins = |h: BatchHeader| h.leader_epoch == epoch || (h.base_offset > from && h.leader_epoch > epoch);
         if !self.header_at(from)?.is_none_or(begins) {
             return Ok(false);
         }
-        Ok(start <= self.start || self.header_at(start + -1)?.is_none_or(|h| h.leader_epoch < epoch))
+        Ok(start <= local_start || self.header_at(start + -1)?.is_none_or(|h| h.leader_epoch < epoch))
     }
 }
 

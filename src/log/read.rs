@@ -62,8 +62,9 @@ impl Log {
         max_offset: Offset,
         at_least_one_batch: bool,
     ) -> Result<Option<FileSlice>, ReadError> {
-        if offset < self.start || offset > self.end {
-            return Err(ReadError::OutOfRange { offset, start: self.start, end: self.end });
+        let start = self.local_start_offset();
+        if offset < start || offset > self.end {
+            return Err(ReadError::OutOfRange { offset, start, end: self.end });
         }
         let max_offset = max_offset.min(self.end);
         if offset >= max_offset || (max_bytes == 0 && !at_least_one_batch) {

@@ -103,6 +103,9 @@ impl Log {
             // wants the space back.
             let reason = if segment.end <= self.start {
                 DeleteReason::LogStart
+            } else if self.is_tiered {
+                // Its retention covers both tiers, and raises the log start offset.
+                break;
             } else if config.delete_old_segments && too_large {
                 DeleteReason::Size
             } else if config.delete_old_segments && too_old {
@@ -113,22 +116,29 @@ impl Log {
             remaining -= segment.size;
             deletable.push(DeletedSegment { segment, reason });
         }
+        self.retire_oldest(&mut deletable, now)?;
+        Ok(deletable)
+    }
+
+    /// Retires the first segments, which `deletable` lists. The last one stays if its successor cannot be created.
+    pub(super) fn retire_oldest<T>(&mut self, deletable: &mut Vec<T>, now: TimestampMs) -> Result<(), LogError> {
         let with_records = self.segments.len() - usize::from(self.active().size == 0);
         if !deletable.is_empty() && deletable.len() == with_records {
             match self.persist_end_offset(now) {
-                // Keep the last segment until there is space to create its successor.
                 Err(error) if error.is_full() => drop(deletable.pop()),
                 kept => kept?,
             }
         }
-        let delay = config.file_delete_delay_ms;
+        let delay = self.config.file_delete_delay_ms;
         for mut segment in self.segments.drain(..deletable.len()).collect::<Vec<_>>() {
             self.retired.extend(segment.retire()?.into_iter().map(|path| (now + delay, path)));
         }
-        if !deletable.is_empty() {
-            self.advance_start_offset(self.segments[0].base)?;
-        }
-        Ok(deletable)
+        if deletable.is_empty() { Ok(()) } else { self.follow_first_segment() }
+    }
+
+    /// Advances the log start offset to the first segment, unless the earlier records are in tiered storage.
+    pub(super) fn follow_first_segment(&mut self) -> Result<(), LogError> {
+        self.advance_start_offset(if self.is_tiered { self.start } else { self.segments[0].base })
     }
 
     /// Closes the active segment if it has records, so that it can be deleted.
@@ -142,8 +152,8 @@ impl Log {
         self.fence_unless_disk_full(result)
     }
 
-    /// Returns the oldest closed segment if it is entirely below the high watermark. Disk usage retention may delete it
-    /// next.
+    /// Returns the oldest closed segment if it is entirely below the high watermark and, in a tiered log, has a remote
+    /// copy. Disk usage retention may delete it next.
     ///
     /// # Errors
     /// [`LogError`] if its age cannot be read.
@@ -152,7 +162,8 @@ impl Log {
             return Ok(None);
         }
         let oldest = self.closed_segment(0)?;
-        Ok((oldest.end <= high_watermark).then_some(oldest))
+        let has_copy = !self.is_tiered || oldest.end <= self.deletable_end.max(self.start);
+        Ok((oldest.end <= high_watermark && has_copy).then_some(oldest))
     }
 
     /// Deletes the oldest closed segment without the usual delay, to free space immediately.
@@ -167,8 +178,7 @@ impl Log {
             self.fence_unless_disk_full(kept)?;
         }
         let mut oldest = self.segments.remove(0);
-        let result =
-            oldest.retire().and_then(remove_all).and_then(|()| self.advance_start_offset(self.segments[0].base));
+        let result = oldest.retire().and_then(remove_all).and_then(|()| self.follow_first_segment());
         self.fence_on_error(result)?;
         Ok(Some(DeletedSegment { segment, reason: DeleteReason::DiskUsage }))
     }
@@ -189,7 +199,7 @@ impl Log {
         RetiredFiles(self.retired.drain(..due).map(|(_, path)| path).collect())
     }
 
-    fn closed_segment(&self, i: usize) -> Result<ClosedSegment, LogError> {
+    pub(super) fn closed_segment(&self, i: usize) -> Result<ClosedSegment, LogError> {
         let segment: &Segment = &self.segments[i];
         let end = self.segment_end(i);
         let timestamp = if segment.size == 0 { segment.created } else { segment.retention_timestamp()? };

@@ -42,6 +42,63 @@ pub struct LogEntry {
 }
 
 impl LogEntry {
+    /// Parses the entry at `position` of a segment that has `remaining` bytes from there on. `head` has the first
+    /// [`HEADER_LEN`] of them, or all.
+    ///
+    /// # Errors
+    /// The reason why no entry starts there.
+    #[doc(hidden)]
+    #[inline]
+    pub fn parse(head: &[u8], position: u64, remaining: u64) -> Result<LogEntry, String> {
+        if remaining < LegacyMessage::MIN_SIZE as u64 {
+            return Err(format!("incomplete header: only {}", plural(remaining, "byte")));
+        }
+        let length = i32::from_be_bytes([head[LENGTH_OFFSET], head[9], head[10], head[11]]);
+        let offset =
+            Offset(i64::from_be_bytes([head[0], head[1], head[2], head[3], head[4], head[5], head[6], head[7]]));
+        let magic = head[MAGIC_OFFSET] as i8;
+        let min_size = match magic {
+            0 => LegacyMessage::MIN_SIZE,
+            1 => LegacyMessage::MIN_SIZE + 8,
+            2 => HEADER_LEN,
+            _ => return Err(format!("unknown magic {magic}")),
+        } as u64;
+        let size = LOG_OVERHEAD as u64 + u64::try_from(length).unwrap_or(0);
+        if length < 0 || size < min_size {
+            return Err(format!("invalid length {length}"));
+        }
+        if size > remaining {
+            return Err(format!("incomplete batch: only {remaining} of {size} bytes"));
+        }
+        Ok(if magic == 2 {
+            let header = match BatchHeader::parse(head) {
+                Ok(header) => header,
+                Err(e) => return Err(e.to_string()),
+            };
+            if header.base_offset.0 < 0 || header.last_offset_delta < 0 {
+                return Err("invalid offsets".to_owned());
+            }
+            LogEntry {
+                position,
+                size,
+                magic,
+                base_offset: header.base_offset,
+                last_offset: header.last_offset(),
+                max_timestamp: header.max_timestamp,
+                header: Some(header),
+            }
+        } else {
+            let max_timestamp = if magic == 1 {
+                TimestampMs(i64::from_be_bytes([
+                    head[18], head[19], head[20], head[21], head[22], head[23], head[24], head[25],
+                ]))
+            } else {
+                TimestampMs::NONE
+            };
+            LogEntry { position, size, magic, base_offset: offset, last_offset: offset, max_timestamp, header: None }
+        })
+    }
+
     /// Returns whether the header's max timestamp is below its base timestamp. If so, only the records have reliable
     /// timestamps. Leaders correct such headers, but earlier versions did not.
     pub(crate) fn has_bad_max_timestamp(&self) -> bool {
@@ -173,57 +230,14 @@ impl<'a> Scanner<'a> {
         if remaining == 0 {
             return Ok(Step::End);
         }
-        if remaining < LegacyMessage::MIN_SIZE as u64 {
-            return Ok(Step::Torn(format!("incomplete header: only {}", plural(remaining, "byte"))));
-        }
         let head = self.bytes(position, remaining.min(HEADER_LEN as u64) as usize)?;
-        let length = i32::from_be_bytes([head[LENGTH_OFFSET], head[9], head[10], head[11]]);
-        let offset =
-            Offset(i64::from_be_bytes([head[0], head[1], head[2], head[3], head[4], head[5], head[6], head[7]]));
-        let magic = head[MAGIC_OFFSET] as i8;
-        let min_size = match magic {
-            0 => LegacyMessage::MIN_SIZE,
-            1 => LegacyMessage::MIN_SIZE + 8,
-            2 => HEADER_LEN,
-            _ => return Ok(Step::Torn(format!("unknown magic {magic}"))),
-        } as u64;
-        let size = LOG_OVERHEAD as u64 + u64::try_from(length).unwrap_or(0);
-        if length < 0 || size < min_size {
-            return Ok(Step::Torn(format!("invalid length {length}")));
-        }
-        if size > remaining {
-            return Ok(Step::Torn(format!("incomplete batch: only {remaining} of {size} bytes")));
-        }
-        let entry = if magic == 2 {
-            let header = match BatchHeader::parse(head) {
-                Ok(header) => header,
-                Err(e) => return Ok(Step::Torn(e.to_string())),
-            };
-            if header.base_offset.0 < 0 || header.last_offset_delta < 0 {
-                return Ok(Step::Torn("invalid offsets".to_owned()));
-            }
-            LogEntry {
-                position,
-                size,
-                magic,
-                base_offset: header.base_offset,
-                last_offset: header.last_offset(),
-                max_timestamp: header.max_timestamp,
-                header: Some(header),
-            }
-        } else {
-            let max_timestamp = if magic == 1 {
-                TimestampMs(i64::from_be_bytes([
-                    head[18], head[19], head[20], head[21], head[22], head[23], head[24], head[25],
-                ]))
-            } else {
-                TimestampMs::NONE
-            };
-            LogEntry { position, size, magic, base_offset: offset, last_offset: offset, max_timestamp, header: None }
+        let entry = match LogEntry::parse(head, position, remaining) {
+            Ok(entry) => entry,
+            Err(reason) => return Ok(Step::Torn(reason)),
         };
         self.position = entry.end();
         if self.headers_from.is_some() {
-            self.chunk = if size < LOOKUP_CHUNK as u64 { LOOKUP_CHUNK } else { HEADER_LEN };
+            self.chunk = if entry.size < LOOKUP_CHUNK as u64 { LOOKUP_CHUNK } else { HEADER_LEN };
         }
         Ok(Step::Entry(entry))
     }

@@ -9,6 +9,7 @@ mod model;
 mod recovery;
 mod reindex;
 mod retention;
+mod tiered;
 mod time;
 mod torn;
 mod truncation;

@@ -76,15 +76,25 @@ fn find_record(
     let path = segment.path(FileKind::Log);
     let file = segment.file()?;
     let bytes = read_entry(&file, &path, entry)?;
-    let damaged =
-        |e: BatchError| LogError::corrupt(&path, format!("invalid batch at position {}: {e}", entry.position));
+    let damaged = |e| LogError::corrupt(&path, format!("invalid batch at position {}: {e}", entry.position));
+    first_record(entry, &bytes, predicate).map_err(damaged)
+}
+
+/// Returns the timestamp and offset of the first record in an entry's `bytes` that satisfies `predicate`.
+///
+/// # Errors
+/// [`BatchError`] if the entry is corrupt.
+pub fn first_record(
+    entry: &LogEntry,
+    bytes: &[u8],
+    predicate: impl Fn(TimestampMs, Offset) -> bool,
+) -> Result<Option<(TimestampMs, Offset)>, BatchError> {
     match &entry.header {
         Some(header) => {
-            validate_crc(&bytes).map_err(damaged)?;
+            validate_crc(bytes)?;
             let mut scratch = Vec::new();
-            let records = RecordsIter::of(header, &bytes, &mut scratch, DEFAULT_DECOMPRESSED_LIMIT).map_err(damaged)?;
-            for record in records {
-                let record = record.map_err(damaged)?;
+            for record in RecordsIter::of(header, bytes, &mut scratch, DEFAULT_DECOMPRESSED_LIMIT)? {
+                let record = record?;
                 if predicate(record.timestamp, record.offset) {
                     return Ok(Some((record.timestamp, record.offset)));
                 }
@@ -92,12 +102,9 @@ fn find_record(
             Ok(None)
         }
         None => {
-            let message = LegacyMessage::parse(&bytes).map_err(damaged)?;
-            let records = message.records(DEFAULT_DECOMPRESSED_LIMIT).map_err(damaged)?;
-            Ok(records
-                .iter()
-                .map(|r| (r.timestamp, r.offset))
-                .find(|&(timestamp, offset)| predicate(timestamp, offset)))
+            let records = LegacyMessage::parse(bytes)?.records(DEFAULT_DECOMPRESSED_LIMIT)?;
+            let mut found = records.iter().map(|record| (record.timestamp, record.offset));
+            Ok(found.find(|&(timestamp, offset)| predicate(timestamp, offset)))
         }
     }
 }

@@ -6,6 +6,7 @@ use super::handle::Log;
 use super::open::{RecoveryReport, list_file_names, remove_all};
 use super::producers::ProducerStates;
 use super::segment::Segment;
+use super::tiered::RemotePart;
 use logbus_model::{Offset, TimestampMs};
 use std::collections::BTreeSet;
 
@@ -21,6 +22,10 @@ impl Log {
             self.epochs.remove_deferred(self.end);
             return Ok(false);
         }
+        if self.is_tiered && self.start < offset && offset < self.segments[0].base {
+            // Starting at `offset` would give up the remote part. The leader sends the replica there again.
+            return self.restart_after_remote(&RemotePart::none(self.start), now).map(|()| true);
+        }
         if offset < self.segments[0].base {
             return self.truncate_fully_and_start_at(offset, now).map(|()| true);
         }
@@ -29,7 +34,7 @@ impl Log {
         Ok(true)
     }
 
-    fn truncate_tail(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
+    pub(super) fn truncate_tail(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.record_truncation(offset);
         let keep = self.segment_index(offset) + 1;
         // Newest first, so that a kill leaves no hole in the log.
@@ -66,6 +71,7 @@ impl Log {
 
     fn record_truncation(&mut self, to: Offset) {
         self.truncations += 1;
+        self.deletable_end = Offset::ZERO;
         self.truncated_to = Some(self.truncated_to.map_or(to, |before| before.min(to)));
     }
 
@@ -98,7 +104,7 @@ impl Log {
     }
 
     /// Returns the offsets of the producer snapshots in the directory.
-    fn snapshots(&self) -> Result<BTreeSet<i64>, LogError> {
+    pub(super) fn snapshots(&self) -> Result<BTreeSet<i64>, LogError> {
         let snapshot = |name: &String| match parse_file_name(name) {
             Some((offset, FileKind::Snapshot, "")) => Some(offset.0),
             _ => None,

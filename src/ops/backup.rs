@@ -3,15 +3,18 @@
 //!
 //! A backup is a sequence of checksummed frames (`frame`) and a `manifest` that describes them. [`create`] takes a
 //! `snapshot` of the cluster's metadata, then passes fetched batches to the `writer` thread. [`Backup`] reads and
-//! verifies them, and `restore` produces them again.
+//! verifies them, and `restore` produces them again. A `place` is a directory or a bucket, and every change to one,
+//! also by `prune`, goes through a `session`.
 
 mod create;
-mod directory;
 mod frame;
 mod manifest;
 mod pace;
+mod place;
+mod prune;
 mod reader;
 mod restore;
+mod session;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -20,9 +23,16 @@ mod writer;
 use std::io;
 
 pub use create::{CreateOptions, CreateReport, Destination, TopicReport, create};
+// For the command line. Not part of the library's stable API.
 pub use manifest::{Manifest, Partition, Run, Topic};
 pub use reader::Backup;
 pub use restore::{Restore, RestoreOptions, RestoreReport, RestoredTopic};
+#[doc(hidden)]
+pub use {
+    create::create_at,
+    place::Location,
+    prune::{PruneOptions, PruneReport, PrunedTopic, prune},
+};
 
 use crate::OpsError;
 pub use crate::transfer::TransferError as BackupError;
@@ -31,6 +41,9 @@ pub use crate::transfer::TransferError as BackupError;
 pub type OnProgress<'a> = &'a mut dyn FnMut(u64, u64);
 
 fn io_error(action: &str, name: impl std::fmt::Display, error: &io::Error) -> OpsError {
+    if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        return place::bucket_error(error);
+    }
     let hint = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "free some space, then run the command again",
         io::ErrorKind::BrokenPipe => "the program that reads the stream has exited; check its output",

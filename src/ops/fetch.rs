@@ -15,7 +15,7 @@ pub use self::batches::Batch;
 pub(crate) use self::batches::append_record;
 use crate::transfer::Position;
 use crate::{OpsError, Result};
-use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt};
+use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, READ_HINT, lookup_error};
 use logbus_model::ErrorCode;
 use logbus_wire::batch::{BatchError, BatchHeader, Record};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
@@ -128,7 +128,7 @@ impl Fetcher {
             None if self.ready.is_empty() => OpsError::Leaderless { partitions: names.join(",") },
             None => OpsError::blocked(
                 format!("the leaders of {} return no records below their end offsets", names.join(", ")),
-                "check the partitions with `logbus topics describe`, then run the command again",
+                READ_HINT,
             ),
         }
     }
@@ -308,7 +308,7 @@ pub(crate) async fn found_offsets(
             return Ok(found.into_iter().filter_map(|(at, result)| Some((at, result.ok()?))).collect());
         };
         if !Cluster::is_leadership_error(code) || !backoff.pause().await {
-            return Err(ClientError::refused(format!("cannot get the offsets of {}-{}", at.0, at.1), code, None).into());
+            return Err(lookup_error(&format!("{}-{}", at.0, at.1), code).into());
         }
     }
 }

@@ -45,6 +45,8 @@ pub mod report;
 pub mod restart;
 pub mod scram;
 pub mod throttle;
+#[doc(hidden)]
+pub mod tiering;
 pub mod times;
 pub mod tokens;
 pub mod topic_patterns;

@@ -5,6 +5,7 @@ mod dynamic_configs;
 mod leaderless;
 mod plan;
 mod status;
+mod tiered;
 mod topic_configs;
 mod versions;
 
@@ -12,12 +13,16 @@ use std::fmt;
 
 use serde::Serialize;
 
+#[doc(hidden)]
+pub use check::check_with_storage;
 pub use check::{Finding, NodeFile, check};
 #[doc(hidden)]
 pub use leaderless::leaderless_status;
 pub use plan::{Plan, QuorumEffect, Step, plan};
 pub(crate) use status::broker_software;
 pub use status::{Node, Status, status};
+#[doc(hidden)]
+pub use tiered::NodeStorage;
 
 /// The software that a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

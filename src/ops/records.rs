@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::{OpsError, Result, offsets};
-use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Target, Topics};
+use logbus_client::{At, Cluster, Isolation, OffsetAt, Target, Topics, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
@@ -142,7 +142,7 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
         let name = format!("{topic}-{}", start.partition);
         let offset = |found: &offsets::LookedUp| {
             let code = found.error.unwrap_or(ErrorCode::UnknownServerError);
-            found.offset.ok_or_else(|| ClientError::refused(name.as_str(), code, None))
+            found.offset.ok_or_else(|| lookup_error(&name, code))
         };
         let (first, last) = (offset(start)?, offset(end)?);
         let target = match to {
@@ -155,7 +155,7 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
             TrimTo::Time(_) => {
                 let found = targets.as_ref().and_then(|rows| rows.get(row));
                 if let Some(code) = found.and_then(|found| found.error) {
-                    return Err(ClientError::refused(name, code, None).into());
+                    return Err(lookup_error(&name, code).into());
                 }
                 found.and_then(|found| found.offset).unwrap_or(last)
             }

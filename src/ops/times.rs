@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jiff::{Timestamp, Zoned, civil};
+use jiff::{Timestamp, ZonedDateTime, civil};
 
 pub use crate::compat::times::*;
 
@@ -68,7 +68,8 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
         Some((day, rest)) => (day, rest.trim()),
         None => (text, ""),
     };
-    let today = Timestamp::from_millisecond(now_ms).map_err(|_| invalid())?.to_zoned(jiff::tz::TimeZone::UTC).date();
+    let today =
+        Timestamp::from_millisecond(now_ms).map_err(|_| invalid())?.to_zoned_datetime(jiff::tz::TimeZone::UTC).date();
     let date = match day {
         "today" => today,
         "yesterday" => today.yesterday().map_err(|_| invalid())?,
@@ -77,7 +78,8 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
     let (clock, offset) = split_zone(rest).ok_or_else(invalid)?;
     let clock: civil::Time =
         if clock.is_empty() { civil::Time::midnight() } else { clock.parse().map_err(|_| invalid())? };
-    let zoned: Zoned = date.to_datetime(clock).to_zoned(offset.to_time_zone()).map_err(|_| invalid())?;
+    let zoned: ZonedDateTime =
+        date.to_datetime(clock).to_zoned_datetime(offset.to_time_zone()).map_err(|_| invalid())?;
     // Round up: record timestamps are whole milliseconds, and we want the first record at or after this time.
     let nanos = zoned.timestamp().as_nanosecond();
     let whole = nanos.div_euclid(1_000_000) + i128::from(nanos.rem_euclid(1_000_000) > 0);

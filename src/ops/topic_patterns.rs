@@ -9,8 +9,10 @@ use logbus_model::TopicName;
 
 /// The topic in which a Schema Registry stores its schemas.
 pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
+/// The topic in which a cluster records its remote segments.
+pub(crate) const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
 /// Topics that hold the state of one cluster, and that clients can write to.
-const SERVICE_TOPICS: [&str; 2] = [SCHEMAS_TOPIC, "__remote_log_metadata"];
+const SERVICE_TOPICS: [&str; 2] = [SCHEMAS_TOPIC, REMOTE_LOG_METADATA_TOPIC];
 
 /// Returns whether `text` is a pattern and not a plain name.
 pub fn is_pattern(text: &str) -> bool {

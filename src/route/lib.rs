@@ -132,10 +132,11 @@ impl Route {
     }
 
     /// Starts `ssh` now, if the route uses it, so that its prompts come before any other output and count against no
-    /// timeout. A failure is reported by the next connection.
-    pub fn prepare(&self) {
+    /// timeout. `connect_timeout` limits its connection to the SSH host, also after a restart. A failure is reported by
+    /// the next connection.
+    pub fn prepare(&self, connect_timeout: Duration) {
         if let Some(Via::Ssh(destination)) = self.via() {
-            destination.prepare();
+            destination.prepare(connect_timeout);
         }
     }
 

@@ -20,6 +20,9 @@ use crate::{ConnectError, Stream, io_error_text, socks};
 /// Time for which a failed start is reported again instead of being repeated.
 const RESTART_DELAY: Duration = Duration::from_secs(2);
 
+/// The limit for the connection to the SSH host, unless [`Destination::prepare`] sets one.
+const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The tunnel of each destination. All clients of this process share it, so that the user logs in once.
 static TUNNELS: Mutex<Vec<(Destination, Arc<Mutex<Tunnel>>)>> = Mutex::new(Vec::new());
 
@@ -28,7 +31,13 @@ static TUNNELS: Mutex<Vec<(Destination, Arc<Mutex<Tunnel>>)>> = Mutex::new(Vec::
 pub(crate) struct Destination(String);
 
 #[derive(Default)]
-enum Tunnel {
+struct Tunnel {
+    state: State,
+    connect_timeout: Option<Duration>,
+}
+
+#[derive(Default)]
+enum State {
     #[default]
     NotStarted,
     Running(SshProcess),
@@ -64,7 +73,8 @@ impl Destination {
         Arc::clone(&tunnels[index].1)
     }
 
-    pub(crate) fn prepare(&self) {
+    pub(crate) fn prepare(&self, connect_timeout: Duration) {
+        self.tunnel().lock().connect_timeout = Some(connect_timeout);
         let _ = self.start();
     }
 
@@ -75,15 +85,15 @@ impl Destination {
         if let Some(socket) = tunnel.socket() {
             return Ok(socket);
         }
-        let prompts = match &*tunnel {
-            Tunnel::Failed { at, reason } if at.elapsed() < RESTART_DELAY => return Err(reason.clone()),
-            Tunnel::NotStarted => Prompts::Allowed,
+        let prompts = match &tunnel.state {
+            State::Failed { at, reason } if at.elapsed() < RESTART_DELAY => return Err(reason.clone()),
+            State::NotStarted => Prompts::Allowed,
             // By now the terminal may belong to `top`, or the command may be unattended.
             _ => Prompts::Forbidden,
         };
-        let started = SshProcess::start(&self.0, prompts);
+        let started = SshProcess::start(&self.0, prompts, tunnel.connect_timeout.unwrap_or(DEFAULT_CONNECT_TIMEOUT));
         let socket = started.as_ref().map(SshProcess::socket).map_err(String::clone);
-        *tunnel = started.map_or_else(|reason| Tunnel::Failed { at: Instant::now(), reason }, Tunnel::Running);
+        tunnel.state = started.map_or_else(|reason| State::Failed { at: Instant::now(), reason }, State::Running);
         socket
     }
 
@@ -113,7 +123,7 @@ impl Destination {
 
 impl Tunnel {
     fn socket(&mut self) -> Option<PathBuf> {
-        let Tunnel::Running(process) = self else { return None };
+        let State::Running(process) = &mut self.state else { return None };
         process.is_running().then(|| process.socket())
     }
 }

@@ -14,6 +14,7 @@ pub mod offset_reset;
 mod report;
 mod run;
 pub mod skewed_partitions;
+pub mod stalled_uploads;
 pub mod under_replicated;
 
 use std::time::Duration;

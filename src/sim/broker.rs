@@ -2,13 +2,16 @@
 //! broker's runtime drives them.
 //!
 //! `lifecycle` communicates with the controller, `serve` handles requests from clients and followers, and `follow`
-//! fetches from leaders. `log_dirs` assigns replicas to directories and handles their failure.
+//! fetches from leaders. `log_dirs` assigns replicas to directories and handles their failure. `tiering` copies and
+//! deletes remote segments, and `remote_reads` reads them.
 
 mod follow;
 mod lifecycle;
 mod log_dirs;
+mod remote_reads;
 mod replica;
 mod serve;
+mod tiering;
 
 use std::sync::Arc;
 
@@ -22,6 +25,7 @@ use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataLoader};
 use logbus_state::partition::{IsrRules, ReplicaEligibility};
 use logbus_state::replication::AlterQueue;
+pub use remote_reads::LeaderLog;
 pub use replica::Replica;
 pub use serve::read_late;
 
@@ -137,6 +141,7 @@ pub struct Broker {
     checkpoint_at: Micros,
     checkpoint: Vec<Offset>,
     delayed_fetches: Vec<DelayedFetch>,
+    remote_metadata: tiering::MetadataReader,
     requests: u64,
 }
 
@@ -174,6 +179,7 @@ impl Broker {
             checkpoint_at: 0,
             checkpoint: disk.high_watermarks,
             delayed_fetches: Vec::new(),
+            remote_metadata: tiering::MetadataReader::default(),
             // Each incarnation uses different request ids, so that late responses to an earlier one are ignored.
             requests: incarnation << 32,
         }
@@ -272,7 +278,7 @@ impl Broker {
             Message::DirsAssigned { id, error } => self.handle_assign_response(from, id, error),
             Message::Produce { id, part, batch } => self.produce(from, id, part, batch, ctx),
             Message::Fetch { id, part, offset, epoch, max } => {
-                let result = self.consumer_fetch(part, offset, epoch, max);
+                let result = self.consumer_fetch(part, offset, epoch, max, ctx);
                 if result == Err(ErrorCode::OffsetOutOfRange) {
                     ctx.oracle.check_out_of_range(part, offset, self.replicas[part].log.start());
                 }
@@ -291,6 +297,9 @@ impl Broker {
             Message::ListOffsets { id, part, epoch, end } => {
                 let result = match from {
                     Addr::Client(_) if end => self.readable_end(part, epoch, ctx.bug),
+                    Addr::Broker(_) if !end && ctx.bug.starts_over_at_local_start() => {
+                        self.locate(part, epoch, end).map(|_| self.replicas[part].log.local_start())
+                    }
                     _ => self.locate(part, epoch, end),
                 };
                 ctx.send(self.me, from, Message::ListOffsetsResponse { id, part, epoch, result });
@@ -298,6 +307,11 @@ impl Broker {
             Message::ListOffsetsResponse { id, part, epoch, result } => {
                 self.handle_offset_response(id, part, epoch, result, ctx)
             }
+            Message::DescribeLog { id, part, epoch } => {
+                let log = self.describe_log(part, epoch, ctx);
+                ctx.send(self.me, from, Message::LogDescribed { id, part, log });
+            }
+            Message::LogDescribed { id, part, log } => self.start_from_bucket(id, part, log, ctx),
             _ => {}
         }
     }
@@ -311,6 +325,9 @@ impl Broker {
         self.propose(ctx);
         for leader in 0..self.fetching.len() {
             self.fetch_from(leader, ctx);
+        }
+        if ctx.remote.rules.is_enabled {
+            self.run_tiering(ctx);
         }
         if ctx.now >= self.checkpoint_at {
             self.checkpoint_at = ctx.now + super::time::CHECKPOINT;

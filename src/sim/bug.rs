@@ -37,6 +37,27 @@ pub enum Bug {
     /// A broker neither reports a failed log directory nor exits.
     #[cfg(test)]
     SilentDiskFailure,
+    /// A replica deletes a local segment whose copy has only started.
+    #[cfg(test)]
+    StartedCopyTrusted,
+    /// Retention by size counts the records that are in both tiers twice.
+    #[cfg(test)]
+    BothTiersCounted,
+    /// Remote segments are used without a check of their leader epochs.
+    #[cfg(test)]
+    SegmentEpochsIgnored,
+    /// A broker reads and applies retention before it has loaded the metadata of the remote segments.
+    #[cfg(test)]
+    UnloadedMetadataTrusted,
+    /// A leader records the deletion of a remote segment, but leaves its objects in the bucket.
+    #[cfg(test)]
+    ObjectsLeft,
+    /// A follower whose offset is out of range restarts at the leader's local log start offset.
+    #[cfg(test)]
+    StartOverAtLocalStart,
+    /// A leader refers a follower to the bucket, although it has no segment that the follower can start after.
+    #[cfg(test)]
+    FollowerStranded,
 }
 
 impl Bug {
@@ -106,6 +127,55 @@ impl Bug {
     pub(super) const fn accepts_stale_isr_changes(self) -> bool {
         #[cfg(test)]
         return matches!(self, Bug::NoEpochCheck);
+        #[cfg(not(test))]
+        false
+    }
+
+    pub(super) const fn trusts_started_copies(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::StartedCopyTrusted);
+        #[cfg(not(test))]
+        false
+    }
+
+    pub(super) const fn counts_both_tiers(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::BothTiersCounted);
+        #[cfg(not(test))]
+        false
+    }
+
+    pub(super) const fn ignores_segment_epochs(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::SegmentEpochsIgnored);
+        #[cfg(not(test))]
+        false
+    }
+
+    pub(super) const fn trusts_unloaded_metadata(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::UnloadedMetadataTrusted);
+        #[cfg(not(test))]
+        false
+    }
+
+    pub(super) const fn strands_followers(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::FollowerStranded);
+        #[cfg(not(test))]
+        false
+    }
+
+    pub(super) const fn leaves_objects(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::ObjectsLeft);
+        #[cfg(not(test))]
+        false
+    }
+
+    pub(super) const fn starts_over_at_local_start(self) -> bool {
+        #[cfg(test)]
+        return matches!(self, Bug::StartOverAtLocalStart);
         #[cfg(not(test))]
         false
     }

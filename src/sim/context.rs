@@ -4,6 +4,7 @@ use super::bug::Bug;
 use super::history::History;
 use super::invariants::Oracle;
 use super::message::{Addr, Message};
+use super::remote::Remote;
 use super::rng::Rng;
 use super::time::Micros;
 use logbus_model::TimestampMs;
@@ -16,6 +17,8 @@ pub struct Ctx<'a> {
     pub wall: TimestampMs,
     /// The random number generator.
     pub rng: &'a mut Rng,
+    /// The bucket and the metadata topic of tiered storage.
+    pub remote: &'a mut Remote,
     /// The invariant checker.
     pub oracle: &'a mut Oracle,
     /// The history of client operations.

@@ -15,6 +15,7 @@ mod metadata;
 mod order;
 mod progress;
 mod restarts;
+mod tiers;
 mod watermark;
 
 pub use agreement::Agreement;
@@ -28,6 +29,8 @@ pub use metadata::Metadata;
 pub use order::Order;
 pub(super) use progress::serves_healthy_partitions;
 pub use restarts::Restarts;
+pub use tiers::Expired;
+pub(super) use tiers::check_copies;
 pub use watermark::Watermarks;
 
 use super::message::PartIndex;
@@ -68,6 +71,8 @@ pub struct Oracle {
     pub restarts: Restarts,
     /// Unclean elections happen only where they are allowed.
     pub elections: Elections,
+    /// The records of a tiered topic that leaders have deleted.
+    pub expired: Expired,
     other: Violations,
 }
 

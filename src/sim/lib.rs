@@ -7,11 +7,12 @@
 //!   injects faults, `operator` sends admin requests, and `invariants` checks internal state throughout the run.
 //! - `controller` and `broker` drive the pure state machines of `broker::state` as the runtime does, on simulated logs
 //!   (`log`), network, disks and clocks. `client` has the producers and consumers.
+//! - `remote` has the bucket and the metadata topic of tiered storage.
 //! - `scale` measures the controller with thousands of brokers.
 //!
-//! The controller's decisions, the metadata images, the partition and replication state machines and the idempotent
-//! producer rules are the real code. The quorum (see `raft`), files, sockets and the code that connects them are
-//! simulated, and are covered by tests with real processes instead.
+//! The controller's decisions, the metadata images, the partition and replication state machines, the idempotent
+//! producer rules and the plans of tiered storage are the real code. The quorum (see `raft`), files, sockets and the
+//! code that connects them are simulated, and are covered by tests with real processes instead.
 //!
 //! This crate never reads a clock, a socket or an external source of randomness, so a seed replays exactly.
 
@@ -30,8 +31,10 @@ mod message;
 mod nemesis;
 mod network;
 mod operator;
+mod plan;
 mod queue;
 mod raft;
+mod remote;
 mod rng;
 mod run;
 pub mod scale;

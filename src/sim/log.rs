@@ -1,6 +1,9 @@
 //! A simulated partition log: batches as small structs, their leader epochs, and the real producer state rules. A power
 //! cut can lose unsynced batches.
 
+mod tiers;
+
+pub use self::tiers::Checkpoints;
 use super::rng::Rng;
 use logbus_log::producers::{
     AppendDecision, AppendOrigin, ProducerRefusal, ProducerRules, ProducerStates, validate_first_sequence,
@@ -38,16 +41,21 @@ pub struct OffsetMismatch;
 /// One replica's log.
 #[derive(Clone, Debug, Default)]
 pub struct SimLog {
-    /// The log start offset, which is also the end offset of an empty log. A real log keeps it in the first segment's
-    /// name.
+    /// The log start offset. It differs from `base` only in a tiered log.
     start: Offset,
+    /// The base offset of the first segment, which is also the end offset of an empty log.
+    base: Offset,
+    /// The base offsets of the later segments. Only a tiered log has any.
+    rolls: Vec<Offset>,
+    /// The batches from `start` to `base`, which the bucket must have.
+    offloaded: Vec<Batch>,
     /// The offset at which this replica began to copy the partition. It has no producer state from earlier records.
     copied_from: Offset,
     batches: Vec<Batch>,
     /// The start offset of each leader epoch, in ascending order (`LeaderEpochFileCache`).
     epochs: Vec<(LeaderEpoch, Offset)>,
     producers: ProducerStates,
-    /// The producer state at the log start offset. Producer snapshots outlive deleted records.
+    /// The producer state at `base`. Producer snapshots outlive deleted records.
     producers_before: ProducerStates,
     /// Number of batches that are synced to disk.
     synced: usize,
@@ -56,7 +64,7 @@ pub struct SimLog {
 impl SimLog {
     /// Returns the log end offset.
     pub fn end(&self) -> Offset {
-        self.batches.last().map_or(self.start, |batch| batch.header.next_offset())
+        self.batches.last().map_or(self.base, |batch| batch.header.next_offset())
     }
 
     /// Returns the log start offset.
@@ -76,9 +84,14 @@ impl SimLog {
             return;
         }
         self.start = self.batches[gone - 1].header.next_offset();
+        self.base = self.start;
         self.batches.drain(..gone).for_each(|batch| self.producers_before.apply(&batch.header));
         self.synced = self.synced.saturating_sub(gone);
-        // As in `log::epochs`, the epoch that contains the log start offset now starts there.
+        self.trim_epochs();
+    }
+
+    /// Makes the epoch that contains the log start offset start there, as `log::epochs` does.
+    fn trim_epochs(&mut self) {
         let ended = self.epochs.partition_point(|&(_, start)| start <= self.start).saturating_sub(1);
         self.epochs.drain(..ended);
         if let Some(first) = self.epochs.first_mut() {
@@ -88,7 +101,7 @@ impl SimLog {
 
     /// Deletes all records and restarts the log at an offset.
     pub fn start_over(&mut self, at: Offset) {
-        *self = SimLog { start: at, copied_from: at, ..SimLog::default() };
+        *self = SimLog { start: at, base: at, copied_from: at, ..SimLog::default() };
     }
 
     /// Resets an empty log to offset 0, like a broker that derives the end offset only from records.
@@ -169,10 +182,10 @@ impl SimLog {
         Ok(())
     }
 
-    /// Removes the records at `offset` and above.
+    /// Removes the records at `offset` and above. Below the first segment, it restarts at its log start or lower.
     pub fn truncate(&mut self, offset: Offset) {
-        if offset < self.start {
-            return self.start_over(offset);
+        if offset < self.local_start() {
+            return self.start_over(offset.min(self.start));
         }
         let keep = self.batches.partition_point(|batch| batch.header.next_offset() <= offset);
         self.epochs.retain(|&(_, start)| start < offset);
@@ -180,6 +193,9 @@ impl SimLog {
             return;
         }
         self.batches.truncate(keep);
+        let end = self.end();
+        self.rolls.retain(|base| *base <= end);
+        self.start = self.start.min(end);
         self.synced = self.synced.min(keep);
         self.replay();
     }
@@ -207,7 +223,7 @@ impl SimLog {
         let before = self.batches.len();
         let keep = self.synced + rng.index(self.unsynced() + 1);
         let end = self.batches.get(keep).map_or_else(|| self.end(), |batch| batch.header.base_offset);
-        self.truncate(end);
+        self.truncate(end.max(self.start));
         self.synced = self.batches.len();
         before - self.batches.len()
     }

@@ -6,6 +6,7 @@ use logbus_state::replication::Position;
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use logbus_wire::messages::assign_replicas_to_dirs::AssignReplicasToDirsRequest;
 
+use super::broker::LeaderLog;
 use super::log::Batch;
 use super::network::{Delivery, Machine};
 use super::raft::{Entry, RaftMessage};
@@ -251,6 +252,24 @@ pub enum Message {
         /// Offset or error.
         result: Result<Offset, ErrorCode>,
     },
+    /// A follower that starts from the bucket requests the leader's offsets and epochs.
+    DescribeLog {
+        /// Request id.
+        id: u64,
+        /// The partition.
+        part: PartIndex,
+        /// The leader epoch that the follower knows.
+        epoch: LeaderEpoch,
+    },
+    /// Response to `DescribeLog`.
+    LogDescribed {
+        /// Request id.
+        id: u64,
+        /// The partition.
+        part: PartIndex,
+        /// The log; `None` from a broker that is not the leader in that epoch.
+        log: Option<Box<LeaderLog>>,
+    },
     /// A client requests the partition leaders (Metadata).
     Metadata {
         /// Request id.
@@ -342,6 +361,8 @@ impl Message {
             Message::Fetched { .. } => 22,
             Message::AssignDirs { .. } => 23,
             Message::DirsAssigned { .. } => 24,
+            Message::DescribeLog { .. } => 25,
+            Message::LogDescribed { .. } => 26,
         }
     }
 }

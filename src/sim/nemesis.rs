@@ -8,9 +8,11 @@
 
 mod disks;
 mod late_requests;
+mod tiers;
 
 pub(super) use self::disks::{DiskFault, DiskFaults};
 pub(super) use self::late_requests::outlived_producer_state;
+pub(super) use self::tiers::{TierFault, TierFaults};
 use super::message::{Addr, broker_id, broker_index};
 use super::network::Machine;
 use super::operator::Operator;
@@ -127,11 +129,12 @@ pub(super) struct Nemesis {
     pub operator: Operator,
     pub counts: FaultCounts,
     pub disks: DiskFaults,
+    pub tiers: TierFaults,
 }
 
 impl Nemesis {
     /// Chooses a random weight for each kind of fault.
-    pub(super) fn draw(world: &mut World, operator: Operator, disks: DiskFaults) -> Nemesis {
+    pub(super) fn draw(world: &mut World, operator: Operator, disks: DiskFaults, tiers: TierFaults) -> Nemesis {
         let mut weights = Fault::ALL.map(|_| *world.rng.pick(&[0, 1, 3, 10]).unwrap_or(&1));
         weights[Fault::KillAll as usize] = weights[Fault::KillAll as usize].min(1);
         // Every run needs some disruptive faults to be useful.
@@ -146,6 +149,7 @@ impl Nemesis {
             operator,
             counts: [0; Fault::ALL.len()],
             disks,
+            tiers,
         }
     }
 
@@ -161,6 +165,7 @@ impl Nemesis {
             }
         }
         self.step_disks(world);
+        self.step_tiers(world);
         self.operator.step(world, self.lost);
         let total = self.weights.iter().sum();
         // If a fault is not allowed right now, draw another.
@@ -294,10 +299,8 @@ impl Nemesis {
             // Brokers run retention independently of each other.
             let all = world.rng.chance(50);
             let one = world.rng.index(world.brokers.len());
-            for (index, slot) in world.brokers.iter_mut().enumerate() {
-                if let Some(broker) = slot.broker_mut().filter(|_| all || index == one) {
-                    broker.expire(part);
-                }
+            for index in (0..world.brokers.len()).filter(|index| all || *index == one) {
+                world.expire(index, part);
             }
         }
     }

@@ -9,11 +9,13 @@ use super::bug::Bug;
 use super::check::{Finding, check};
 use super::history::History;
 use super::invariants::{Violation, check_log, converges, recovers, unhealthy_reason};
-use super::nemesis::{DiskFault, DiskFaults, Fault, Nemesis};
+use super::nemesis::{DiskFault, DiskFaults, Fault, Nemesis, TierFault, TierFaults};
 use super::operator::{Operation, Operator};
+use super::plan::Plan;
+use super::remote::draw_rules;
 use super::rng::Rng;
 use super::time::{MS, Micros, SECOND};
-use super::world::{Plan, World};
+use super::world::World;
 
 /// Options of a run.
 #[derive(Clone, Copy, Debug)]
@@ -100,8 +102,10 @@ pub(super) fn simulate(options: Options) -> (u64, World, Nemesis) {
     let mut rng = Rng::new(options.seed);
     let mut plan = Plan::draw(&mut rng, options.bug, options.trace);
     let disks = DiskFaults::draw(options.seed, &mut plan, &mut rng);
+    plan.tiering = draw_rules(options.seed, &mut rng);
     let mut world = World::new(plan, rng);
-    let mut nemesis = Nemesis::draw(&mut world, Operator::draw(options.seed), disks);
+    let tiers = TierFaults::draw(options.seed, &mut world);
+    let mut nemesis = Nemesis::draw(&mut world, Operator::draw(options.seed), disks, tiers);
     let mut steps = 0;
     let ran = start(&mut world) && {
         let mut holds = true;
@@ -181,7 +185,8 @@ fn report(seed: u64, steps: u64, mut world: World, nemesis: &Nemesis) -> (SeedRe
     // A count of zero would be reported as a fault that never hit, but many seeds have none of these by design.
     let operations = Operation::ALL.map(Operation::name).into_iter().zip(nemesis.operator.counts);
     let disks = DiskFault::ALL.map(DiskFault::name).into_iter().zip(nemesis.disks.counts);
-    let faults = faults.chain(operations.chain(disks).filter(|(_, count)| *count > 0));
+    let tiers = TierFault::ALL.map(TierFault::name).into_iter().zip(nemesis.tiers.counts);
+    let faults = faults.chain(operations.chain(disks).chain(tiers).filter(|(_, count)| *count > 0));
     let network = world.network.counts;
     let report = SeedReport {
         seed,

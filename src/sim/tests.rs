@@ -1,6 +1,7 @@
 //! Tests that seeds replay exactly, pass without bugs, and detect injected bugs.
 
 mod scenarios;
+mod tiering;
 
 use super::bug::Bug;
 use super::controller::TOPIC;
@@ -8,10 +9,11 @@ use super::invariants::converges;
 use super::message::broker_index;
 use super::nemesis::DiskFault;
 use super::operator::Operation;
+use super::plan::Plan;
 use super::rng::Rng;
 use super::run::simulate;
 use super::time::{Micros, SECOND};
-use super::world::{Plan, StopKind, World};
+use super::world::{StopKind, World};
 use super::{Options, SeedReport, run_seed};
 use logbus_state::metadata::ConfigResource;
 

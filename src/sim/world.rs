@@ -1,18 +1,19 @@
 //! The simulated world: machines, processes, the event queue and the event loop.
 
 use super::broker::{Broker, BrokerDisk, read_late};
-use super::bug::Bug;
 use super::client::{Auditor, Consumer, Producer};
 use super::context::Ctx;
-use super::controller::{Controller, TopicPlan};
+use super::controller::Controller;
 use super::history::{History, Part, Setup};
-use super::invariants::Oracle;
+use super::invariants::{Oracle, check_copies};
 use super::machine::MachineState;
-use super::message::{Addr, Message, Topology};
+use super::message::{Addr, Message};
 use super::nemesis::outlived_producer_state;
 use super::network::{Machine, Network};
+use super::plan::Plan;
 use super::queue::Queue;
 use super::raft::Raft;
+use super::remote::Remote;
 use super::rng::Rng;
 use super::time::{BROKER_TICK, CLIENT_TICK, CONTROLLER_TICK, MS, Micros};
 use logbus_model::Offset;
@@ -71,40 +72,6 @@ pub(super) enum StopKind {
     Wiped,
 }
 
-/// The parameters of a world.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Plan {
-    pub topology: Topology,
-    pub topic: TopicPlan,
-    pub producers: usize,
-    pub busy: u32,
-    pub delay: (Micros, Micros),
-    pub disk: Micros,
-    pub bug: Bug,
-    /// Prints every event to stderr.
-    pub trace: bool,
-}
-
-impl Plan {
-    /// Draws a random plan: three to five brokers, with combined or dedicated controllers.
-    pub(super) fn draw(rng: &mut Rng, bug: Bug, trace: bool) -> Plan {
-        let brokers = *rng.pick(&[3, 3, 3, 4, 5]).unwrap_or(&3);
-        let producers = rng.between(1, 4) as usize;
-        let consumers = 2;
-        let topology = Topology {
-            brokers,
-            log_dirs: 1,
-            controllers: 3,
-            combined: rng.chance(70),
-            clients: producers + consumers + 1,
-        };
-        let topic = TopicPlan { partitions: rng.between(1, 4) as usize, replication: 3, min_insync: 2 };
-        let slowest = *rng.pick(&[1, 3, 10, 30]).unwrap_or(&3) * MS;
-        let (busy, disk) = (rng.between(15, 60) as u32, rng.between(300, 5000));
-        Plan { topology, topic, producers, busy, delay: (100, slowest), disk, bug, trace }
-    }
-}
-
 /// The whole state of a simulation.
 pub(super) struct World {
     pub plan: Plan,
@@ -118,6 +85,7 @@ pub(super) struct World {
     pub producers: Vec<Producer>,
     pub consumers: Vec<Consumer>,
     pub auditor: Auditor,
+    pub remote: Remote,
     pub oracle: Oracle,
     pub history: History,
     pub events: u64,
@@ -139,6 +107,7 @@ macro_rules! ctx {
             now: $world.now,
             wall: $world.machines[$world.plan.topology.machine($addr)].wall($world.now),
             rng: &mut $world.rng,
+            remote: &mut $world.remote,
             oracle: &mut $world.oracle,
             history: &mut $world.history,
             bug: $world.plan.bug,
@@ -183,6 +152,7 @@ impl World {
             producers: producers_made,
             consumers,
             auditor,
+            remote: Remote::new(plan.tiering, topology.brokers),
             oracle: Oracle::default(),
             history,
             events: 0,
@@ -257,6 +227,7 @@ impl World {
             return;
         }
         self.record_event(machine, &event);
+        self.remote.advance(self.now);
         if self.plan.trace {
             eprintln!("{:>12} {event:?}", self.now);
         }
@@ -271,6 +242,9 @@ impl World {
         }
         self.send_all();
         self.check_electable_replicas();
+        if std::mem::take(&mut self.remote.needs_check) {
+            check_copies(self);
+        }
     }
 
     /// Checks the ISR and ELR members after records or metadata were committed.
@@ -506,8 +480,20 @@ impl World {
         changed
     }
 
-    /// Starts the final read.
+    /// Deletes a partition's committed records on one broker. In a tiered topic, only a leader does, and only some.
+    pub(super) fn expire(&mut self, place: usize, part: usize) {
+        match self.brokers[place].broker_mut() {
+            Some(broker) if self.plan.tiering.is_enabled => {
+                broker.delete_records(part, &mut ctx!(self, Addr::Broker(place)));
+            }
+            Some(broker) => broker.expire(part),
+            None => {}
+        }
+    }
+
+    /// Starts the final read, during which retention deletes nothing.
     pub(super) fn begin_audit(&mut self) {
+        self.remote.rules.retention = logbus_tiering::Limits::default();
         self.auditor.begin();
     }
 

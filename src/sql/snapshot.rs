@@ -7,7 +7,7 @@ use crate::bounds::Bounds;
 use crate::execution::Execution;
 use crate::table_ref::ClusterTable;
 use crate::{Result, SqlError};
-use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics};
+use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics, is_unreadable_log, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs, Uuid};
 use logbus_ops::bounded::{Extents, Leaders, Outage};
 
@@ -80,6 +80,9 @@ impl Snapshot {
 
     fn report_unavailable(&self, execution: &Execution, partition: i32, code: ErrorCode) -> Result<()> {
         let name = format!("{}-{partition}", self.topic);
+        if is_unreadable_log(code) && !(code.is_retriable() && execution.engine.allow_partial) {
+            return Err(lookup_error(&name, code).into());
+        }
         if !code.is_retriable() && code != ErrorCode::BrokerNotAvailable {
             return Err(ClientError::refused(format!("cannot read {name}"), code, None).into());
         }

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ratatui::crossterm::terminal;
 use tokio::time::Instant;
@@ -16,6 +17,9 @@ use logbus_watch::findings::{MissingData, missing_data, part_warnings};
 use logbus_watch::load::{LoadResult, poll};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::{Source, now_ms, poll_all};
+
+/// Time to wait for the sizes and uploads of tiered topics.
+const TIERS_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Prints the frame and returns the data that is missing from it.
 pub(super) async fn print(
@@ -48,7 +52,7 @@ pub(super) async fn poll_twice(
         (client.cluster().map(str::to_owned), tokio::spawn(async move { connect::poll(&client).await }))
     }));
     let inventory_source = Arc::clone(source);
-    let inventory = tokio::spawn(async move { inventory_source.inventory().await });
+    let mut inventory = tokio::spawn(async move { inventory_source.inventory().await });
     let wanted = source.load_source().zip(load::wanted(&model));
     let load = wanted.map(|(source, part)| tokio::spawn(async move { poll(&source, part).await }));
     for parts in [all, again] {
@@ -62,9 +66,11 @@ pub(super) async fn poll_twice(
         tokio::time::sleep_until(second_poll).await;
     }
     model = update(model, Event::Tick(now_ms()));
-    // Only forecasts need the configs, so the frame does not wait for them.
+    // Without tiered storage, only forecasts need the inventory, so the frame does not wait for it.
+    let limit = if model.picture.uses_tiered_storage() { TIERS_TIMEOUT } else { Duration::ZERO };
+    let polled = tokio::time::timeout(limit, &mut inventory).await;
     inventory.abort();
-    if let Ok(Some(inventory)) = inventory.await {
+    if let Ok(Ok(Some(inventory))) = polled {
         model.picture.take_inventory(inventory, model.picture.now);
     }
     for (cluster, connectors) in connect_polls {

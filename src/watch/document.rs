@@ -12,6 +12,7 @@ use super::rows::{self, BrokerRow, GroupRow, Health, PartitionRow, Row as _, Top
 use super::samples::BrokerStatus;
 use logbus_findings::Evidence;
 use logbus_model::SortRows as _;
+use logbus_ops::tiering::TierSize;
 use logbus_ops::times::rfc3339;
 
 /// Maximum number of unhealthy partitions to list. The totals count all of them.
@@ -149,6 +150,10 @@ pub struct Topic {
     partitions: usize,
     replication_factor: usize,
     bytes: Option<u64>,
+    /// Present for a tiered topic: `local_bytes`, `remote_bytes`, `total_bytes` and `is_estimate`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    tiers: Option<TierSize>,
     records: Option<u64>,
     records_in_per_second: Option<f64>,
     bytes_in_per_second: Option<f64>,
@@ -220,7 +225,8 @@ impl ClusterSnapshot {
         let (topics, groups) = (rows::topics(self), rows::groups(self));
         let findings: Vec<Finding> = findings::all(self, &groups).into_iter().map(Finding::of).collect();
         let totals = rows::totals(self, &topics, &groups).into();
-        let topics: Vec<Topic> = topics.into_iter().map(Topic::from).collect();
+        let topics: Vec<Topic> =
+            topics.into_iter().map(|row| Topic { tiers: self.topic_tiers(&row.name), ..row.into() }).collect();
         let groups: Vec<Group> = groups.into_iter().map(Group::from).collect();
         let mut partitions = rows::partitions(self);
         partitions.retain(|row| row.state != State::Ok);
@@ -302,6 +308,7 @@ impl From<TopicRow> for Topic {
             partitions: row.partitions,
             replication_factor: row.replication,
             bytes: row.size,
+            tiers: None,
             records: row.records,
             records_in_per_second: row.rate_in,
             bytes_in_per_second: row.bytes_in,

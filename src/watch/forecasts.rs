@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::inventory::Inventory;
 use super::merge::find_topic;
 use super::parts::Part;
-use super::samples::{BrokerStatus, GroupOffset, GroupSample, TopicSample};
+use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample};
 use super::snapshot::ClusterSnapshot;
 use super::verdict::partition_states;
 use logbus_findings::forecasts::{ExpiringBacklog, FillingDisk, is_stalled};
@@ -76,7 +76,11 @@ impl ClusterSnapshot {
             let Some((topic, (id, policy))) = known.filter(|(topic, (id, _))| topic.id == *id) else { continue };
             let (key, mut samples) = ((group.id.clone(), name.to_owned(), id), HashMap::new());
             for offset in offsets {
-                let Some(mut backlog) = backlog(offset, topic, self.now).filter(|b| b.is_at_risk(&policy)) else {
+                let size = match policy.is_tiered() {
+                    true => self.partition_tiers(name, offset.partition).and_then(|size| size.total_bytes),
+                    false => partition_of(offset, topic).and_then(|p| p.size?.try_into().ok()),
+                };
+                let Some(mut backlog) = backlog(offset, topic, size, self.now).filter(|b| b.is_at_risk(&policy)) else {
                     continue;
                 };
                 if let Some((end, committed)) = offset.end.zip(offset.committed) {
@@ -102,13 +106,16 @@ impl ClusterSnapshot {
     }
 }
 
-fn backlog(offset: &GroupOffset, topic: &TopicSample, now: i64) -> Option<Backlog> {
+fn partition_of<'a>(offset: &GroupOffset, topic: &'a TopicSample) -> Option<&'a PartitionSample> {
+    topic.partitions.get(usize::try_from(offset.partition).ok()?)
+}
+
+fn backlog(offset: &GroupOffset, topic: &TopicSample, size: Option<i64>, now: i64) -> Option<Backlog> {
     let waiting = offset.waiting.as_ref().filter(|waiting| waiting.written > Some(0));
-    let partition = topic.partitions.get(usize::try_from(offset.partition).ok()?);
     Some(Backlog {
         lag: offset.lag?.try_into().ok()?,
         age_ms: waiting.and_then(|waiting| waiting.ms(offset.committed, now).try_into().ok()),
-        log: partition.and_then(|p| Some((p.end? - p.start?, p.size?.try_into().ok()?))),
+        log: partition_of(offset, topic).and_then(|p| Some((p.end? - p.start?, size?))),
         ..Backlog::default()
     })
 }
@@ -131,7 +138,7 @@ mod tests {
     use super::*;
     use crate::inventory::{Origin, Value};
     use crate::parts::{Groups, PartData, PollResult};
-    use crate::samples::{PartitionSample, Waiting};
+    use crate::samples::Waiting;
 
     /// Returns the minutes left at each poll for a group that reads `rate` of 60 records per second. Records have 100
     /// bytes, and the lag starts at one hour.

@@ -5,6 +5,7 @@
 //! mistaken for traffic.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::commit_rhythm::CommitRhythms;
@@ -18,6 +19,7 @@ use super::samples::{GroupSample, PartitionSample, TopicSample};
 use logbus_grants::{Grants, Resource};
 use logbus_model::Uuid;
 use logbus_ops::reassign::progress::Progress;
+use logbus_ops::tiering::Tiers;
 
 /// Time span of sparklines.
 const SPAN_MS: i64 = 300_000;
@@ -48,6 +50,7 @@ pub struct History {
     pub(super) load: LoadState,
     pub(super) backlogs: BacklogHistory,
     pub(super) forecasts: Forecasts,
+    pub(super) tiers: Option<Arc<Tiers>>,
 }
 
 /// The growth of a topic since polling started.

@@ -1,4 +1,5 @@
-//! The slowly changing state of a cluster: configs, ACLs and disk trends. It is polled beside the [parts](crate::parts).
+//! The slowly changing state of a cluster: configs, ACLs, disk trends and remote tiers. It is polled beside the
+//! [parts](crate::parts).
 //!
 //! An inventory is the whole known state rather than a list of changes, so a reader that skips one misses nothing.
 
@@ -20,6 +21,7 @@ use logbus_forecast::RetentionPolicy;
 use logbus_model::Uuid;
 use logbus_ops::acls::Acl;
 use logbus_ops::configs::{self, ConfigEntry, Resource, ResourceType};
+use logbus_ops::tiering::Tiers;
 
 /// The last successful response for each resource that the principal may describe. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +33,7 @@ pub struct Inventory {
     /// The topics that recently left the metadata.
     pub(crate) absent: BTreeMap<String, Absence>,
     pub(crate) filling_disks: Vec<FillingDisk>,
+    pub(crate) tiers: Option<Arc<Tiers>>,
 }
 
 /// The ID and the configs of a topic. Topics with equal configs share them.

@@ -35,6 +35,7 @@ pub mod samples;
 pub mod search;
 pub mod snapshot;
 pub mod source;
+mod tiers;
 pub mod verdict;
 mod waiting;
 

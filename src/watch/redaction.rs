@@ -14,6 +14,7 @@ use super::samples::{GroupSample, Snapshot, TopicSample, Waiting};
 use super::snapshot::ClusterSnapshot;
 use logbus_grants::{Grants, Resource};
 use logbus_ops::reassign::progress::Progress;
+use logbus_ops::tiering::Tiers;
 
 /// Data of which a caller may see only a part.
 pub trait Redact {
@@ -138,7 +139,12 @@ impl Redact for Inventory {
         let mut filling_disks = self.filling_disks.clone();
         filling_disks.iter_mut().for_each(|disk| drop(disk.forecast.topic.take_if(|name| !shows(name))));
         let topics = Arc::new(topics.map(|(name, configs)| (Arc::clone(name), configs.clone())).collect());
-        Inventory { topics, absent, filling_disks, ..Inventory::default() }
+        let tiers = self.tiers.as_ref().map(|all| {
+            let visible = all.topics.iter().filter(|(name, _)| shows(name));
+            let topics = visible.map(|(name, partitions)| (name.clone(), partitions.clone())).collect();
+            Arc::new(Tiers { topics, is_incomplete: all.is_incomplete })
+        });
+        Inventory { topics, absent, filling_disks, tiers, ..Inventory::default() }
     }
 }
 

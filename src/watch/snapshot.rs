@@ -62,6 +62,7 @@ impl ClusterSnapshot {
     #[doc(hidden)]
     pub fn take_inventory(&mut self, inventory: Inventory, at: i64) {
         self.now = self.now.max(at);
+        self.history.tiers.clone_from(&inventory.tiers);
         self.update_forecasts(&inventory);
         self.report_inventory(&inventory, at);
         self.history.inventory = Some(inventory);

@@ -18,6 +18,7 @@ use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData
 use super::poller::{Source, now_ms};
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
 use super::search::{self, Progress, SearchRequest};
+use super::tiers::TierPoller;
 use super::waiting::WaitingPoller;
 use logbus_client::{ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
@@ -113,6 +114,7 @@ pub struct ClusterSource {
     /// The topics that left the metadata since the last inventory.
     vanished_topics: Mutex<BTreeSet<String>>,
     disk_trends: Mutex<DiskTrends>,
+    tiers: tokio::sync::Mutex<TierPoller>,
     connect: Vec<ConnectClient>,
     decoder: Arc<Decoder>,
 }
@@ -148,6 +150,7 @@ impl ClusterSource {
             inventory: tokio::sync::Mutex::default(),
             vanished_topics: Mutex::default(),
             disk_trends: Mutex::default(),
+            tiers: tokio::sync::Mutex::default(),
             connect: Vec::new(),
             decoder: Arc::default(),
         }
@@ -440,6 +443,10 @@ impl Source for ClusterSource {
         };
         // The responses that arrived in time are kept.
         let _ = tokio::time::timeout(Part::Settings.limit(), poll).await;
+        if let Some(metadata) = self.metadata.last() {
+            poller.known.tiers =
+                Some(self.tiers.lock().await.poll(&self.cluster, &poller.known, &metadata.topics).await);
+        }
         let filling_disks = self.disk_trends.lock().forecasts(&poller.known, now_ms());
         Some(Inventory { filling_disks, ..poller.known.clone() })
     }

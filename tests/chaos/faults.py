@@ -21,6 +21,7 @@ from process_faults import (
     rolling_restart,
     stop_and_continue,
 )
+from tiered import STORE_FAULTS
 
 KINDS = {
     "kill -9 leader": kill_leader,
@@ -54,6 +55,7 @@ MORE_KINDS = {
     "torn tail": torn_tail,
     "flipped bit": flipped_bit,
     **CANARY_FAULTS,
+    **STORE_FAULTS,
 }
 
 

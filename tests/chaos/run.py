@@ -56,8 +56,9 @@ def options():
     parser.add_argument("--layout", nargs="+", choices=LAYOUTS, default=list(LAYOUTS), help="log directories of the nodes, in turn (default: one node of each)")
     parser.add_argument("--dynamic-quorum", action="store_true", help="use a dynamic quorum (KIP-853) instead of a static one")
     parser.add_argument("--canary", action="store_true", help="the nodes run Apache Kafka, and one logbus broker joins them")
+    parser.add_argument("--tiered", action="store_true", help="tier the topics into SeaweedFS, which also fails; no hand-back to Apache Kafka")
     parser.add_argument("--topics", type=int, default=6)
-    parser.add_argument("--partitions", type=int, default=50, help="partitions of each topic")
+    parser.add_argument("--partitions", type=int, default=None, help="partitions of each topic (default: 50, or 4 with --tiered)")
     parser.add_argument("--rate", type=float, default=100, help="records a second of each of the four producers")
     parser.add_argument("--copies", type=float, default=None, help="records a second that are copied twice, exactly once each (default: as --rate)")
     parser.add_argument("--groups", default="consumer,share,streams", help="workloads of tests/groups/clients.py, or '' for none (default: %(default)s)")
@@ -69,6 +70,9 @@ def options():
     given = parser.parse_args()
     if given.canary and given.dynamic_quorum:
         parser.error("--canary needs a static quorum")
+    if given.canary and given.tiered:
+        parser.error("--tiered cannot be combined with --canary, because Apache Kafka has no plug-in for the bucket")
+    given.partitions = given.partitions or (4 if given.tiered else 50)
     given.seed = int(time.time()) if given.seed is None else given.seed
     given.nodes += given.canary
     given.copies = given.rate if given.copies is None else given.copies
@@ -94,6 +98,7 @@ class Run:
         from network import Network, address
         from nodes import Node
         from progress import QUIET_PARTITIONS, QUIET_TOPIC, Probe
+        from tiered import Tiered
 
         self.given = given
         self.home = home
@@ -126,6 +131,9 @@ class Run:
         os.makedirs(images)
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", images], check=True)
         self.network = Network(given.nodes)
+        self.tiered = Tiered(self) if given.tiered else None
+        if self.tiered:
+            settings.update(self.tiered.broker_config(given.nodes))
         self.nodes = [
             (KafkaNode if given.canary and n < given.nodes else Node)(
                 n, given.nodes, os.path.join(home, f"node-{n}"), images, given.logbus, settings, given.mib,
@@ -226,6 +234,8 @@ class Run:
             self.copies = Copies(self.cluster.bootstrap, self.events, self.home, self.given.seed, self.given.copies, java)
         if not self.clients.wait_until_under_way():
             raise Red(f"the load did not come under way: {self.clients.progress()} {self.clients.fatal()}")
+        if self.tiered:
+            self.tiered.start()
         self.wait_for_progress("the load had begun")
 
     def inject(self, kind):
@@ -296,6 +306,8 @@ class Run:
         if not self.brief.rest(EMPTIED_SECONDS):
             self.red("retention does not empty a topic that nobody writes to")
         self.brief.end()
+        if self.tiered:
+            self.tiered.drain()
         self.say("everything healed, the load has ended; reading everything back")
         finals, not_whole = self.cluster.read_everything(READ_SECONDS)
         if not_whole:
@@ -357,6 +369,8 @@ class Run:
 
     def close(self):
         """Ends every process and unmounts every disk; what is on it is kept when the run is red."""
+        if self.tiered:
+            self.tiered.close()
         if self.copies:
             self.copies.end()
         if self.groups:
@@ -399,11 +413,25 @@ def main():
     if not given.without_java and java is None:
         print("chaos: no Java client: scripts/setup-test-env installs it, --without-java goes without", file=sys.stderr)
         return CANNOT
+    if given.tiered:
+        # Before the namespaces, which have no route to the package registry.
+        sys.path.append(os.path.join(ROOT, "tests/launcher"))
+        from kafka_launcher import LaunchError, seaweedfs
+
+        try:
+            seaweedfs.install()
+        except LaunchError as why:
+            print(f"chaos: {why}", file=sys.stderr)
+            return CANNOT
     isolate()
     from canary import CANARY_FAULTS, SHARED_FAULTS
     from faults import KINDS, MORE_KINDS
+    from tiered import STORE_FAULTS
 
-    kinds = given.only or ([*SHARED_FAULTS, *CANARY_FAULTS] if given.canary else list(KINDS))
+    kinds = given.only or ([*SHARED_FAULTS, *CANARY_FAULTS] if given.canary else [*KINDS, *(STORE_FAULTS if given.tiered else ())])
+    if not given.tiered and (needs_store := [kind for kind in kinds if kind in STORE_FAULTS]):
+        print(f"chaos: the fault `{needs_store[0]}` needs --tiered", file=sys.stderr)
+        return 2
     unknown = [kind for kind in kinds if kind not in {**KINDS, **MORE_KINDS}]
     if unknown:
         print(f"chaos: no such fault: {unknown[0]}; there are {', '.join({**KINDS, **MORE_KINDS})}", file=sys.stderr)
@@ -417,7 +445,9 @@ def main():
         run.faults(kinds)
         finals = run.finish()
         run.judge(finals)
-        if java:
+        if run.tiered:
+            run.tiered.delete_topics()
+        elif java:
             run.hand_back(finals, java)
     except Red as why:
         run.red(str(why))

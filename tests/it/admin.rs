@@ -12,3 +12,5 @@ mod memory;
 mod metrics;
 mod records;
 mod rest;
+mod tier_guards;
+mod tiers;

@@ -14,3 +14,4 @@ mod project;
 mod security;
 mod storage;
 mod support;
+mod tiering;

@@ -17,4 +17,5 @@ pub mod skips;
 pub mod syscall_fault;
 pub mod terminal;
 pub mod test_client;
+pub mod tiered_broker;
 pub mod tls_proxy;

@@ -5,6 +5,7 @@ use crate::{Action, Context, Report, Resources, Result, Role};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, plural};
+use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::{self, NewPartitions};
 
 /// Adds partitions to a topic.
@@ -37,6 +38,7 @@ impl Action for AddPartitions {
     }
 
     async fn plan(&self, context: &Context, _: bool) -> Result<Self::Plan> {
+        protection::check_topic(&context.cluster, &self.topic, Damage::AddPartitions).await?;
         match fetch(&context.cluster, &self.topic).await {
             Err(error) if error.code.is_some() => Ok(None),
             topic => Ok(Some(topic?.partitions.len())),

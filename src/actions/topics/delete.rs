@@ -10,6 +10,7 @@ use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, list}
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
 use logbus_ops::topics::log_size::{self, Logs};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
@@ -55,6 +56,9 @@ impl Action for DeleteTopics {
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, for_preview: bool) -> Result<Plan> {
+        for name in &self.names {
+            protection::check_topic(cluster, name, Damage::Delete).await?;
+        }
         let metadata = cluster.metadata(Topics::Named(&self.names)).await?;
         let topics = metadata.topics.values().filter(|_| for_preview);
         let all: Vec<At> = topics.flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index))).collect();
@@ -141,6 +145,7 @@ fn would_delete(topic: &Topic, logs: &Logs) -> String {
     let records = records.unwrap_or_else(|| "an unknown number of records".to_owned());
     let size = match (size.bytes().map(display::size), size.remote) {
         (Some(size), None) => size,
+        (Some(size), Some(remote)) if remote.is_exact => format!("{size} including remote storage"),
         (Some(size), Some(_)) => format!("about {size} including remote storage"),
         (None, None) => "size unknown".to_owned(),
         (None, Some(_)) => "size unknown, including remote storage".to_owned(),

@@ -8,6 +8,7 @@ use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::groups::saved::SavedOffset;
 use logbus_ops::records::{self, Trim, TrimTo};
+use logbus_ops::tiering::protection::{self, Damage};
 use logbus_text::{display, style::Style, table::Table};
 
 const COMPACTED_HINT: &str =
@@ -46,6 +47,7 @@ impl Action for TrimTopic {
     }
 
     async fn plan(&self, context: &Context, _: bool) -> Result<Vec<Trim>> {
+        protection::check_topic(&context.cluster, &self.topic, Damage::Trim).await?;
         Ok(records::plan(&context.cluster, &self.topic, self.partitions.as_deref(), self.to).await?)
     }
 

@@ -71,11 +71,12 @@ pub(crate) fn findings(snapshot: &ClusterSnapshot, groups: &[GroupRow], report: 
     sampled::merge(polled::all(snapshot, groups), report.map_or(&[], |report| &report.sampled))
 }
 
-/// Adds the check of the groups from the polls, which have observed them for longer than a sample would.
-fn with_groups(mut inspection: Inspection, snapshot: &ClusterSnapshot) -> Inspection {
+/// Adds the checks of the groups and the uploads from the polls, which have observed them for longer than a sample would.
+fn with_polled_checks(mut inspection: Inspection, snapshot: &ClusterSnapshot) -> Inspection {
     let is_complete = inspection.covers_all_groups && snapshot.is_fresh(Part::Groups);
     let groups: Vec<_> = snapshot.group_verdicts().collect();
     inspection.checks.push(group::check(&groups, is_complete && inspection.facts.evidence.is_complete()));
+    inspection.checks.extend(snapshot.tier_checks());
     inspection.checks.sort_rows_by_key(|check| check.level);
     inspection
 }
@@ -163,7 +164,7 @@ impl Shared {
             let partitions: usize = snapshots.borrow().snapshot.topics.iter().map(|t| t.partitions.len()).sum();
             let pause = MIN_PAUSE.max(Duration::from_secs((partitions / PARTITIONS_PER_SECOND) as u64));
             let expires = Instant::now() + pause + CHECK_TIMEOUT;
-            let result = result.map(|inspection| with_groups(inspection, &snapshots.borrow()));
+            let result = result.map(|inspection| with_polled_checks(inspection, &snapshots.borrow()));
             let report = HealthReport::new(result, self.report.lock().as_deref(), expires);
             *self.report.lock() = Some(Arc::new(report));
             for _ in 0..HURRY {

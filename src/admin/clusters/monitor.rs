@@ -265,6 +265,10 @@ impl Monitor {
             (partitions.max(offsets), cluster.snapshot.cluster_id.clone())
         };
         let mut state = self.state.lock();
+        if let Some(old) = state.cluster_id.as_ref().filter(|old| **old != summary.1) {
+            let (bootstrap, new) = (self.client.config().bootstrap.join(","), &summary.1);
+            tracing::warn!("{bootstrap} now leads to cluster {new} instead of {old}; the daemon uses the new cluster");
+        }
         (state.size, state.cluster_id) = (summary.0, Some(summary.1).filter(|id| !id.is_empty()));
     }
 

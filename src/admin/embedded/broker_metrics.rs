@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 
 use super::election_counts::ElectionCounts;
 use super::window::{Reading, Window};
-use super::{cluster_metrics as cluster, coordinators, exporters, metrics, quotas};
+use super::{cluster_metrics as cluster, coordinators, exporters, metrics, quotas, tiering};
 use logbus_admin::metrics::{MetricsSource, Page};
 use logbus_broker::Broker;
 use logbus_broker::api::log_dirs::disk_space;
@@ -45,6 +45,7 @@ impl MetricsSource for BrokerMetrics {
         cluster::collect(&self.broker, &self.elections, page);
         coordinators::collect(&self.broker, page);
         quotas::collect(&self.broker, page);
+        tiering::collect(&self.broker, page);
     }
 
     fn groups(&self) -> Vec<String> {

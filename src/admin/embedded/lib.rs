@@ -13,6 +13,7 @@ mod exporters;
 mod exposure;
 pub mod metrics;
 mod quotas;
+mod tiering;
 mod window;
 
 use std::future::Future;

@@ -88,6 +88,17 @@ metrics! {
     CLEANER_BYTES_AFTER Counter "logbus_log_cleaner_kept_bytes_total" "Size of the cleaned segments after compaction, in bytes.";
     CLEANER_RECOPY Gauge "kafka_log_logcleaner_cleaner_recopy_percent" "Percentage of the cleaned bytes that compaction retained.";
     UNCLEANABLE_PARTITIONS Untyped "kafka_log_logcleanermanager_uncleanable_partitions_count" "Partitions that cannot be compacted because their logs are corrupt.";
+    REMOTE_COPY_BYTES Counter "kafka_server_brokertopicmetrics_remotecopybytes_total" "Bytes copied to tiered storage.";
+    REMOTE_FETCH_BYTES Counter "kafka_server_brokertopicmetrics_remotefetchbytes_total" "Bytes sent to consumers from tiered storage.";
+    REMOTE_COPY_ERRORS Counter "kafka_server_brokertopicmetrics_remotecopyerrors_total" "Failed attempts to copy a segment to tiered storage.";
+    REMOTE_FETCH_ERRORS Counter "kafka_server_brokertopicmetrics_remotefetcherrors_total" "Failed reads from tiered storage.";
+    REMOTE_DELETE_ERRORS Counter "kafka_server_brokertopicmetrics_remotedeleteerrors_total" "Failed attempts to delete a remote segment.";
+    REMOTE_COPY_LAG_BYTES Gauge "kafka_server_brokertopicmetrics_remotecopylagbytes" "Size of the segments that this broker leads and is due to copy to tiered storage.";
+    REMOTE_COPY_LAG_SEGMENTS Gauge "kafka_server_brokertopicmetrics_remotecopylagsegments" "Segments that this broker leads and is due to copy to tiered storage.";
+    REMOTE_DELETE_LAG_SEGMENTS Gauge "kafka_server_brokertopicmetrics_remotedeletelagsegments" "Remote segments that this broker is due to delete.";
+    REMOTE_LOG_SIZE Gauge "kafka_server_brokertopicmetrics_remotelogsizebytes" "Size of the remote segments of the partitions that this broker leads.";
+    REMOTE_LOG_SEGMENTS Gauge "kafka_server_brokertopicmetrics_remotelogmetadatacount" "Remote segments of the partitions that this broker leads, in any state.";
+    REMOTE_CACHE_BYTES Gauge "logbus_remote_read_cache_bytes" "Size of the cache for reads from tiered storage.";
     QUOTA_BYTE_RATE Gauge "kafka_server_quota_byte_rate" "Bytes per second of a client that has a quota, by resource (Produce, Fetch), user and client id.";
     QUOTA_REQUEST_TIME Gauge "kafka_server_quota_request_time" "Request processing time of a client that has a quota, in percent of one core.";
     QUOTA_THROTTLE_TIME Gauge "kafka_server_quota_throttle_time" "Average throttle time of a client over the last minute, in milliseconds.";

@@ -12,7 +12,7 @@ use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
-use logbus_client::{ClientError, Isolation, OffsetAt, Partition, Topic, Topics};
+use logbus_client::{Isolation, OffsetAt, Partition, Topic, Topics, lookup_error};
 use logbus_model::ErrorCode;
 
 /// Path parameters of a replica below a partition.
@@ -232,7 +232,7 @@ pub(crate) async fn get_partition_offsets(
     let mut offsets = [0; 2];
     for (offset, wanted) in offsets.iter_mut().zip([OffsetAt::Earliest, OffsetAt::Latest]) {
         let mut found = state.cluster.list_offsets([(at.clone(), wanted)], Isolation::ReadUncommitted).await?;
-        let failed = |code| ClientError::refused(format!("cannot get the offsets of {}-{}", at.0, at.1), code, None);
+        let failed = |code| lookup_error(&format!("{}-{}", at.0, at.1), code);
         *offset = found.remove(&at).unwrap_or(Err(ErrorCode::UnknownTopicOrPartition)).map_err(failed)?.offset;
     }
     let data = PartitionOffsetsData {

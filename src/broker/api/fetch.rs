@@ -1,6 +1,7 @@
 //! Fetch (API 1): fetch sessions, long polling, and responses that reference file ranges.
 
 mod changes;
+mod remote;
 mod respond;
 mod targets;
 
@@ -20,6 +21,7 @@ use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::WaitingFetch;
 use logbus_log::FileSlice;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
+use logbus_remote_reader::Loading;
 use logbus_state::fetch_session::{
     FetchKey, FetchMode, FetchSessions, PartitionFetchParams, PartitionReadOutcome, SessionRequest,
 };
@@ -53,10 +55,13 @@ struct Target {
 
 /// The result of reading one partition.
 struct PartitionRead {
+    /// Its records are set only if they come from tiered storage.
     data: PartitionData,
     records: Option<FileSlice>,
     /// The readable end offset at the time of the read. A wait resumes from here.
     readable_end: Offset,
+    /// The load from tiered storage that the partition waits for.
+    loading: Option<Loading>,
 }
 
 struct Fetch {
@@ -194,12 +199,19 @@ fn fresh_session_id() -> i32 {
 
 impl PartitionRead {
     fn bytes(&self) -> usize {
-        self.records.as_ref().map_or(0, |slice| slice.len)
+        match &self.records {
+            Some(slice) => slice.len,
+            None => self.data.records.as_ref().map_or(0, |records| records.len()),
+        }
+    }
+
+    const fn has_records(&self) -> bool {
+        self.records.is_some() || self.data.records.is_some()
     }
 
     /// Classifies the read, which determines the partition's position in the session's next fetch.
     fn outcome(&self, target: &Target) -> PartitionReadOutcome {
-        if self.records.is_some() || self.data.error_code != 0 || self.has_urgent_fields() {
+        if self.has_records() || self.data.error_code != 0 || self.has_urgent_fields() {
             PartitionReadOutcome::Served
         } else if self.readable_end.get() > target.want.fetch_offset {
             PartitionReadOutcome::Starved
@@ -236,7 +248,7 @@ impl Fetch {
             let is_throttled = target.throttled && throttle_budget <= 0;
             let read = self.read_one(target, left, is_first, is_throttled, progress_of);
             let bytes = read.bytes();
-            is_first &= read.records.is_none();
+            is_first &= !read.has_records();
             left = left.saturating_sub(bytes);
             if target.throttled {
                 // This way a response exceeds the throttle by at most one partition's data.
@@ -278,6 +290,13 @@ impl Fetch {
         let index = target.key.partition;
         match partition.read(&request) {
             Ok(response) => Self::from_log_read(index, response, target.preferred),
+            Err(ErrorCode::OffsetMovedToTieredStorage) => {
+                self.read_remote(target, partition, &request, self.max_bytes - left)
+            }
+            // Another replica, which has an intact copy, will become the leader.
+            Err(ErrorCode::CorruptMessage) if self.broker.handle_corrupt_replica(partition) => {
+                self.error_read(target, ErrorCode::NotLeaderOrFollower)
+            }
             Err(code) => self.error_read(target, code),
         }
     }
@@ -309,7 +328,7 @@ impl Fetch {
             preferred_read_replica: preferred.map_or(-1, BrokerId::get),
             ..Default::default()
         };
-        PartitionRead { data, records: result.records, readable_end: result.readable_end }
+        PartitionRead { data, records: result.records, readable_end: result.readable_end, loading: None }
     }
 
     fn error_read(&self, target: &Target, code: ErrorCode) -> PartitionRead {
@@ -319,12 +338,6 @@ impl Fetch {
         }
         let (key, index) = (&target.key, target.key.partition);
         let code = match code {
-            ErrorCode::CorruptMessage
-                if target.partition.as_ref().is_ok_and(|p| self.broker.handle_corrupt_replica(p)) =>
-            {
-                // Another replica, which has an intact copy, will become the leader.
-                ErrorCode::NotLeaderOrFollower
-            }
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId if !target.denied => {
                 self.broker.leader_elsewhere(&key.topic, key.topic_id, index).unwrap_or(code)
             }
@@ -342,7 +355,7 @@ impl Fetch {
         {
             data.current_leader = LeaderIdAndEpoch { leader_id: leader.get(), leader_epoch: epoch.get() };
         }
-        PartitionRead { data, records: None, readable_end: Offset::NONE }
+        PartitionRead { data, records: None, readable_end: Offset::NONE, loading: None }
     }
 
     /// Returns whether to respond now: there are enough bytes, or something that the client must receive immediately.
@@ -362,7 +375,7 @@ impl Fetch {
     fn has_backlog_in_later_segment(&self, reads: &[PartitionRead]) -> bool {
         self.targets.iter().zip(reads).any(|(target, read)| match (&target.partition, &read.records) {
             (Ok(partition), Some(slice)) => partition.is_past_segment(read.readable_end, slice.segment_base),
-            _ => false,
+            _ => read.data.records.is_some(),
         })
     }
 
@@ -382,6 +395,10 @@ impl Fetch {
                         told: target.sent_high_watermark,
                     };
                     partition.wait_for_bytes(&waiter, &wait);
+                }
+                if let Some(loading) = &read.loading {
+                    let waiter = Arc::clone(&waiter);
+                    loading.then(move || waiter.wake());
                 }
             }
             // Wake up as soon as the throttle allows more data.

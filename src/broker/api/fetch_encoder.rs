@@ -60,7 +60,7 @@ impl FetchEncoder {
         }
     }
 
-    /// Writes a partition of the current topic. `data.records` is ignored.
+    /// Writes a partition of the current topic. Its records are the file range, or else `data.records`.
     pub fn partition(&mut self, data: &PartitionData, records: Option<&FileSlice>) {
         let out = &mut self.out;
         out.put(&data.partition_index.to_be_bytes());
@@ -82,11 +82,15 @@ impl FetchEncoder {
         if self.version >= 11 {
             out.put(&data.preferred_read_replica.to_be_bytes());
         }
-        out.put_array_len(Some(records.map_or(0, |slice| slice.len)), self.flexible);
-        if let Some(slice) = records {
-            self.record_bytes += slice.len as u64;
+        let records = match records {
+            Some(slice) => Some(Chunk::File(slice.clone())),
+            None => data.records.clone().map(Chunk::Bytes),
+        };
+        out.put_array_len(Some(records.as_ref().map_or(0, Chunk::len)), self.flexible);
+        if let Some(chunk) = records {
+            self.record_bytes += chunk.len() as u64;
             self.flush();
-            self.chunks.push(Chunk::File(slice.clone()));
+            self.chunks.push(chunk);
         }
         if self.flexible {
             self.tags(data);

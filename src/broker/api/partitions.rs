@@ -1,6 +1,7 @@
 //! Per-partition requests: ListOffsets (2), DeleteRecords (21), OffsetForLeaderEpoch (23) and DescribeProducers (61).
 
 use std::collections::HashMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use tokio::time::Instant;
 use super::call::Call;
 use crate::runtime::broker::Broker;
 use crate::runtime::partition::Partition;
+use logbus_log::TimestampOffset;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicName, Uuid};
 use logbus_state::partition::Isolation;
@@ -50,6 +52,8 @@ struct ListOptions {
     isolation: Isolation,
     leader_only: bool,
     version: i16,
+    /// How long a lookup may wait for tiered storage, if the request says.
+    timeout: Option<Duration>,
 }
 
 /// Returns the first version that supports a special timestamp.
@@ -88,8 +92,11 @@ pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsR
         (CONSUMER, _) => Isolation::ReadUncommitted,
         _ => Isolation::Replica,
     };
+    let timeout = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
     let options =
-        ListOptions { isolation, leader_only: request.replica_id != DEBUGGING_REPLICA, version: call.version };
+        ListOptions { isolation, leader_only: request.replica_id != DEBUGGING_REPLICA, version: call.version, timeout };
+    // The lookups in tiered storage run side by side.
+    let mut searches = Vec::new();
     let permissions = broker.permissions(&call.origin);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
@@ -105,26 +112,43 @@ pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsR
             let found = match denied {
                 Some(code) => Err(code),
                 None if is_duplicate => Err(ErrorCode::InvalidRequest),
-                None => broker.partition(&topic.name, index).and_then(|p| list_one(&p, requested, options)),
+                None => broker.partition(&topic.name, index).and_then(|p| list_one(&broker, &p, requested, options)),
             };
-            partitions.push(match found {
-                Ok((offset, timestamp, epoch)) => ListOffsetsPartitionResponse {
-                    partition_index: index,
-                    offset: offset.get(),
-                    timestamp: timestamp.get(),
-                    leader_epoch: epoch.get(),
-                    ..Default::default()
-                },
-                Err(code) => ListOffsetsPartitionResponse {
-                    partition_index: index,
-                    error_code: code.code(),
-                    ..Default::default()
-                },
+            let found = found.map(|lookup| match lookup {
+                Lookup::Done(listed) => listed,
+                Lookup::Remote(search) => {
+                    searches.push((topics.len(), partitions.len(), search));
+                    NO_OFFSET
+                }
             });
+            partitions.push(offset_response(index, found));
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
     }
+    for (topic, partition, search) in searches {
+        let response = &mut topics[topic].partitions[partition];
+        *response = offset_response(response.partition_index, search.await);
+    }
     ListOffsetsResponse { topics, ..Default::default() }
+}
+
+fn offset_response(partition_index: i32, found: Result<Listed, ErrorCode>) -> ListOffsetsPartitionResponse {
+    match found {
+        Ok((offset, timestamp, epoch)) => ListOffsetsPartitionResponse {
+            partition_index,
+            offset: offset.get(),
+            timestamp: timestamp.get(),
+            leader_epoch: epoch.get(),
+            ..Default::default()
+        },
+        Err(code) => ListOffsetsPartitionResponse { partition_index, error_code: code.code(), ..Default::default() },
+    }
+}
+
+enum Lookup {
+    Done(Listed),
+    /// A search in tiered storage that has started.
+    Remote(Pin<Box<dyn Future<Output = Result<Listed, ErrorCode>> + Send>>),
 }
 
 type Listed = (Offset, TimestampMs, LeaderEpoch);
@@ -133,10 +157,11 @@ type Listed = (Offset, TimestampMs, LeaderEpoch);
 const NO_OFFSET: Listed = (Offset::NONE, TimestampMs::NONE, LeaderEpoch::NONE);
 
 fn list_one(
-    partition: &Partition,
+    broker: &Broker,
+    partition: &Arc<Partition>,
     requested: &ListOffsetsPartition,
     options: ListOptions,
-) -> Result<Listed, ErrorCode> {
+) -> Result<Lookup, ErrorCode> {
     let inner = partition.lock();
     if options.leader_only {
         inner.state.check_leader(LeaderEpoch(requested.current_leader_epoch))?;
@@ -154,26 +179,51 @@ fn list_one(
         _ => Err(ErrorCode::LeaderNotAvailable),
     };
     let end = inner.readable_end(options.isolation);
-    let epoch_at = |offset: Offset| inner.log.epoch_at(offset).unwrap_or(LeaderEpoch::NONE);
-    let found = match requested.timestamp {
-        special::LATEST => return known.map(|()| (end, TimestampMs::NONE, inner.state.assignment().leader_epoch)),
-        special::EARLIEST | special::EARLIEST_LOCAL => {
-            let start = inner.log.start_offset();
-            return Ok((start, TimestampMs::NONE, epoch_at(start)));
-        }
-        // There is no tiered storage, so there are no remote offsets and no pending uploads.
-        special::LATEST_TIERED | special::EARLIEST_PENDING_UPLOAD => return Ok(NO_OFFSET),
-        special::MAX_TIMESTAMP => inner.log.offset_of_max_timestamp(),
-        timestamp => inner.log.offset_for_timestamp(TimestampMs(timestamp)),
-    };
-    // Release the lock, which an error needs in order to take the partition offline.
-    drop(inner);
-    match found.map_err(|error| partition.on_lookup_error(&error))? {
+    let visible = move |found: Option<TimestampOffset>| match found {
         Some(found) if found.offset < end => {
             Ok((found.offset, found.timestamp, found.epoch.unwrap_or(LeaderEpoch::NONE)))
         }
         _ => known.map(|()| NO_OFFSET),
-    }
+    };
+    let at = |offset| {
+        // The first leader of a new partition records its epoch with the first append.
+        let is_next = inner.state.is_leader() && offset == inner.log.end_offset();
+        let epoch = inner.log.epoch_at(offset).or(is_next.then(|| inner.state.assignment().leader_epoch));
+        Lookup::Done((offset, TimestampMs::NONE, epoch.unwrap_or(LeaderEpoch::NONE)))
+    };
+    let tiering = broker.replicas.tiering().filter(|_| inner.log.is_tiered());
+    let found = match (requested.timestamp, tiering) {
+        (special::LATEST, _) => {
+            return known.map(|()| Lookup::Done((end, TimestampMs::NONE, inner.state.assignment().leader_epoch)));
+        }
+        (special::EARLIEST, _) => return Ok(at(inner.log.start_offset())),
+        (special::EARLIEST_LOCAL, _) => return Ok(at(inner.log.local_start_offset())),
+        (special::LATEST_TIERED | special::EARLIEST_PENDING_UPLOAD, None) => return Ok(Lookup::Done(NO_OFFSET)),
+        (query @ (special::LATEST_TIERED | special::EARLIEST_PENDING_UPLOAD), Some(tiering)) => {
+            let range = inner.remote_range();
+            drop(inner);
+            // Before the metadata has loaded, only a log without a remote part has an answer.
+            let pending =
+                tiering.copied_end(partition, &range).or((range.start == range.local_start).then_some(range.start));
+            let offset = pending.map(|pending| if query == special::LATEST_TIERED { pending + -1 } else { pending });
+            let found = |offset| TimestampOffset {
+                timestamp: TimestampMs::NONE,
+                offset,
+                epoch: range.history().epoch_at(offset),
+            };
+            return visible(offset.filter(|offset| *offset >= range.start).map(found)).map(Lookup::Done);
+        }
+        // As in Kafka, this covers only the local segments.
+        (special::MAX_TIMESTAMP, _) => inner.log.offset_of_max_timestamp(),
+        (timestamp, Some(tiering)) if inner.log.start_offset() < inner.log.local_start_offset() => {
+            let search = tiering.offset_for_timestamp(partition, TimestampMs(timestamp), options.timeout);
+            return Ok(Lookup::Remote(Box::pin(async move { visible(search.await?) })));
+        }
+        (timestamp, _) => inner.log.offset_for_timestamp(TimestampMs(timestamp)),
+    };
+    // Release the lock, which an error needs in order to take the partition offline.
+    drop(inner);
+    visible(found.map_err(|error| partition.on_lookup_error(&error))?).map(Lookup::Done)
 }
 
 /// Handles DeleteRecords. A partition's result is ready once its low watermark has reached the requested offset.

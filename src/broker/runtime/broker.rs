@@ -295,6 +295,9 @@ impl Broker {
         if has_new_defaults {
             self.apply_dynamic_configs(&update.new);
         }
+        if let Some(tiering) = self.replicas.tiering() {
+            tiering.on_metadata(self, update);
+        }
         let mut configs: std::collections::HashMap<String, Arc<PartitionConfig>> = std::collections::HashMap::new();
         let mut config_of = |topic: &str| {
             if let Some(partition_config) = configs.get(topic) {

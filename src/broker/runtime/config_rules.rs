@@ -1,12 +1,14 @@
 //! Config validation for the controller, based on the config table.
 
 mod group;
+mod tiered;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+pub(crate) use self::tiered::accepts_tiered_topics;
 use logbus_config::{
     BrokerConfig, ConfigError, ConfigValidationError, Role, Scope, Type, describe, has_placeholder,
     is_provider_setting, table, validate_broker_config, validate_client_metrics_config, validate_group_config,
@@ -23,6 +25,7 @@ use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 pub struct TableRules {
     config: BrokerConfig,
     node_id: BrokerId,
+    accepts_tiered_topics: bool,
     merged: Mutex<Option<MergedConfig>>,
 }
 
@@ -108,7 +111,8 @@ impl TableRules {
     /// Creates the rules from this node's config.
     pub fn new(config: BrokerConfig) -> Arc<TableRules> {
         let node_id = config.node_id();
-        Arc::new(TableRules { config, node_id, merged: Mutex::default() })
+        let accepts_tiered_topics = accepts_tiered_topics(&config);
+        Arc::new(TableRules { config, node_id, accepts_tiered_topics, merged: Mutex::default() })
     }
 
     fn effective_config(&self, image: &MetadataImage) -> BrokerConfig {
@@ -174,9 +178,15 @@ fn check_broker(
     let own = dynamic_configs(image, &ConfigResource::broker(node));
     let others = if for_all { [known, own] } else { [dynamic_configs(image, &ConfigResource::all_brokers()), known] };
     let (mut kept, _) = split_valid(config, others);
-    kept[usize::from(!for_all)].extend(new);
-    let bad = |why: ConfigError| Refusal::new(ErrorCode::InvalidRequest, why.kafka_message());
-    overlay(config, &kept).map(drop).map_err(bad)
+    kept[usize::from(!for_all)].extend(new.clone());
+    let bad = |message: String| Refusal::new(ErrorCode::InvalidRequest, message);
+    let next = overlay(config, &kept).map_err(|why| bad(why.kafka_message()))?;
+    // The messages of these rules quote values, and a placeholder may resolve to a secret.
+    let hides_values = kept.iter().flatten().any(|(name, value)| name.starts_with("log.") && has_placeholder(value));
+    tiered::check_broker(&next, image, &new).map_err(|message| match hides_values {
+        true => bad("the log.* settings conflict with tiered storage; a placeholder hides their values".to_owned()),
+        false => bad(message),
+    })
 }
 
 /// Leaves out the stored configs that this change does not touch and that `validate` rejects. Another release accepted
@@ -191,25 +201,6 @@ fn without_obsolete(
     let mut values = values.clone();
     values.retain(|name, value| stored.get(name) != Some(&*value) || validate(name, value).is_ok());
     values
-}
-
-/// Validates a topic's configs on top of the broker's defaults.
-fn check_topic(
-    config: &BrokerConfig,
-    image: &MetadataImage,
-    resource: &ConfigResource,
-    values: &Settings,
-) -> Result<(), ConfigValidationError> {
-    const REMOTE: &str = "remote.storage.enable";
-    validate_topic_configs(config, pairs(&without_obsolete(image, resource, values, validate_topic_config)))?;
-    let enables_remote_storage =
-        |settings: &Settings| settings.get(REMOTE).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-    // Tiered storage is not supported. A value set before this check existed has no effect and may stay.
-    if enables_remote_storage(values) && !enables_remote_storage(&dynamic_configs(image, resource)) {
-        Err(ConfigValidationError::NoRemoteStorage)
-    } else {
-        Ok(())
-    }
 }
 
 /// Validates a config of a client metrics subscription. As in Kafka, `match` takes patterns in Java's syntax. The broker stores
@@ -232,7 +223,13 @@ impl ConfigRules for TableRules {
     ) -> Result<(), Refusal> {
         let checked = match resource.kind {
             ConfigKind::Broker => return check_broker(&self.config, image, self.node_id, resource, values),
-            ConfigKind::Topic => check_topic(&self.effective_config(image), image, resource, values),
+            ConfigKind::Topic => {
+                let broker = self.effective_config(image);
+                let valid = without_obsolete(image, resource, values, validate_topic_config);
+                validate_topic_configs(&broker, pairs(&valid)).map_err(|why| refusal(resource.kind, &why))?;
+                return tiered::check_topic(&broker, self.accepts_tiered_topics, image, resource, values)
+                    .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message));
+            }
             ConfigKind::Group => {
                 let broker = self.effective_config(image);
                 let values = &without_obsolete(image, resource, values, validate_group_config);
@@ -328,7 +325,7 @@ mod tests {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
-    fn image(configs: &[(ConfigResource, &str, &str)]) -> MetadataImage {
+    pub(super) fn image(configs: &[(ConfigResource, &str, &str)]) -> MetadataImage {
         let mut image = MetadataImage::default();
         for (resource, name, value) in configs {
             let record = MetadataRecord::ConfigRecord(ConfigRecord {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use tracing::{error, warn};
 
 use super::broker::Broker;
-use super::config_rules::scope_of;
-use logbus_config::effect;
+use super::config_rules::{accepts_tiered_topics, scope_of};
+use logbus_config::{Warning, effect};
 use logbus_model::BrokerId;
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
 
@@ -17,10 +17,11 @@ const MAX_NAMES: usize = 5;
 /// log, which also has the configs that were removed since.
 pub(crate) fn start(broker: &Broker) {
     let (node, (image, mut updates)) = (broker.id, broker.metadata.subscribe());
-    log_new(node, &MetadataImage::default(), &image, image.configs().map(|(resource, _)| resource));
+    let tiers = accepts_tiered_topics(&broker.config);
+    log_new(node, tiers, &MetadataImage::default(), &image, image.configs().map(|(resource, _)| resource));
     tokio::spawn(async move {
         while let Some(update) = updates.recv().await {
-            log_new(node, &update.old, &update.new, update.changes.configs.iter());
+            log_new(node, tiers, &update.old, &update.new, update.changes.configs.iter());
         }
     });
 }
@@ -28,6 +29,7 @@ pub(crate) fn start(broker: &Broker) {
 /// Logs one line per config, because thousands of topics may have the same one.
 fn log_new<'a>(
     node: BrokerId,
+    tiers: bool,
     old: &MetadataImage,
     new: &MetadataImage,
     resources: impl Iterator<Item = &'a ConfigResource>,
@@ -39,6 +41,7 @@ fn log_new<'a>(
         for (name, value) in new.config(resource).into_iter().flat_map(|configs| configs.iter()) {
             if old.config(resource).and_then(|configs| configs.get(name)) != Some(value)
                 && let Some(warning) = effect::when_dynamic(scope_of(resource.kind), name, value)
+                    .or_else(|| without_tiered_storage(name, value).filter(|_| !tiers))
             {
                 // Clients choose the names of unknown configs, which must not break the line.
                 let message = warning.to_string().replace(char::is_control, " ");
@@ -55,6 +58,13 @@ fn log_new<'a>(
             warn!(set_on, more, "{message}");
         }
     }
+}
+
+/// Returns the warning for a config that needs tiered storage, on a node without it.
+fn without_tiered_storage(name: &str, value: &str) -> Option<Warning> {
+    let doc = "this node needs remote.log.storage.system.enable=true and logbus.remote.storage.url";
+    (name == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true"))
+        .then(|| Warning::Ignored { name: name.to_owned(), doc })
 }
 
 fn label(ConfigResource { kind, name }: &ConfigResource) -> String {

@@ -6,6 +6,7 @@ use tracing::{info, warn};
 
 use super::broker::Broker;
 use super::log_dirs::LogDir;
+use super::partition::Partition;
 use logbus_config::BrokerConfig;
 
 /// Enforces `log.retention.disk.usage.percent`. While a disk is above the limit, deletes its oldest closed segment
@@ -29,7 +30,7 @@ fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> boo
     let partitions = broker.replicas.all();
     let oldest = partitions
         .iter()
-        .filter(|p| !p.is_offline() && !p.is_unopened() && *p.log_dir() == *dir.path() && !p.name().topic.is_internal())
+        .filter(|p| !p.is_offline() && !p.is_unopened() && *p.log_dir() == *dir.path() && !holds_broker_state(p))
         .filter_map(|p| {
             let inner = p.lock();
             let oldest = inner.log.made()?.oldest_closed_segment(inner.state.high_watermark()).ok().flatten();
@@ -53,6 +54,11 @@ fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> boo
             false
         }
     }
+}
+
+fn holds_broker_state(partition: &Partition) -> bool {
+    let topic = &partition.name().topic;
+    topic.is_internal() || topic.as_str() == logbus_tiering::METADATA_TOPIC
 }
 
 /// Returns the usage of the file system that contains `path`, as `df` calculates it.

@@ -344,7 +344,7 @@ fn flush_if_due(partition: &Arc<Partition>, now: TimestampMs) -> Result<(), LogE
     if partition.lock().log.flush_due(now) { partition.sync(now, |_| Ok(())) } else { Ok(()) }
 }
 
-fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogError> {
+pub(super) fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogError> {
     for segment in partition.retain(now)? {
         info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, reason = segment.reason.describe(), "deleted segment");
     }

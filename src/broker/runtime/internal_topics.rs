@@ -1,4 +1,5 @@
-//! Definitions and creation of the internal topics in which coordinators store their state (`AutoTopicCreationManager`).
+//! Definitions and creation of the internal topics of the coordinators (`AutoTopicCreationManager`) and of
+//! tiered storage.
 
 use std::sync::Arc;
 
@@ -7,14 +8,16 @@ use tracing::info;
 use super::broker::Broker;
 use super::origin::{ListenerRole, Origin};
 use crate::runtime::log_limit::limited;
-use logbus_config::{BrokerConfig, EffectiveGroupConfig};
+use logbus_config::{BrokerConfig, EffectiveGroupConfig, Value};
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, Principal, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use logbus_segment_objects::MetadataTopicConfig;
+use logbus_tiering::METADATA_TOPIC;
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
 /// Timeout for the controller to create an internal topic.
 const CREATE_TIMEOUT_MS: i32 = 30_000;
 
-/// Returns the definition used to create the internal topic `name`, or `None` if it is not a coordinator's topic.
+/// Returns the definition used to create the internal topic `name`, or `None` if the node has none for that name.
 pub fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
     let set = |name: &str, value: &str| CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_owned()) };
     let topic = |partitions: i32, replicas: i32, configs: Vec<CreatableTopicConfig>| CreatableTopic {
@@ -59,6 +62,18 @@ pub fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
                 ],
             ))
         }
+        METADATA_TOPIC if config.value("remote.log.storage.system.enable") == Some(&Value::Boolean(true)) => {
+            let own = MetadataTopicConfig::of_broker(config).ok()?;
+            let configs = vec![
+                set("cleanup.policy", "delete"),
+                set("remote.storage.enable", "false"),
+                set("retention.ms", &own.retention_ms.to_string()),
+                set("min.insync.replicas", &own.min_isr.to_string()),
+                // Kafka lets the topic inherit the broker's limit, which would delete the locations of live segments.
+                set("retention.bytes", "-1"),
+            ];
+            Some(topic(own.partitions, own.replication_factor.into(), configs))
+        }
         _ => None,
     }
 }
@@ -96,4 +111,24 @@ pub(crate) fn request_creation(broker: &Arc<Broker>, topic: &str) {
             }
         }
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_config::TopicConfig;
+    use logbus_model::Properties;
+
+    #[test]
+    fn the_metadata_topic_of_tiered_storage_keeps_its_records_whatever_the_brokers_retention() {
+        assert!(spec(METADATA_TOPIC, &BrokerConfig::standalone()).is_none());
+        let file = "remote.log.storage.system.enable=true\nlogbus.remote.storage.url=file:///tier\n\
+                    log.retention.bytes=5\nlog.retention.ms=5\nlog.cleanup.policy=compact";
+        let (config, _) = BrokerConfig::from_properties(&Properties::parse_str(file)).unwrap();
+        let topic = spec(METADATA_TOPIC, &config).unwrap();
+        assert_eq!((topic.num_partitions, topic.replication_factor), (50, 1));
+        let own = topic.configs.iter().map(|config| (config.name.as_str(), config.value.as_deref().unwrap()));
+        let log = TopicConfig::new(&config, own);
+        assert_eq!((log.retention_ms, log.retention_bytes, log.cleanup_policy.compact), (-1, -1, false));
+    }
 }

@@ -7,11 +7,12 @@ mod checkpoints;
 mod failure;
 mod moving;
 mod removal;
+mod tiered;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::JoinHandle;
 
 use foldhash::fast::RandomState;
@@ -27,6 +28,7 @@ use super::page_cache::PageCacheBound;
 use super::partition::flusher::{Flusher, SYNCS_AT_ONCE};
 use super::partition::{Background, LogDirContext, LogPresence, Partition, PartitionConfig, Unopened};
 use super::pending_maintenance::{LogDirOwner, PartitionKey, PendingMaintenance};
+use super::tiering::Tiering;
 use super::writeback::Writeback;
 use logbus_log::files::TopicIds;
 use logbus_log::{Log, LogError};
@@ -68,6 +70,9 @@ pub struct Replicas {
     /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
     /// until it ends.
     removals: Mutex<HashMap<TopicPartition, JoinHandle<()>>>,
+    tiering: OnceLock<Arc<Tiering>>,
+    /// The topics with tiered storage, also those without a replica here.
+    tiered_topics: RwLock<HashSet<Uuid>>,
 }
 
 /// The metadata of a partition that has a replica on this broker.
@@ -152,6 +157,8 @@ impl Replicas {
                 has_started: AtomicBool::new(false),
                 deleted_dirs: Mutex::new(deleted_dirs),
                 removals: Mutex::default(),
+                tiering: OnceLock::new(),
+                tiered_topics: RwLock::default(),
             }
         })
     }
@@ -253,6 +260,9 @@ impl Replicas {
         let (home, background) = (Arc::clone(&self.dir_contexts[dir.path()]), Arc::clone(&self.background));
         let partition = Partition::new(name, topic_id, presence, state, config, home, background);
         let partition = Arc::new(partition);
+        if self.is_tiered(topic_id) {
+            self.set_partition_tiered(&partition, true);
+        }
         if lost_end > Offset::ZERO
             && let Err(error) = partition.begin_behind(lost_end)
         {

@@ -21,6 +21,7 @@
 mod checkpoints;
 mod fetcher;
 pub mod isr;
+mod leader;
 mod request;
 #[cfg(test)]
 mod tests;
@@ -179,6 +180,17 @@ impl Replication {
         }
         if registry.started {
             self.send_command(&mut registry, leader, partition, Some(epoch));
+        }
+    }
+
+    /// Hands a partition to its fetcher again, if it is still followed in `epoch`.
+    pub(super) fn resume(&self, key: ReplicaKey, epoch: LeaderEpoch) {
+        let mut registry = self.registry.lock();
+        let following = registry.followed.get(&key).filter(|following| following.epoch == epoch);
+        if let Some((leader, partition)) =
+            following.map(|following| (following.leader, Arc::clone(&following.partition)))
+        {
+            self.send_command(&mut registry, leader, &partition, Some(epoch));
         }
     }
 

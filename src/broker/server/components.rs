@@ -28,8 +28,9 @@ use crate::runtime::replicas::Replicas;
 use crate::runtime::replication::{Replication, ReplicationSettings};
 use crate::runtime::response_cache::ResponseCache;
 use crate::runtime::share_state::ShareCoordinator;
+use crate::runtime::tiering::Tiering;
 use crate::runtime::transactions::{TransactionCoordinator, end_decided};
-use logbus_config::BrokerConfig;
+use logbus_config::{BrokerConfig, Role};
 use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs};
 use logbus_state::fetch_session::{FetchSessions, full_scan_interval_ms, quiet_scan_interval_ms};
 
@@ -47,6 +48,11 @@ pub(super) async fn assemble(
     let MetadataPlane { metadata, controller, .. } = metadata_plane;
     let replicas =
         Replicas::with_writeback(config.node_id(), dirs, page_cache_bound(config), config.log_writeback_enable());
+    if config.has_role(Role::Broker)
+        && let Some(tiering) = Tiering::open(config).map_err(StartError::Unsupported)?
+    {
+        replicas.set_tiering(tiering);
+    }
     let replication = Replication::with_security(
         ReplicationSettings::from_config(config),
         to_brokers.security.clone(),

@@ -6,6 +6,7 @@ use super::authorizer::validate_authorizer;
 use super::certificates::Certificates;
 use crate::runtime::authentication::Authenticator;
 use logbus_config::BrokerConfig;
+use logbus_segment_objects::StorageSetup;
 use logbus_state::metadata::supported_feature;
 
 /// The results of the checks. An error is the message with which the node would refuse to start.
@@ -21,6 +22,9 @@ pub struct Preflight {
     /// Each listener that enables GSSAPI, if `authentication` succeeded.
     #[doc(hidden)]
     pub kerberos: Vec<KerberosListener>,
+    /// The settings of tiered storage.
+    #[doc(hidden)]
+    pub tiered_storage: Result<StorageSetup, String>,
 }
 
 /// A listener that enables GSSAPI.
@@ -50,6 +54,7 @@ pub async fn check(config: &BrokerConfig) -> Preflight {
         plug_ins: validate_authorizer(config).and_then(|()| validate_assignors(config)).map_err(|e| e.to_string()),
         authentication: authenticator.map(drop),
         kerberos,
+        tiered_storage: StorageSetup::of_broker(config),
         certificates: Certificates::open(config).map(expiries).map_err(|e| e.to_string()),
     }
 }

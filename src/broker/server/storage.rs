@@ -1,5 +1,7 @@
 //! The first stages of a start: reads the node's identity and opens its log directories.
 
+use tracing::warn;
+
 use super::StartError;
 use super::settings::{file_limit, quorum_settings};
 use super::zookeeper::refuse_zookeeper_mode;
@@ -9,6 +11,7 @@ use logbus_config::BrokerConfig;
 use logbus_log::files::{MetaProperties, discard_unsynced_after_failure, free_space_for_startup};
 use logbus_log::set_max_open_files;
 use logbus_model::Uuid;
+use logbus_segment_objects::StorageSetup;
 
 /// Returns the quorum settings with the IDs from `meta.properties`, and refuses directories that logbus cannot serve.
 /// Changes no file.
@@ -16,8 +19,19 @@ pub(super) fn read_identity(config: &BrokerConfig) -> Result<QuorumSettings, Sta
     refuse_zookeeper_mode(config).map_err(StartError::Unsupported)?;
     let dir = config.metadata_log_dir();
     let meta = MetaProperties::read(&dir).map_err(LogDirError::from)?.ok_or(StartError::NotFormatted(dir))?;
-    refuse_tiered_topics(config).map_err(StartError::Unsupported)?;
+    check_tiered_storage(config).map_err(StartError::Unsupported)?;
     Ok(quorum_settings(config, &meta.cluster_id, meta.directory_id.unwrap_or(Uuid::ZERO)))
+}
+
+fn check_tiered_storage(config: &BrokerConfig) -> Result<(), String> {
+    let setup = StorageSetup::of_broker(config)?;
+    if let Err(reason) = &setup.storage {
+        refuse_tiered_topics(config, reason)?;
+    }
+    for warning in &setup.warnings {
+        warn!("{warning}");
+    }
+    Ok(())
 }
 
 /// Locks and lists the log directories.

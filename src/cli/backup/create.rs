@@ -7,7 +7,7 @@ use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{Contents, count_if_included};
+use super::{BucketArgs, Contents, count_if_included};
 use crate::connect::{Connect, with_io_thread};
 use crate::consume::stop_on_interrupt;
 use crate::decoding::RegistryUrl;
@@ -18,7 +18,7 @@ use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
 use logbus_model::plural;
-use logbus_ops::backup::{self, CreateOptions, CreateReport, Destination};
+use logbus_ops::backup::{self, CreateOptions, CreateReport, Destination, Location};
 
 /// Back up topics with their configs, group offsets, ACLs and schemas
 #[derive(Debug, clap::Args)]
@@ -27,10 +27,17 @@ Examples:
   logbus backup create nightly --topic 'orders*'
   logbus backup create - --topic clicks | gzip > clicks.backup.gz
 
-Run the same command again to add new records to a directory, or to resume an
-interrupted backup. A stream always holds a full backup.")]
+Run the same command again to add new records to a directory or a bucket, or to
+resume an interrupted backup. A stream always holds a full backup.
+
+Buckets use the credentials of the environment:
+s3://BUCKET/PATH: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or
+the machine's role. Set AWS_REGION, and AWS_ENDPOINT_URL for another S3 store.
+gs://BUCKET/PATH: GOOGLE_APPLICATION_CREDENTIALS, or the machine's account.
+az://CONTAINER/PATH: AZURE_STORAGE_ACCOUNT_NAME, and AZURE_STORAGE_ACCOUNT_KEY
+or the machine's identity.")]
 pub struct Args {
-    /// Backup directory, or `-` for a stream on stdout
+    /// Backup directory, URL such as s3://BUCKET/PATH, or `-` for a stream on stdout
     #[arg(value_name = "DIR")]
     path: PathBuf,
     #[command(flatten)]
@@ -39,6 +46,8 @@ pub struct Args {
     #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
     byte_rate: Option<u64>,
     #[command(flatten)]
+    bucket: BucketArgs,
+    #[command(flatten)]
     registry: RegistryUrl,
     #[command(flatten)]
     connect: Connect,
@@ -46,10 +55,15 @@ pub struct Args {
     output: Output,
 }
 
+enum Target {
+    Place(Location),
+    Stream(File),
+}
+
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| table(&CreateReport::default(), style))?;
-        let (cluster, destination) = (self.connect.cluster()?, self.destination()?);
+        let (cluster, target) = (self.connect.cluster()?, self.target()?);
         let options = CreateOptions {
             topics: self.contents.selection(),
             groups: !self.contents.no_groups,
@@ -60,7 +74,13 @@ impl Args {
         };
         let backup = async {
             let (stop, bar) = (stop_on_interrupt(), PercentBar::new("backing up"));
-            backup::create(&cluster, destination, &options, &stop, &mut |done, total| bar.show(done, total)).await
+            let on_progress = &mut |done, total| bar.show(done, total);
+            match target {
+                Target::Place(location) => backup::create_at(&cluster, location, &options, &stop, on_progress).await,
+                Target::Stream(out) => {
+                    backup::create(&cluster, Destination::Stream(out), &options, &stop, on_progress).await
+                }
+            }
         };
         self.show(&with_io_thread(|runtime| runtime.block_on(backup))??)
     }
@@ -69,14 +89,14 @@ impl Args {
         self.path == Path::new("-")
     }
 
-    fn destination(&self) -> Result<Destination, CliError> {
+    fn target(&self) -> Result<Target, CliError> {
         if !self.is_stream() {
-            return Ok(Destination::Directory(self.path.clone()));
+            return Ok(Target::Place(self.bucket.location(&self.path)?));
         }
         if io::stdout().is_terminal() {
             return Err(CliError::usage("stdout is a terminal: redirect the stream to a file or a pipe"));
         }
-        Ok(Destination::Stream(File::from(io::stdout().as_fd().try_clone_to_owned()?)))
+        Ok(Target::Stream(File::from(io::stdout().as_fd().try_clone_to_owned()?)))
     }
 
     fn show(&self, report: &CreateReport) -> Result<Exit, CliError> {

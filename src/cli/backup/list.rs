@@ -46,6 +46,7 @@ struct TopicSummary<'a> {
     bytes: i64,
     max_timestamp_ms: Option<i64>,
     missed_offsets: i64,
+    pruned_records: i64,
     groups: Vec<&'a str>,
 }
 
@@ -75,6 +76,7 @@ impl Summary<'_> {
             bytes: topic.bytes(),
             max_timestamp_ms: topic.max_timestamp_ms().filter(|&ms| ms >= 0),
             missed_offsets: topic.missed_offsets(),
+            pruned_records: topic.pruned_records(),
             groups: topic.groups().collect(),
         });
         Summary {
@@ -92,8 +94,17 @@ impl Summary<'_> {
     }
 
     pub(super) fn table(&self, wide: bool, style: Style) -> Table {
-        let columns = ["TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE", "NEWEST RECORD", ">GROUPS", ">MISSED OFFSETS"];
-        let shown = columns.len() - usize::from(!wide);
+        let columns = [
+            "TOPIC",
+            ">PARTITIONS",
+            ">RECORDS",
+            ">SIZE",
+            "NEWEST RECORD",
+            ">GROUPS",
+            ">MISSED OFFSETS",
+            ">PRUNED RECORDS",
+        ];
+        let shown = columns.len() - if wide { 0 } else { 2 };
         let mut table = Table::new(&columns[..shown]);
         for topic in &self.topics {
             let cells = [
@@ -104,6 +115,7 @@ impl Summary<'_> {
                 display::or_empty(topic.max_timestamp_ms, |ms| style.time(ms)),
                 topic.groups.len().to_string(),
                 style.grouped(topic.missed_offsets),
+                style.grouped(topic.pruned_records),
             ];
             table.row(cells.into_iter().take(shown));
         }

@@ -78,6 +78,8 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| table(&RestoreReport::default(), style))?;
         let options = self.options()?;
+        // A mistyped URL is a usage error, also if the cluster is down.
+        self.source.bucket.url(&self.source.path)?;
         // Fail before a long stream is read.
         self.connect.run(|cluster| async move { cluster.metadata(Topics::None).await })?;
         let backup = self.source.open(Some(&self.spool_dir.clone().unwrap_or_else(std::env::temp_dir)))?;

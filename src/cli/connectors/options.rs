@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::connect::{Connect, block_on};
 use crate::error::CliError;
 use crate::route::RouteOptions;
-use crate::{display, progress};
+use crate::{display, follow_up, progress};
 use logbus_actions::Context;
 use logbus_connect::{ConnectClient, ConnectClusters, health};
 use logbus_model::{SuggestedCommand, shell_word};
@@ -104,11 +104,8 @@ impl Workers {
 
     /// Like [`Workers::suggest`], for a connector in this Connect cluster.
     pub fn suggest_in(&self, cluster: Option<&str>, subcommand: &'static str, connector: &str) -> SuggestedCommand {
-        let file = self.command_config.as_ref().map(|path| path.display().to_string());
-        let options = [("--connect-url", &self.url.connect_url), ("-C", &self.profile), ("--command-config", &file)];
-        let given = options.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
         let command = health::command(subcommand, cluster.or(self.url.connect_cluster.as_deref())).arg(connector);
-        given.fold(command, |command, (name, value)| command.option(name, value))
+        follow_up::with_options(command)
     }
 }
 

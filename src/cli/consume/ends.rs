@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::Until;
 use crate::error::{CliError, Exit};
 use crate::note;
-use logbus_client::{At, ClientError, Cluster, Consumer, Isolation, OffsetAt, PartitionRecords};
+use logbus_client::{At, ClientError, Cluster, Consumer, Isolation, OffsetAt, PartitionRecords, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_WAIT, hides_committed_records};
 
@@ -30,7 +30,7 @@ impl Ends {
         let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?;
         let extents = match extents.require_all() {
             Ok(extents) => extents,
-            Err(error) => return Err(offset_error(cluster.check_way_to_leaders(all).await.err().unwrap_or(error))),
+            Err(error) => return Err(read_error(cluster.check_way_to_leaders(all).await.err().unwrap_or(error))),
         };
         let mut timed = BTreeMap::new();
         if let Until::Time(ms) = until {
@@ -40,7 +40,9 @@ impl Ends {
         }
         let mut ends = Ends::default();
         for (at, extent) in extents.known() {
-            let by_time = timed.get(at).and_then(|found| Some(found.ok()?.offset)).filter(|offset| *offset >= 0);
+            let failed = |code| read_error(lookup_error(&format!("{}-{}", at.0, at.1), code));
+            let found = timed.get(at).copied().transpose().map_err(failed)?;
+            let by_time = found.map(|found| found.offset).filter(|offset| *offset >= 0);
             let wanted = 0..by_time.unwrap_or(i64::MAX);
             ends.offsets.insert(at.clone(), wanted.end.min(extent.end));
             ends.held_back.extend(extent.held_back_in(&wanted).map(|held| (at.clone(), held)));
@@ -88,8 +90,8 @@ impl Ends {
     }
 }
 
-/// Converts the error of an offset lookup. An offline partition is unreachable, and not a refusal.
-pub fn offset_error(error: ClientError) -> CliError {
+/// Converts the error of a fetch or an offset lookup. An offline partition is unreachable, and not a refusal.
+pub fn read_error(error: ClientError) -> CliError {
     match error {
         ClientError::Refused {
             subject,
@@ -114,7 +116,7 @@ mod tests {
 
     #[test]
     fn an_offline_partition_is_unreachable() {
-        let error = offset_error(ClientError::refused("cannot read u-1", ErrorCode::LeaderNotAvailable, None));
+        let error = read_error(ClientError::refused("cannot read u-1", ErrorCode::LeaderNotAvailable, None));
         assert_eq!(
             (error.to_string().as_str(), error.exit()),
             ("cannot read u-1: it has no leader", Exit::Unreachable)

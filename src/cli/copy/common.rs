@@ -180,7 +180,7 @@ impl Common {
             }
         };
         config.set_timeout(self.connect.timeout());
-        config.route().prepare();
+        config.route().prepare(config.connect_timeout);
         Ok((Cluster::new(config), own))
     }
 

@@ -40,7 +40,7 @@ pub(super) fn header(output: &Output) -> Result<String, ShowError> {
     Ok(output.csv_rows(&Table::new(&COLUMNS), true)?)
 }
 
-fn write_value(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), ShowError> {
+pub(super) fn write_value(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), ShowError> {
     match output.format {
         Format::Yaml => write!(out, "---\n{}", yaml::write(value))?,
         _ => writeln!(out, "{value}")?,

@@ -43,10 +43,7 @@ pub(super) fn run(
             true
         },
     );
-    let names = || rows.iter().filter(|row| row.state != "ok").map(|row| row.file.display().to_string()).collect();
-    let text = output.render("indexes", &rows, names, |_, style| table(&rows, style))?;
-    out.write_all(text.as_bytes())?;
-    out.flush()?;
+    write(&rows, output, out)?;
     let bad = rows.iter().filter(|row| row.state != "ok").count();
     if output.is_table() {
         match (bad, dry_run) {
@@ -63,6 +60,14 @@ pub(super) fn run(
         true => Ok(()),
         false => Err(ShowError::Message(failed.join("; "))),
     }
+}
+
+/// Prints one row for each index.
+pub(super) fn write(rows: &[Index], output: &Output, out: &mut dyn Write) -> Result<(), ShowError> {
+    let names = || rows.iter().filter(|row| row.state != "ok").map(|row| row.file.display().to_string()).collect();
+    let text = output.render("indexes", rows, names, |_, style| table(rows, style))?;
+    out.write_all(text.as_bytes())?;
+    Ok(out.flush()?)
 }
 
 fn table(rows: &[Index], style: Style) -> Table {

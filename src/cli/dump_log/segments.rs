@@ -106,7 +106,7 @@ pub(super) fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-fn state(summary: &SegmentSummary, style: Style) -> String {
+pub(super) fn state(summary: &SegmentSummary, style: Style) -> String {
     let grouped = |number: &u64| style.grouped(signed(*number));
     match (&summary.fault, summary.last_offset) {
         (None, _) => "ok".to_owned(),

@@ -69,7 +69,17 @@ pub(super) fn print(
     if let Some(error) = failed {
         return Err(error);
     }
-    let several = partitions.len() > 1;
+    write(summary, read, output, out)
+}
+
+/// Prints the activity that was read from each of the named partitions.
+pub(super) fn write(
+    summary: Summary,
+    read: Vec<(String, Activity)>,
+    output: &Output,
+    out: &mut dyn Write,
+) -> Result<(), ShowError> {
+    let several = read.len() > 1;
     let text = match summary {
         Summary::Producers => {
             let rows = rows(read, Activity::producers, |p| (p.open_since.is_none(), 0));

@@ -154,7 +154,7 @@ fn advice(rows: &[Row<'_>], now: i64) -> Vec<String> {
                 .option("--start-offset", start),
             (None, None) => continue,
         };
-        let line = format!("next: {command}");
+        let line = format!("next: {}", crate::follow_up::with_options(command));
         if !lines.contains(&line) {
             lines.push(line);
         }

@@ -50,13 +50,14 @@ impl Application {
     pub fn description(&self) -> String {
         match self {
             Application::ConnectWorkers => {
-                "The members are the workers of a Kafka Connect cluster.\nnext: logbus connect list\n".to_owned()
+                let list = crate::follow_up::with_options(SuggestedCommand::new("connect list"));
+                format!("The members are the workers of a Kafka Connect cluster.\nnext: {list}\n")
             }
             Application::ConnectSink { connector, by_name_only } => format!(
                 "{} belongs to the Kafka Connect sink {}.\nnext: {}\n",
                 if *by_name_only { "By its name, this group" } else { "This group" },
                 cell(connector),
-                SuggestedCommand::new("connect describe").arg(connector)
+                crate::follow_up::with_options(SuggestedCommand::new("connect describe").arg(connector))
             ),
             Application::Streams => "This group belongs to a Kafka Streams application.\n".to_owned(),
         }

@@ -308,7 +308,7 @@ const UNRESOLVABLE: &str = "No resolvable bootstrap urls given in bootstrap.serv
 pub fn resolved(list: Option<&str>, properties: &Properties) -> Result<ClientConfig, ClientError> {
     let config = ClientConfig::from_properties(list, properties)?;
     let started = Instant::now();
-    config.route().prepare();
+    config.route().prepare(config.connect_timeout);
     let targets: Vec<String> = config.bootstrap.iter().map(|server| config.route().target(server)).collect();
     // A tunnel resolves names at its other end.
     while !config.route().is_tunneled() && !any_resolves(&targets) {

@@ -56,6 +56,7 @@ pub(super) fn text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Strin
             ids => format!("nodes {}: ", display::ids(ids)),
         };
         let hint = finding.hint.as_ref().map(|hint| format!("      hint: {hint}\n")).unwrap_or_default();
+        let hint = crate::follow_up::complete(&hint);
         format!("{:<4}  {:<14}  {nodes}{}\n{hint}", label(finding.health), finding.check, finding.detail)
     };
     findings.into_iter().map(line).collect()

@@ -13,8 +13,9 @@ use logbus_client::{ClientConfig, Security};
 use logbus_config::{BrokerConfig, Role, Warning, ZOOKEEPER_ROUTES, effect};
 use logbus_model::{Properties, TimestampMs};
 use logbus_ops::doctor::Health;
-use logbus_ops::migration::{Finding, NodeFile};
+use logbus_ops::migration::{Finding, NodeFile, NodeStorage};
 use logbus_ops::quorum::QuorumNode;
+use logbus_segment_objects::StorageConfig;
 
 /// A certificate that expires sooner than this draws a warning.
 const EXPIRY_WARNING_MS: i64 = 30 * 86_400_000;
@@ -72,7 +73,12 @@ impl NodeConfig {
         voters.filter_map(|(id, address)| Some(node(id.trim().parse().ok()?, address))).collect()
     }
 
-    pub(super) async fn check(&self, voter_count: usize) -> NodeFile {
+    /// Returns where Kafka would find remote segments with this file.
+    pub(super) fn storage_in_kafka(&self) -> NodeStorage {
+        NodeStorage { config: self.config.clone(), location: StorageConfig::location_in_kafka(&self.config) }
+    }
+
+    pub(super) async fn check(&self, voter_count: usize) -> (NodeFile, NodeStorage) {
         let preflight = preflight::check(&self.config).await;
         let mut findings = self.check_plug_ins(preflight.plug_ins);
         findings.push(match preflight.authentication {
@@ -101,9 +107,24 @@ impl NodeConfig {
                     .with_hint(format!("remove {ZK_MIGRATION}, and restart the node with Kafka")),
             );
         }
+        let location = match preflight.tiered_storage {
+            Ok(setup) => {
+                findings.extend(setup.warnings.iter().map(|warning| Finding::new("config", Health::Warning, warning)));
+                match setup.overridden_location {
+                    Some(other) => {
+                        Err(format!("they are in {other}, but logbus.remote.storage.url names another location"))
+                    }
+                    None => setup.storage.map(|storage| storage.location()).map_err(|reason| reason.to_string()),
+                }
+            }
+            Err(why) => {
+                findings.push(Finding::new("config", Health::Failed, &why));
+                Err(why)
+            }
+        };
         let without_effect = self.warnings.iter().filter(|warning| self.custom_plug_in(warning).is_none());
         findings.extend(without_effect.map(|warning| Finding::new("config", Health::Warning, warning.to_string())));
-        NodeFile { id: self.config.node_id().get(), findings }
+        (NodeFile { id: self.config.node_id().get(), findings }, NodeStorage { config: self.config.clone(), location })
     }
 
     /// Returns the host name under which other nodes authenticate to a listener with GSSAPI, if the file has one.
@@ -162,7 +183,7 @@ mod tests {
              controller.quorum.voters=1@k1:9093\nlisteners=PLAINTEXT://k1:9092,CONTROLLER://k1:9093\n\
              logbus.quorum.handover.enable=true\n{lines}"
         );
-        let file = block_on(NodeConfig::parse(Properties::parse_str(&text)).unwrap().check(3)).unwrap();
+        let (file, _) = block_on(NodeConfig::parse(Properties::parse_str(&text)).unwrap().check(3)).unwrap();
         file.findings.iter().filter(|f| f.health != Health::Ok).map(|f| (f.check, f.health)).collect()
     }
 
@@ -189,6 +210,8 @@ mod tests {
         assert_eq!(problems("authorizer.class.name=com.example.Guard"), [("plug-ins", Health::Failed)]);
         assert_eq!(problems("create.topic.policy.class.name=com.example.Policy"), [("plug-ins", Health::Failed)]);
         assert_eq!(problems("metric.reporters=com.example.Reporter"), [("config", Health::Warning)]);
+        assert_eq!(problems("logbus.remote.storage.url=tier/prod"), [("config", Health::Failed)]);
+        assert_eq!(problems("remote.log.storage.system.enable=true"), [("config", Health::Warning)]);
         assert!(problems("zookeeper.metadata.migration.enable=true").contains(&("ZooKeeper", Health::Failed)));
         let without_keytab = protocol("SASL_PLAINTEXT") + inter_broker;
         assert!(problems(&without_keytab).contains(&("authentication", Health::Failed)));

@@ -2,11 +2,13 @@
 
 use serde::Serialize;
 
+use super::show::shown_value;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_client::Guard;
 use logbus_machine::profiles::Profiles;
+use logbus_route::{ADDRESS_MAP_CONFIG, PROXY_CONFIG, SSH_CONFIG};
 
 /// List profiles
 #[derive(Debug, clap::Args)]
@@ -23,6 +25,17 @@ struct Row {
     read_only: bool,
     protect: String,
     current: bool,
+    ssh: String,
+    proxy: String,
+    address_map: String,
+}
+
+impl Row {
+    fn route(&self) -> String {
+        let parts = [("ssh", &self.ssh), ("proxy", &self.proxy), ("maps", &self.address_map)];
+        let given = parts.iter().filter(|(_, value)| !value.is_empty());
+        given.map(|(kind, value)| format!("{kind} {value}")).collect::<Vec<_>>().join(", ")
+    }
 }
 
 impl Args {
@@ -39,18 +52,22 @@ impl Args {
                 read_only: get(Guard::READ_ONLY) == "true",
                 protect: get(Guard::PROTECT),
                 current: current.as_deref() == Some(&name),
+                ssh: get(SSH_CONFIG),
+                proxy: shown_value(PROXY_CONFIG, &get(PROXY_CONFIG)),
+                address_map: get(ADDRESS_MAP_CONFIG),
                 name,
             });
         }
         let names = || rows.iter().map(|row| row.name.clone()).collect();
         self.output.show("profiles", &rows, names, |_, _| {
-            let mut table = Table::new(&["PROFILE", "BROKERS", "SECURITY", "LIMITS", "IN USE"]);
+            let mut table = Table::new(&["PROFILE", "BROKERS", "SECURITY", "LIMITS", "IN USE", "ROUTE"]);
             for row in &rows {
                 let mut limits: Vec<String> = Vec::new();
                 limits.extend(row.read_only.then(|| "read-only".to_owned()));
                 limits.extend((!row.protect.is_empty()).then(|| format!("protects {}", row.protect)));
                 let in_use = if row.current { "yes" } else { "" };
-                let cells: [&str; 5] = [&row.name, &row.bootstrap, &row.security, &limits.join(", "), in_use];
+                let cells: [&str; 6] =
+                    [&row.name, &row.bootstrap, &row.security, &limits.join(", "), in_use, &row.route()];
                 table.row(cells.map(str::to_owned));
             }
             table

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
-use logbus_client::{Guard, is_known_config};
+use logbus_client::{Guard, is_known_config, may_be_part_of_value};
 use logbus_connect::{MASK, mask_inline};
 use logbus_machine::profiles::{Profiles, is_secret};
 use logbus_route::PROXY_CONFIG;
@@ -34,7 +34,7 @@ impl Args {
         let shown: BTreeMap<&str, String> = properties
             .iter()
             .filter(|(key, _)| *key != Guard::PROFILE)
-            .map(|(key, value)| (key, shown_value(key, value)))
+            .map(|(key, value)| (if may_be_part_of_value(key, value) { MASK } else { key }, shown_value(key, value)))
             .collect();
         let names = || shown.keys().map(|key| (*key).to_owned()).collect();
         self.output.show("profile", &shown, names, |_, _| {
@@ -49,7 +49,7 @@ impl Args {
 }
 
 /// Masks the secrets in a value. An unknown config may be a misspelled password, or another client's.
-fn shown_value(key: &str, value: &str) -> String {
+pub(super) fn shown_value(key: &str, value: &str) -> String {
     if is_secret(key) || !is_known_config(key) || value.contains("PRIVATE KEY") {
         MASK.to_owned()
     } else {

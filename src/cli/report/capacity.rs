@@ -192,6 +192,7 @@ fn table(report: &CapacityReport, style: Style) -> Table {
         ];
         if has_tiers {
             let now = storage.tiering.and_then(|tiering| tiering.remote_now);
+            let mark = if storage.tiering.is_some_and(|tiering| tiering.remote_now_estimated) { mark } else { "" };
             row.push(display::or_empty(now, |bytes| format!("{mark}{}", style.size(bytes))));
             row.push(display::or_empty(*remote_needed, |needed| bytes(needed, style)));
         }

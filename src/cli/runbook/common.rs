@@ -53,7 +53,8 @@ impl Common {
     /// Formats a line. Control characters are escaped even in a pipe, so that a name cannot forge a result.
     fn format(&self, kind: &str, text: &str) -> String {
         let replaced = self.prefixes.iter().rev().find_map(|pair| pair.strip_prefix(kind)?.strip_prefix('='));
-        format!("{}: {}", replaced.unwrap_or(kind), visible_line(text))
+        let line = crate::follow_up::complete(&format!("{kind}: {}", visible_line(text)));
+        format!("{}{}", replaced.unwrap_or(kind), &line[kind.len()..])
     }
 
     fn print(&self, kind: &str, text: &str) {

@@ -39,7 +39,7 @@ impl Args {
         let client = self.registry.client()?;
         let numbers = wait_for(client.version_numbers(&self.subject, false))?;
         let (old, new) = match (&self.file, self.old, &numbers[..]) {
-            (.., []) => return Err(unknown_subject(&self.subject, &self.registry)),
+            (.., []) => return Err(unknown_subject(&self.subject)),
             (Some(file), old, _) => (
                 self.fetch(&client, old.unwrap_or_default())?,
                 (file.display().to_string(), self.options.read(file, &client)?),

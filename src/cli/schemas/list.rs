@@ -49,7 +49,7 @@ impl Args {
             Some(subject) => ("schema_versions", wait_for(versions(&client, subject, self.deleted))?),
         };
         if let Some(subject) = self.subject.as_ref().filter(|_| rows.is_empty()) {
-            return Err(unknown_subject(subject, &self.registry));
+            return Err(unknown_subject(subject));
         }
         let name = |row: &Row| if self.subject.is_some() { row.version.to_string() } else { row.subject.clone() };
         let page =

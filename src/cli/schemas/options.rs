@@ -10,7 +10,7 @@ use crate::error::CliError;
 use crate::route::RouteOptions;
 use crate::{display, progress};
 use logbus_actions::Context;
-use logbus_model::{SuggestedCommand, shell_word};
+use logbus_model::shell_word;
 use logbus_registry::{Definition, Reference, RegistryClient, SchemaFile};
 use logbus_schema::SchemaType;
 
@@ -64,16 +64,6 @@ impl Registry {
 
     fn public_url(&self) -> Option<String> {
         self.url.schema_registry.clone().filter(|url| !url.contains('@'))
-    }
-
-    /// Adds the options that select the same registry to a suggested command. A URL with credentials is left out.
-    pub fn suggest(&self, command: SuggestedCommand) -> SuggestedCommand {
-        let url = self.public_url();
-        let file = self.command_config.as_ref().map(|path| path.display().to_string());
-        let options = [("--schema-registry", url), ("-C", self.profile.clone()), ("--command-config", file)];
-        let given = options.into_iter().filter_map(|(name, value)| Some((name, value?)));
-        let given = given.chain(self.route.given().map(|(name, value)| (name, value.clone())));
-        given.fold(command, |command, (name, value)| command.option(name, value))
     }
 }
 
@@ -138,7 +128,6 @@ where
 }
 
 /// Returns the error for a subject that does not exist.
-pub fn unknown_subject(subject: &str, registry: &Registry) -> CliError {
-    let list = registry.suggest(SuggestedCommand::new("schemas list"));
-    CliError::failed(format!("subject {subject} does not exist")).with_hint(format!("`{list}` shows the subjects"))
+pub fn unknown_subject(subject: &str) -> CliError {
+    CliError::failed(format!("subject {subject} does not exist")).with_hint("`logbus schemas list` shows the subjects")
 }

@@ -91,6 +91,7 @@ impl Operator for Dialogs {
             self.take(&preview).ok_or_else(|| vec!["the preview has expired: preview the action again".to_owned()])?;
         let report = confirm(self.context.clone()).await.map_err(|error| lines(&error))?;
         let notes = report.errors().flat_map(lines).chain(report.undo.as_ref().and_then(Undo::hint));
+        let notes = notes.map(|line| crate::follow_up::complete(&line));
         let text = report.lines.iter().cloned().chain(notes).collect();
         if report.problems.is_empty() { Ok(text) } else { Err(text) }
     }

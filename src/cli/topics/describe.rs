@@ -10,8 +10,10 @@ use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, Topics};
-use logbus_model::plural;
-use logbus_ops::topics::log_size::{self, LogSize, RemoteTier};
+use logbus_findings::{remote_metadata, uploads};
+use logbus_model::{TimestampMs, plural};
+use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, Uploads};
+use logbus_ops::topics::log_size::{LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
 use logbus_ops::{OpsError, Refusal};
 
@@ -44,9 +46,14 @@ struct TopicView {
     #[serde(flatten)]
     topic: DescribedTopic,
     extents: Vec<Extent>,
+    /// The size in each tier, if the topic is tiered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiers: Option<TierSize>,
+    #[serde(skip)]
+    tiering: Tiers,
 }
 
-#[derive(Clone, Copy, Default, Serialize)]
+#[derive(Serialize)]
 struct Extent {
     partition: i32,
     start: Option<i64>,
@@ -55,6 +62,10 @@ struct Extent {
     bytes: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     remote: Option<RemoteTier>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiers: Option<TierSize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    uploads: Option<Uploads>,
     #[serde(skip)]
     size: LogSize,
 }
@@ -163,14 +174,31 @@ async fn fetch_topics(
     let metadata = cluster.metadata(Topics::Named(&found)).await?;
     let all: Vec<(String, i32)> =
         described.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.partition))).collect();
-    let logs = log_size::measure(cluster, &all, &Vec::from_iter(metadata.brokers.into_keys())).await?;
+    let tiered: Vec<_> = described.iter().filter_map(|t| TieredTopic::from_entries(&t.name, &t.configs)).collect();
+    let mut poller = Poller::default();
+    let logs = poller.measure(cluster, &all, &Vec::from_iter(metadata.brokers.into_keys())).await?;
+    let mut all_tiers = Box::pin(poller.evaluate(cluster, &tiered, &logs)).await?;
     let shown = described.into_iter().map(|topic| {
+        let tiering =
+            Tiers { topics: all_tiers.topics.remove_entry(&topic.name).into_iter().collect(), ..Tiers::default() };
         let extents = topic.partitions.iter().map(|p| {
             let log = logs.partitions.get(&(topic.name.clone(), p.partition)).copied().unwrap_or_default();
             let (start, end, size) = (log.start, log.end, log.size);
-            Extent { partition: p.partition, start, end, bytes: size.local_bytes, remote: size.remote, size }
+            let (tiers, uploads) =
+                tiering.partition(&topic.name, p.partition).map(|p| (p.size, p.uploads.clone())).unzip();
+            Extent {
+                partition: p.partition,
+                start,
+                end,
+                bytes: size.local_bytes,
+                remote: size.remote,
+                tiers,
+                uploads,
+                size,
+            }
         });
-        TopicView { extents: extents.collect(), topic }
+        let extents = extents.collect();
+        TopicView { extents, tiers: tiering.topic_size(&topic.name), tiering, topic }
     });
     Ok((shown.collect(), refused))
 }
@@ -197,7 +225,10 @@ fn details(shown: &TopicView, wide: bool) -> String {
     let table = partitions(std::slice::from_ref(shown), wide, Style::Human);
     let columns: Vec<usize> = (1..table.headers().count()).collect();
     text.push_str(&table.with_columns(&columns).render());
-    text.push_str(&tiers(LogSize::sum(shown.extents.iter().map(|extent| extent.size))));
+    text.push_str(&match shown.tiers {
+        Some(size) => tiers(size, &shown.tiering),
+        None => remote_records(LogSize::sum(shown.extents.iter().map(|extent| extent.size))),
+    });
     text.push_str(&under_replicated(topic));
     text
 }
@@ -234,14 +265,44 @@ fn partitions(all: &[TopicView], wide: bool, style: Style) -> Table {
     table
 }
 
-/// Returns a line about the two tiers, or an empty string if all records are local.
-fn tiers(size: LogSize) -> String {
+/// Renders the sizes and the uploads of a tiered topic.
+fn tiers(total: TierSize, tiering: &Tiers) -> String {
+    let local = |size: &TierSize| display::or_empty(size.local_bytes, display::size);
+    let mut table = Table::new(&[">P", ">LOCAL", ">REMOTE", ">UPLOADED TO", "UPLOADS"]);
+    for (_, index, PartitionTiers { size, uploaded_end, uploads, .. }) in tiering.partitions() {
+        let state = match uploads {
+            Uploads::Ok => "ok",
+            Uploads::Disabled => "disabled",
+            Uploads::Behind(delay) => delay.cause.text(),
+            Uploads::Unknown { .. } => "unknown",
+        };
+        let uploaded = display::or_empty(*uploaded_end, display::grouped);
+        table.row([index.to_string(), local(size), size.format(size.remote_bytes), uploaded, state.to_owned()]);
+    }
+    let (remote, whole) = (total.format(total.remote_bytes), total.format(total.total_bytes));
+    let mut text = format!("\ntiered: {} local, {remote} remote, {whole} in total\n{}", local(&total), table.render());
+    if total.is_estimate {
+        text.push_str("~ marks an estimate from offsets\n");
+    }
+    text.extend(uploads::unknown(tiering).map(|reason| reason + "\n"));
+    for finding in
+        remote_metadata::evaluate(tiering).into_iter().chain(uploads::evaluate(tiering, TimestampMs::now().0))
+    {
+        text.push_str(&format!("{}:\n  {}\n  next: {}\n", finding.cause, finding.effects.join("\n  "), finding.next));
+    }
+    text
+}
+
+/// Returns a line about the remote records of a topic whose configs cannot be read, or an empty string if it has none.
+fn remote_records(size: LogSize) -> String {
     let Some(remote) = size.remote else { return String::new() };
     let unknown = || "size unknown".to_owned();
     format!(
         "tiered: {} only in remote storage ({}); local segments: {}\n",
         remote.records.map_or_else(|| "an unknown number of records".into(), |n| plural(display::grouped(n), "record")),
-        remote.estimated_bytes.map_or_else(unknown, |bytes| format!("estimated at {}", display::size(bytes))),
+        remote
+            .estimated_bytes
+            .map_or_else(unknown, |bytes| Style::Human.size(bytes) + if remote.is_exact { "" } else { ", estimated" }),
         size.local_bytes.map_or_else(unknown, display::size),
     )
 }

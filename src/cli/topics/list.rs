@@ -39,7 +39,7 @@ impl Args {
             note!("no topics; next: logbus topics create NAME");
         }
         if listed.iter().any(|topic| topic.size().is_estimate() && topic.size().bytes().is_some()) {
-            note!("sizes of tiered topics include an estimate of their records in remote storage");
+            note!("~ marks an estimate: __remote_log_metadata cannot be read, or lacks some remote segments");
         }
         Ok(missing.finish(true))
     }

@@ -5,11 +5,13 @@ use std::time::Duration;
 use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
+use crate::offsets::LEADERLESS_HINT;
 use crate::output::Listing;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_model::plural;
-use logbus_ops::topics::skew::{self, Skew};
+use logbus_client::{is_leader_missing, lookup_error};
+use logbus_model::{ErrorCode, plural};
+use logbus_ops::topics::skew::{Skew, skew_with_errors};
 
 /// Show hot partitions and hot keys
 #[derive(Debug, clap::Args)]
@@ -47,8 +49,9 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let (topic, window) = (self.topic.clone(), self.window);
         let (sample, keys) = (self.sample, self.keys);
-        let skew =
-            self.connect.run(|cluster| async move { skew::skew(&cluster, &topic, window, sample, keys).await })?;
+        let (skew, errors) = self
+            .connect
+            .run(|cluster| async move { skew_with_errors(&cluster, &topic, window, sample, keys).await })?;
         let names = || skew.partitions.iter().map(|p| format!("{}-{}", skew.topic, p.partition)).collect();
         self.output.show_pages("skew", &skew, names, |_| details(&skew), |_, style| partitions(&skew, style))?;
         if let Some(max) = self.max.filter(|max| skew.worst() > *max) {
@@ -57,14 +60,23 @@ impl Args {
             let hint = format!("--max is {max}; use a different or salted key to spread records more evenly");
             return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
         }
-        if !skew.untold.is_empty() {
-            let ids = display::ids(&skew.untold);
-            CliError::failed(format!("topic {}: offsets are unavailable for these partitions: {ids}", skew.topic))
-                .with_hint("`logbus topics describe --unavailable` shows leaderless partitions and their replicas")
-                .print();
-            return Ok(Exit::Partly);
-        }
-        Ok(Exit::Done)
+        print_errors(&skew.topic, &errors);
+        Ok(if errors.is_empty() { Exit::Done } else { Exit::Partly })
+    }
+}
+
+/// Reports the partitions that have no leader, and those whose leader returned an error.
+fn print_errors(topic: &str, errors: &[(i32, ErrorCode)]) {
+    let (leaderless, failed): (Vec<(i32, ErrorCode)>, Vec<_>) =
+        errors.iter().copied().partition(|(_, code)| is_leader_missing(*code));
+    if !leaderless.is_empty() {
+        let ids: Vec<i32> = leaderless.iter().map(|(partition, _)| *partition).collect();
+        let message = format!("topic {topic}: offsets are unavailable for these partitions: {}", display::ids(&ids));
+        CliError::failed(message).with_hint(LEADERLESS_HINT).print();
+    }
+    if let Some((partition, code)) = failed.first() {
+        let more = if failed.len() > 1 { format!(" and {} more", failed.len() - 1) } else { String::new() };
+        CliError::from(lookup_error(&format!("{topic}-{partition}{more}"), *code)).print();
     }
 }
 

@@ -73,7 +73,8 @@ impl Args {
         if let Some(h) = found.first().filter(|_| self.output.is_table()) {
             let start = h.producer.transaction_start.unwrap_or_default();
             let abort = SuggestedCommand::new("transactions abort").arg(format!("{}:{}", h.topic, h.partition));
-            print_out(&format!("next: {}\n{younger}", abort.option("--start-offset", start)))?;
+            let abort = crate::follow_up::with_options(abort.option("--start-offset", start));
+            print_out(&format!("next: {abort}\n{younger}"))?;
         }
         failed.map_or(Ok(Exit::Done), Err)
     }

@@ -43,7 +43,8 @@ impl Cluster {
     /// Fails if the user has mapped the address of broker `id` to another broker, for example by swapping two ports.
     pub(super) async fn check_mapping(&self, id: i32, connection: Connection) -> Result<Connection> {
         let config = &self.inner.config;
-        if !connection.is_other_node(id, config.guard.origin.as_ref().and_then(|origin| origin.cluster_id())).await {
+        let cluster_id = config.guard.origin.as_ref().and_then(|origin| origin.cluster_id());
+        if connection.accepts_mapping(id, cluster_id).await? {
             return Ok(connection);
         }
         let address = connection.address();

@@ -5,7 +5,8 @@ use std::time::Instant;
 
 use super::{Consumer, Fetched, PartitionRecords};
 use crate::offsets::At;
-use crate::records::{AbortedTransactions, batch_error, fetch_error};
+use crate::read_error::{fetch_error, no_records_error};
+use crate::records::{AbortedTransactions, batch_error};
 use crate::routing::is_leader_error;
 use crate::{ClientError, Isolation, Result, Target};
 use logbus_model::ErrorCode;
@@ -31,6 +32,7 @@ impl Consumer {
                 Some(leader) if self.busy.contains(&leader) => {}
                 Some(leader) => drop(by_leader.entry(leader).or_default().insert(at.clone(), position.fetch)),
                 None => {
+                    position.record_stall(fetch_error(at, position.fetch, ErrorCode::LeaderNotAvailable));
                     self.stale = true;
                     self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
                 }
@@ -95,6 +97,11 @@ impl Consumer {
                 return Err(ClientError::refused(format!("cannot fetch from broker {leader}"), code, None));
             }
             Err(e) if e.is_outage() => {
+                for at in wanted.keys() {
+                    if let Some(position) = self.positions.get_mut(at) {
+                        position.record_stall(e.clone());
+                    }
+                }
                 self.stale = true;
                 self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
                 return Ok(Vec::new());
@@ -102,6 +109,11 @@ impl Consumer {
             Err(e) => return Err(e),
         };
         let mut records = Vec::new();
+        let committed = self.config.isolation == Isolation::ReadCommitted;
+        // A quota, or the records of other partitions, can leave a healthy partition without any.
+        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let is_empty =
+            response.throttle_time_ms == 0 && partitions.all(|p| p.records.as_ref().is_none_or(|raw| raw.is_empty()));
         let (mut out_of_range, mut failed) = (Vec::new(), None);
         for topic in response.responses {
             for p in topic.partitions {
@@ -114,6 +126,7 @@ impl Consumer {
                         continue;
                     }
                     code if is_leader_error(code) => {
+                        position.record_stall(fetch_error(&at, position.fetch, code));
                         self.stale = true;
                         self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
                         continue;
@@ -123,11 +136,19 @@ impl Consumer {
                         continue;
                     }
                 }
+                let end = if committed { p.last_stable_offset } else { p.high_watermark };
                 let raw = p.records.unwrap_or_default();
                 let from = position.fetch;
                 let next = match next_offset(&raw, from) {
                     Ok(next) if next > from => next,
-                    Ok(_) => continue,
+                    Ok(_) => {
+                        if from >= end {
+                            position.stall = None;
+                        } else if is_empty && position.stall.is_none() {
+                            position.record_stall(no_records_error(&at, from));
+                        }
+                        continue;
+                    }
                     Err(source) => {
                         failed = Some(batch_error(&format!("{}-{}", at.0, at.1), from, source));
                         continue;
@@ -135,12 +156,12 @@ impl Consumer {
                 };
                 position.fetch = next;
                 position.consumed = next;
+                position.stall = None;
                 self.dirty = true;
-                let committed = self.config.isolation == Isolation::ReadCommitted;
                 records.push(PartitionRecords {
                     topic: at.0,
                     partition: at.1,
-                    end: if committed { p.last_stable_offset } else { p.high_watermark },
+                    end,
                     bytes: raw.len(),
                     from,
                     raw,

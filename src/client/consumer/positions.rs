@@ -5,11 +5,21 @@ use std::time::Instant;
 
 use super::{Consumer, StartAt};
 use crate::offsets::At;
+use crate::read_error::start_offset_error;
 use crate::routing::is_leader_error;
 use crate::{ClientError, FoundOffset, OffsetAt, Result, committed};
 use logbus_model::ErrorCode;
 
 type FoundOffsets = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
+
+/// A partition that the consumer has failed to read for some time.
+#[derive(Debug)]
+pub struct Stall {
+    /// The time of the first failure.
+    pub since: Instant,
+    /// The latest failure.
+    pub error: ClientError,
+}
 
 /// The consumer's position in a partition.
 #[derive(Debug)]
@@ -19,15 +29,23 @@ pub(super) struct Position {
     pub(super) busy: bool,
     /// The start position, until the leader has resolved it to an offset.
     pub(super) start: Option<StartAt>,
+    /// Set until the partition returns records, or is read to its end.
+    pub(super) stall: Option<Box<Stall>>,
 }
 
 impl Position {
     const fn at(offset: i64) -> Position {
-        Position { fetch: offset, consumed: offset, busy: false, start: None }
+        Position { fetch: offset, consumed: offset, busy: false, start: None, stall: None }
     }
 
-    const fn unknown(start: StartAt) -> Position {
+    fn unknown(start: StartAt) -> Position {
         Position { start: Some(start), ..Position::at(-1) }
+    }
+
+    /// Records a failure that the consumer retries.
+    pub(super) fn record_stall(&mut self, error: ClientError) {
+        let since = self.stall.as_ref().map_or_else(Instant::now, |stall| stall.since);
+        self.stall = Some(Box::new(Stall { since, error }));
     }
 }
 
@@ -104,11 +122,17 @@ impl Consumer {
         let topics: BTreeSet<String> =
             unknown.iter().filter(|at| !has_leader(at)).map(|((t, _), _)| t.clone()).collect();
         self.cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await?;
-        let with_leader = unknown.into_iter().filter(has_leader).collect();
-        for (at, offset) in self.resolve_offsets(with_leader).await? {
+        let (with_leader, leaderless): (Vec<_>, Vec<_>) = unknown.into_iter().partition(has_leader);
+        let leaderless = leaderless.into_iter().map(|(at, _)| (at, Err(ErrorCode::LeaderNotAvailable)));
+        let resolved = self.resolve_offsets(with_leader).await?;
+        for (at, offset) in resolved.into_iter().chain(leaderless) {
             match offset {
                 Ok(offset) => drop(self.positions.insert(at, Position::at(offset))),
-                Err(code) if is_leader_error(code) => {}
+                Err(code) if is_leader_error(code) => {
+                    if let Some(position) = self.positions.get_mut(&at) {
+                        position.record_stall(start_offset_error(&at, code));
+                    }
+                }
                 Err(code) => return Err(start_offset_error(&at, code)),
             }
         }
@@ -158,10 +182,6 @@ impl Consumer {
     }
 }
 
-fn start_offset_error((topic, partition): &At, code: ErrorCode) -> ClientError {
-    ClientError::refused(format!("cannot find the start offset of {topic}-{partition}"), code, None)
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -202,11 +222,13 @@ mod tests {
         consumer.init_positions("g", &[("t".into(), 0), ("t".into(), 1)]).await.unwrap();
         let offsets = |consumer: &Consumer| consumer.positions().map(|(_, offset)| offset).collect::<Vec<_>>();
         assert_eq!(offsets(&consumer), [7, -1]);
+        assert_eq!(consumer.stall().unwrap().error.code(), Some(ErrorCode::LeaderNotAvailable));
 
         leader.store(scripted::NODE, Ordering::Relaxed);
         consumer.next_offset_lookup = None;
         consumer.resolve_start_offsets().await.unwrap();
         assert_eq!(offsets(&consumer), [7, 7]);
+        assert!(consumer.stall().is_none());
         assert!(consumer.next_offset_lookup.is_none(), "no offsets are left to look up");
     }
 }

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+pub use self::aws::{aws_default_key, aws_service_defaults};
 use self::kerberos::Kerberos;
 use self::renewal::Renewal;
 use super::jaas::{self, JaasFile, LoginModule};

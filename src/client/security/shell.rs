@@ -1,36 +1,70 @@
 //! Runs a user's command that prints credentials.
 
 use std::fs::File;
-use std::os::fd::OwnedFd;
+use std::io::{self, Read, Write as _};
+use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use logbus_credentials::oauth::request;
-use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::io::AsyncReadExt as _;
-use tokio::net::unix::pipe;
 
 const MAX_OUTPUT_BYTES: u64 = 1 << 20;
 
 /// The limit for callers that set none. It leaves time for a sign-in in a browser.
 const MAX_TIME: Duration = Duration::from_secs(300);
 
-/// A command that is killed on drop.
+/// Tokio's process support would add work to every poll of the broker's event loop, so the command is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Reads a process ID, and kills that process and its descendants when standard input closes. That also happens if
+/// logbus is killed.
+const WATCHDOG: &str = r#"
+end() {
+    kill -s STOP "$1" || return
+    for child in $(pgrep -P "$1"); do (end "$child"); done
+    kill -s KILL "$1"
+}
+read -r pid || exit
+read -r _
+kill -s KILL -- "-$pid" || end "$pid"
+"#;
+
+/// A command that is killed on drop, and when this process ends.
 struct Running {
     child: Child,
-    has_own_group: bool,
+    watchdog: Child,
+}
+
+impl Running {
+    fn start(command: &str) -> io::Result<Running> {
+        let mut watchdog = Command::new("sh");
+        watchdog.args(["-c", WATCHDOG]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        // A signal to our process group must not end the watchdog.
+        let mut watchdog = watchdog.process_group(0).spawn()?;
+        let mut shell = Command::new("sh");
+        shell.arg("-c").arg(command).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        // Only the terminal's foreground process group can prompt for a code.
+        if File::open("/dev/tty").is_err() {
+            shell.process_group(0);
+        }
+        let child = shell.spawn().inspect_err(|_| drop(watchdog.wait()))?;
+        let mut running = Running { child, watchdog };
+        if let Some(pipe) = &mut running.watchdog.stdin {
+            pipe.write_all(format!("{}\n", running.child.id()).as_bytes())?;
+        }
+        Ok(running)
+    }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        if let Ok(None) = self.child.try_wait() {
-            // The command may have exited meanwhile.
-            if self.has_own_group {
-                let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
-            }
-            let _ = (self.child.kill(), self.child.wait());
+        // A command that has exited may have started an agent on purpose.
+        if !matches!(self.child.try_wait(), Ok(None)) {
+            let _ = self.watchdog.kill();
         }
+        // This closes the watchdog's standard input first.
+        let _ = (self.watchdog.wait(), self.child.kill(), self.child.wait());
     }
 }
 
@@ -39,15 +73,7 @@ impl Drop for Running {
 /// # Errors
 /// A message with the start of the command's standard error. The command and its output may hold secrets.
 pub async fn output(command: &str) -> Result<Vec<u8>, String> {
-    let mut shell = Command::new("sh");
-    shell.arg("-c").arg(command).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    // Only the terminal's foreground process group can prompt for a code.
-    let has_own_group = File::open("/dev/tty").is_err();
-    if has_own_group {
-        shell.process_group(0);
-    }
-    let child = shell.spawn().map_err(|error| format!("cannot start sh: {error}"))?;
-    let mut running = Running { child, has_own_group };
+    let mut running = Running::start(command).map_err(|error| format!("cannot start sh: {error}"))?;
     let finished = tokio::time::timeout(MAX_TIME, finish(&mut running.child)).await;
     let (status, stdout, stderr) = finished.map_err(|_| "it did not exit within 5 minutes")??;
     if status.success() {
@@ -58,32 +84,35 @@ pub async fn output(command: &str) -> Result<Vec<u8>, String> {
     Err(if reason.is_empty() { status.to_string() } else { format!("{reason} ({status})") })
 }
 
+/// Reads until the command exits, and not until its pipes close, because a background process may keep them open.
 async fn finish(child: &mut Child) -> Result<(ExitStatus, Vec<u8>, Vec<u8>), String> {
-    let (stdout, stderr) = (child.stdout.take().map(OwnedFd::from), child.stderr.take().map(OwnedFd::from));
-    let (stdout, stderr) = tokio::try_join!(read(stdout), read(stderr))?;
-    // Tokio's process support would add work to every poll of the broker's event loop.
+    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
     loop {
-        if let Some(status) = child.try_wait().map_err(|error| error.to_string())? {
+        let status = child.try_wait().map_err(|error| error.to_string())?;
+        read_available(child.stdout.as_mut(), &mut stdout)?;
+        read_available(child.stderr.as_mut(), &mut stderr)?;
+        if let Some(status) = status {
             return Ok((status, stdout, stderr));
         }
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn read(stream: Option<OwnedFd>) -> Result<Vec<u8>, String> {
-    let failed = |error: std::io::Error| format!("cannot read its output: {error}");
-    let mut bytes = Vec::new();
-    if let Some(stream) = stream {
-        let mut limited = pipe::Receiver::from_owned_fd(stream).map_err(failed)?.take(MAX_OUTPUT_BYTES);
-        if limited.read_to_end(&mut bytes).await.map_err(failed)? as u64 == MAX_OUTPUT_BYTES {
-            return Err("it printed 1 MiB or more".into());
-        }
+fn read_available(pipe: Option<&mut (impl Read + AsFd)>, bytes: &mut Vec<u8>) -> Result<(), String> {
+    let Some(pipe) = pipe else { return Ok(()) };
+    let failed = |error: io::Error| format!("cannot read its output: {error}");
+    rustix::io::ioctl_fionbio(&*pipe, true).map_err(|errno| failed(errno.into()))?;
+    match pipe.take(MAX_OUTPUT_BYTES - bytes.len() as u64).read_to_end(bytes) {
+        Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(failed(error)),
+        _ if bytes.len() as u64 == MAX_OUTPUT_BYTES => Err("it printed 1 MiB or more".into()),
+        _ => Ok(()),
     }
-    Ok(bytes)
 }
 
 #[cfg(test)]
 mod tests {
+    use rustix::process::Pid;
+
     use super::*;
 
     #[tokio::test]

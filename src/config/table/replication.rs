@@ -24,7 +24,7 @@ pub(super) const ROWS: &[Setting] = &[
     long("leader.imbalance.check.interval.seconds").default("300").at_least(1).high().doc("Interval between checks for leader imbalance, in seconds."),
     int("fetch.max.bytes").default("57671680").at_least(1024).doc("Maximum size of a fetch response, in bytes."),
     int("max.incremental.fetch.session.cache.slots").default("1000").at_least(0).doc("Maximum number of cached incremental fetch sessions."),
-    boolean("follower.fetch.last.tiered.offset.enable").default("false").cluster_wide().ignored().doc("Starts new followers of tiered topics at the last tiered offset."),
+    boolean("follower.fetch.last.tiered.offset.enable").default("false").cluster_wide().doc("Starts an empty follower of a tiered topic after the last tiered offset, instead of at the leader's first local offset."),
     int("fetch.purgatory.purge.interval.requests").default("1000").ignored().doc("Number of completed requests after which Kafka purges its fetch purgatory."),
     int("producer.purgatory.purge.interval.requests").default("1000").ignored().doc("Number of completed requests after which Kafka purges its produce purgatory."),
     int("delete.records.purgatory.purge.interval.requests").default("1").ignored().doc("Number of completed requests after which Kafka purges its DeleteRecords purgatory."),

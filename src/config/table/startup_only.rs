@@ -5,6 +5,8 @@
 pub(crate) const STARTUP_ONLY: &[&str] = &[
     "listener.security.protocol.map",
     "listeners",
+    "remote.log.manager.copier.thread.pool.size",
+    "remote.log.reader.threads",
     "sasl.kerberos.kinit.cmd",
     "sasl.kerberos.min.time.before.relogin",
     "sasl.kerberos.service.name",

@@ -154,7 +154,11 @@ impl Sources<'_> {
 
     /// `dependents` are the role profiles whose `source_profile` led to this one.
     fn named_profile(&self, name: &str, dependents: &[&str]) -> Result<Identity, String> {
-        let profile = self.profiles.get(name).ok_or_else(|| format!("there is no profile {name} in ~/.aws"))?;
+        let profile = self.profiles.get(name).ok_or_else(|| {
+            let config = self.env("AWS_CONFIG_FILE").unwrap_or_else(|| "~/.aws/config".into());
+            let credentials = self.env("AWS_SHARED_CREDENTIALS_FILE").unwrap_or_else(|| "~/.aws/credentials".into());
+            format!("there is no profile {name} in {config} or {credentials}")
+        })?;
         self.profile_identity(name, profile, dependents)?.ok_or_else(|| format!("profile {name} has no credentials"))
     }
 

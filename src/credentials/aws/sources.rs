@@ -85,12 +85,18 @@ pub fn parse_process_output(output: &[u8]) -> Result<(AwsKey, Option<TimestampMs
     let text = |name: &str| output.get(name).and_then(Value::as_str).map(str::to_owned);
     match (text("AccessKeyId"), text("SecretAccessKey")) {
         (Some(id), Some(secret)) => {
-            let end = text("Expiration").and_then(|end| end.parse::<jiff::Timestamp>().ok());
-            let end = end.map(|end| TimestampMs(end.as_millisecond()));
+            let end = text("Expiration").filter(|end| !end.is_empty()).map(|end| expiry(&end)).transpose()?;
             Ok((AwsKey { id, secret, session: text("SessionToken") }, end))
         }
         _ => Err("its output lacks AccessKeyId or SecretAccessKey".into()),
     }
+}
+
+/// Parses an expiry time, which is in UTC unless it has an offset. Ignoring an invalid one would keep the key forever.
+fn expiry(text: &str) -> Result<TimestampMs, String> {
+    let time = text.parse::<jiff::Timestamp>().or_else(|_| format!("{text}Z").parse());
+    let time = time.map_err(|_| "Expiration in its output is not a time such as 2026-11-22T00:00:00Z".to_owned())?;
+    Ok(TimestampMs(time.as_millisecond()))
 }
 
 #[cfg(test)]
@@ -129,6 +135,16 @@ mod tests {
         ] {
             assert_eq!(region(host, configured).as_deref(), expected, "{host}");
         }
+    }
+
+    #[test]
+    fn an_expiry_time_is_never_ignored() {
+        let end = |time: &str| {
+            let output = format!(r#"{{"AccessKeyId":"A","SecretAccessKey":"s","Expiration":"{time}"}}"#);
+            parse_process_output(output.as_bytes()).map(|(_, end)| end)
+        };
+        assert_eq!(end("1970-01-01T00:00:07"), Ok(Some(TimestampMs(7000))));
+        assert!(end("in an hour").unwrap_err().contains("Expiration"));
     }
 
     #[test]

@@ -8,9 +8,10 @@ use logbus_client::{At, Cluster, ErrorKind, Permission, Topics};
 use logbus_forecast::RetentionPolicy;
 use logbus_forecast::retention::Backlog;
 use logbus_model::SortRows as _;
+use logbus_ops::Result;
 use logbus_ops::configs::{self, Resource, ResourceConfigs};
 use logbus_ops::lag::{Lags, PartitionVerdict, TopicLag};
-use logbus_ops::{Result, log_dirs};
+use logbus_ops::topics::log_size;
 
 /// Returns the forecast for each group and topic that has one, the earliest first. Sends requests only if a group does
 /// not keep up. A topic whose configs are unavailable has no forecast.
@@ -56,22 +57,17 @@ async fn policies(cluster: &Cluster, rows: &[&TopicLag]) -> Result<BTreeMap<Stri
     Ok(configs::describe(cluster, &resources, false).await?.into_iter().filter_map(policy).collect())
 }
 
-/// Returns the size of each leader replica of the topics that have `retention.bytes`.
+/// Returns the size, in both tiers, of each partition of the topics that have `retention.bytes`.
 async fn leader_sizes(cluster: &Cluster, policies: &BTreeMap<String, RetentionPolicy>) -> Result<BTreeMap<At, i64>> {
     let names: Vec<String> = policies.iter().filter(|(_, p)| p.needs_sizes()).map(|(name, _)| name.clone()).collect();
-    let mut sizes = BTreeMap::new();
     if names.is_empty() {
-        return Ok(sizes);
+        return Ok(BTreeMap::new());
     }
     let mut leaders = BTreeMap::new();
     for topic in cluster.metadata(Topics::Named(&names)).await?.topics.values() {
         leaders.extend(topic.partitions.iter().map(|p| ((topic.name.clone(), p.index), p.leader)));
     }
     let brokers: BTreeSet<i32> = leaders.values().copied().filter(|id| *id >= 0).collect();
-    for (broker, dirs) in log_dirs::describe(cluster, &Vec::from_iter(brokers)).await {
-        let replicas = dirs.into_iter().flatten().flat_map(|dir| dir.replicas).filter(|replica| !replica.is_future);
-        let replicas = replicas.map(|replica| ((replica.topic, replica.partition), replica.size));
-        sizes.extend(replicas.filter(|(at, _)| leaders.get(at) == Some(&broker)));
-    }
-    Ok(sizes)
+    let logs = log_size::measure(cluster, &Vec::from_iter(leaders.into_keys()), &Vec::from_iter(brokers)).await?;
+    Ok(logs.partitions.into_iter().filter_map(|(at, log)| Some((at, log.size.bytes()?))).collect())
 }

@@ -91,6 +91,12 @@ fn a_retention_limit_that_does_not_fit_the_disk_is_forecast() {
     assert!(!simulate(1, &format!("retention.bytes={}", 60 * GB), |_| 20.0).forecasts.is_empty());
 }
 
+#[test]
+fn local_retention_bounds_the_disk_only_while_uploads_work() {
+    let policy = RetentionPolicy::of("remote.storage.enable=true local.retention.bytes=1000 segment.bytes=100");
+    assert_eq!([policy, policy.without_uploads()].map(|policy| policy.max_size(1, 1.0, 0)), [1_100.0, f64::INFINITY]);
+}
+
 /// Returns the trend of a disk without topics, from its used gigabytes at each minute.
 fn other_files(used_gb: impl Iterator<Item = i64>) -> DiskTrend {
     let mut trend = DiskTrend::default();

@@ -66,7 +66,7 @@ fn nothing_is_forecast_without_a_limit_or_without_evidence() {
         "retention.ms=-1 retention.bytes=-1",
         "cleanup.policy=compact retention.ms=1 retention.bytes=1",
         "cleanup.policy=compact,delete retention.bytes=1",
-        "remote.storage.enable=true local.retention.ms=1 retention.bytes=1",
+        "remote.storage.enable=true local.retention.ms=1 local.retention.bytes=1",
     ] {
         assert_eq!(stalled.forecast(&RetentionPolicy::of(configs)), None, "{configs}");
     }

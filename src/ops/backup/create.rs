@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use super::directory::Directory;
 use super::frame::Records;
 use super::manifest::{Manifest, Run};
 use super::pace::Pace;
+use super::place::Location;
+use super::session::Session;
 use super::snapshot::Snapshot;
 use super::writer::{Output, Writer};
 use super::{BackupError, OnProgress};
@@ -103,11 +104,44 @@ pub async fn create(
     stop: &AtomicBool,
     on_progress: OnProgress<'_>,
 ) -> Result<CreateReport, BackupError> {
+    let target = match destination {
+        Destination::Directory(path) => Target::Place(Location::directory(&path)),
+        Destination::Stream(file) => Target::Stream(file),
+    };
+    run(cluster, target, options, stop, on_progress).await
+}
+
+/// Like [`create`], for a directory or a bucket. The thread blocks while the lock of a killed writer expires.
+///
+/// # Errors
+/// See [`create`].
+pub async fn create_at(
+    cluster: &Cluster,
+    location: Location,
+    options: &CreateOptions,
+    stop: &AtomicBool,
+    on_progress: OnProgress<'_>,
+) -> Result<CreateReport, BackupError> {
+    run(cluster, Target::Place(location), options, stop, on_progress).await
+}
+
+enum Target {
+    Place(Location),
+    Stream(File),
+}
+
+async fn run(
+    cluster: &Cluster,
+    target: Target,
+    options: &CreateOptions,
+    stop: &AtomicBool,
+    on_progress: OnProgress<'_>,
+) -> Result<CreateReport, BackupError> {
     let started = Instant::now();
     let metadata = cluster.metadata(Topics::All).await?;
     options.topics.check_not_hidden(cluster, &metadata).await?;
     let names = options.topics.select_in_cluster(&metadata)?;
-    let (output, mut manifest) = open(destination, metadata.cluster_id)?;
+    let (output, mut manifest) = open(target, metadata.cluster_id, stop)?;
     let run = Run { started_ms: TimestampMs::now().0, all_topics: options.topics.is_everything(), ..Run::default() };
     let mut snapshot = Snapshot::take(cluster, options, &names, &mut manifest).await?;
     if options.schemas && options.registry.is_none() && metadata.topics.contains_key(SCHEMAS_TOPIC) {
@@ -115,14 +149,21 @@ pub async fn create(
     }
     manifest.runs.push(run);
 
+    // A checkpoint rewrites the manifest, whose size grows with the number of partitions.
+    let checkpoint_interval = match &output {
+        Output::Place(session) => {
+            session.place.checkpoint_interval() + Duration::from_millis(snapshot.ranges.len() as u64)
+        }
+        Output::Stream(_) => Duration::MAX,
+    };
     let mut transfer = Transfer {
-        writer: Writer::start(output, manifest.files.clone()),
+        writer: Writer::start(output, manifest.clone()),
+        checkpoint_interval,
         manifest,
         snapshot,
         topics: names.into_iter().map(|name| (name, TopicReport::default())).collect(),
         checkpoint_due: None,
     };
-    transfer.writer.checkpoint(&transfer.manifest).await;
     let reached_end = transfer.run(cluster, Pace::new(options.bytes_per_second), stop, on_progress).await;
     let Transfer { writer, mut manifest, snapshot, topics, .. } = transfer;
     if let Some(run) = manifest.runs.last_mut().filter(|_| matches!(reached_end, Ok(true))) {
@@ -134,16 +175,16 @@ pub async fn create(
     Ok(report(&manifest, snapshot, topics, started.elapsed()))
 }
 
-fn open(destination: Destination, cluster_id: Option<String>) -> Result<(Output, Manifest)> {
-    match destination {
-        Destination::Stream(file) => Ok((Output::Stream(file), Manifest { cluster_id, ..Manifest::default() })),
-        Destination::Directory(path) => {
-            let (directory, manifest) = Directory::open(&path)?;
+fn open(target: Target, cluster_id: Option<String>, stop: &AtomicBool) -> Result<(Output, Manifest)> {
+    match target {
+        Target::Stream(file) => Ok((Output::Stream(file), Manifest { cluster_id, ..Manifest::default() })),
+        Target::Place(location) => {
+            let (session, manifest) = Session::open(&location, stop)?;
             if let Some(theirs) = manifest.cluster_id.as_ref().filter(|_| manifest.cluster_id != cluster_id) {
-                let message = format!("{} holds a backup of another cluster ({theirs})", path.display());
+                let message = format!("{} holds a backup of another cluster ({theirs})", session.place);
                 return Err(OpsError::blocked(message, "use one directory for each cluster"));
             }
-            Ok((Output::Directory(directory), Manifest { cluster_id, ..manifest }))
+            Ok((Output::Place(session), Manifest { cluster_id, ..manifest }))
         }
     }
 }
@@ -154,6 +195,7 @@ struct Transfer {
     manifest: Manifest,
     snapshot: Snapshot,
     topics: BTreeMap<String, TopicReport>,
+    checkpoint_interval: Duration,
     /// The time of the next checkpoint, if there is progress to save.
     checkpoint_due: Option<Instant>,
 }
@@ -169,8 +211,6 @@ impl Transfer {
     ) -> Result<bool> {
         let ranges = std::mem::take(&mut self.snapshot.ranges);
         let total: u64 = ranges.iter().map(|(_, offsets)| offsets.end.abs_diff(offsets.start)).sum();
-        // A checkpoint rewrites the manifest, whose size grows with the number of partitions.
-        let checkpoint_interval = Duration::from_millis(1_000 + ranges.len() as u64);
         let ids = self.manifest.topics.iter().filter_map(|(name, topic)| Some((name.clone(), topic.id.clone()?)));
         let (positions, hint) = (
             std::mem::take(&mut self.snapshot.positions),
@@ -196,7 +236,8 @@ impl Transfer {
                 if !chunk.batches.is_empty() {
                     self.writer.append(Records { at: chunk.at, batches: chunk.batches }).await;
                 }
-                self.checkpoint_due.get_or_insert_with(|| Instant::now() + checkpoint_interval);
+                self.checkpoint_due =
+                    self.checkpoint_due.or_else(|| Instant::now().checked_add(self.checkpoint_interval));
                 on_progress(done, total);
             }
         }

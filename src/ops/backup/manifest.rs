@@ -15,8 +15,10 @@ use crate::transfer::preflight::{Configs, SourceConfigs};
 use crate::{OpsError, Result};
 use logbus_client::At;
 
-/// The version of the backup format.
+/// The format of data files, and of a manifest whose data files are numbered.
 pub(super) const FORMAT: u16 = 1;
+/// The format of a manifest that names a data file.
+const NAMED_FILES_FORMAT: u16 = 2;
 
 /// The description of a backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -30,7 +32,10 @@ pub struct Manifest {
     pub(super) acls: Option<Vec<StoredAcl>>,
     /// The contents of the Schema Registry.
     pub schemas: Option<logbus_registry::backup::Backup>,
-    pub(super) files: Vec<DataFile>,
+    pub(super) files: Vec<FileEntry>,
+    /// The session that saved the manifest. It makes the text differ from that of every other writer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) writer: Option<String>,
 }
 
 /// One run of `backup create`.
@@ -86,6 +91,9 @@ pub struct Partition {
     pub max_timestamp_ms: Option<i64>,
     /// Offset ranges, with an exclusive end, that the cluster deleted before they were backed up.
     pub missed: Vec<(i64, i64)>,
+    /// Number of records that `backup prune` has removed from the start.
+    #[serde(default)]
+    pub pruned_records: i64,
     /// The end of the last batch that was read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) position: Option<Position>,
@@ -109,11 +117,46 @@ pub(super) struct StoredAcl {
     permission: String,
 }
 
-/// The valid part of a data file. Its name follows from its position in the list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The valid part of a data file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DataFile {
     pub(super) bytes: u64,
     pub(super) checksum: u32,
+}
+
+/// A data file in the manifest's list.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct FileEntry {
+    /// Without a name, the file is numbered by its position in the list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) name: Option<String>,
+    pub(super) bytes: u64,
+    pub(super) checksum: u32,
+    /// The largest timestamp of the oldest batch, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) oldest_ms: Option<i64>,
+}
+
+impl FileEntry {
+    pub(super) const fn content(&self) -> DataFile {
+        DataFile { bytes: self.bytes, checksum: self.checksum }
+    }
+}
+
+impl From<DataFile> for FileEntry {
+    fn from(DataFile { bytes, checksum }: DataFile) -> FileEntry {
+        FileEntry { name: None, bytes, checksum, oldest_ms: None }
+    }
+}
+
+pub(super) fn numbered_name(index: usize) -> String {
+    format!("{index:08}.records")
+}
+
+/// Returns whether logbus could have given a data file this name. No other file is ever read or deleted.
+pub(super) fn is_data_file(name: &str) -> bool {
+    let is_stem = |stem: &str| stem.len() >= 8 && stem.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
+    name.strip_suffix(".records").is_some_and(is_stem)
 }
 
 /// The JSON document around a manifest. The checksum covers the text of `backup`.
@@ -145,10 +188,17 @@ impl Manifest {
         self.topics.get_mut(topic)?.partitions.get_mut(usize::try_from(*index).ok()?)
     }
 
+    /// Returns the data files in order, with their names.
+    pub(super) fn named_files(&self) -> impl Iterator<Item = (String, &FileEntry)> {
+        let files = self.files.iter().enumerate();
+        files.map(|(index, file)| (file.name.clone().unwrap_or_else(|| numbered_name(index)), file))
+    }
+
     pub(super) fn encode(&self) -> serde_json::Result<String> {
         let backup = serde_json::to_string_pretty(self)?;
         let crc = crc32c(&[backup.as_bytes()]);
-        Ok(format!("{{\"format\": {FORMAT}, \"crc32c\": {crc}, \"backup\": {backup}}}\n"))
+        let format = if self.files.iter().any(|file| file.name.is_some()) { NAMED_FILES_FORMAT } else { FORMAT };
+        Ok(format!("{{\"format\": {format}, \"crc32c\": {crc}, \"backup\": {backup}}}\n"))
     }
 
     /// Parses and verifies a manifest. `name` is its source, for errors.
@@ -156,7 +206,7 @@ impl Manifest {
         let invalid = |e: serde_json::Error| damaged(name, format!("the manifest is invalid: {e}"));
         let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
         let Version { format } = serde_json::from_slice(json).map_err(invalid)?;
-        if format != u64::from(FORMAT) {
+        if ![FORMAT, NAMED_FILES_FORMAT].map(u64::from).contains(&format) {
             return Err(unsupported_format(name, format));
         }
         let envelope: Envelope<'_> = serde_json::from_slice(json).map_err(invalid)?;
@@ -165,13 +215,17 @@ impl Manifest {
         if crc32c(&[text.as_bytes()]) != envelope.crc32c {
             return Err(damaged(name, "the manifest does not match its checksum"));
         }
-        serde_json::from_str(&text).map_err(invalid)
+        let manifest: Manifest = serde_json::from_str(&text).map_err(invalid)?;
+        if !manifest.named_files().all(|(name, _)| is_data_file(&name)) {
+            return Err(damaged(name, "the manifest has an invalid file name"));
+        }
+        Ok(manifest)
     }
 }
 
 pub(super) fn unsupported_format(name: &str, format: u64) -> OpsError {
     OpsError::blocked(
-        format!("{name} has backup format {format}, but this version of logbus reads only format {FORMAT}"),
+        format!("{name} has backup format {format}, which this version of logbus cannot read"),
         "use the version of logbus that created the backup, or a later one",
     )
 }
@@ -197,6 +251,11 @@ impl Topic {
         self.partitions.iter().flat_map(|partition| &partition.missed).map(|(start, end)| end - start).sum()
     }
 
+    /// Returns the number of records that `backup prune` has removed.
+    pub fn pruned_records(&self) -> i64 {
+        self.partitions.iter().map(|partition| partition.pruned_records).sum()
+    }
+
     /// Returns the groups that have committed offsets for the topic.
     pub fn groups(&self) -> impl Iterator<Item = &str> {
         self.positions().map(|(group, ..)| group.as_str())
@@ -220,6 +279,13 @@ impl Partition {
         self.bytes += bytes;
         self.max_batch_bytes = self.max_batch_bytes.max(bytes);
         self.max_timestamp_ms = self.max_timestamp_ms.max(Some(batch.header.max_timestamp.0));
+    }
+
+    pub(super) fn remove_oldest(&mut self, records: i64, bytes: i64) {
+        self.records -= records;
+        self.bytes -= bytes;
+        self.pruned_records += records;
+        self.max_timestamp_ms = self.max_timestamp_ms.filter(|_| self.records > 0);
     }
 }
 

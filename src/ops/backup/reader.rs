@@ -3,11 +3,11 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::directory::{data_path, read_manifest};
 use super::frame::{Frame, FrameReader, Records};
-use super::manifest::{DataFile, Manifest};
+use super::manifest::{DataFile, FileEntry, Manifest};
+use super::place::{self, Location, Place};
 use super::{OnProgress, damaged, io_error};
 use crate::{OpsError, Result};
 
@@ -21,7 +21,7 @@ pub struct Backup {
 
 #[derive(Debug)]
 enum Storage {
-    Directory(PathBuf),
+    Place(Location),
     /// A stream in a regular file, which starts at this position.
     File(File, u64),
     /// A stream that was read from a pipe and not kept.
@@ -39,8 +39,18 @@ impl Backup {
             let file = File::open(path).map_err(|e| io_error("read", &name, &e))?;
             return Backup::from_stream(name, file, spool, on_progress);
         }
-        let manifest = read_manifest(path)?.ok_or_else(|| not_a_backup(&name, "it has no manifest.json"))?;
-        Ok(Backup { name, manifest, storage: Storage::Directory(path.to_owned()) })
+        Backup::open_at(&Location::directory(path))
+    }
+
+    /// Opens the backup in a directory or a bucket.
+    ///
+    /// # Errors
+    /// See [`Backup::open`].
+    #[doc(hidden)]
+    pub fn open_at(location: &Location) -> Result<Backup> {
+        let name = location.0.to_string();
+        let stored = place::inspect(&*location.0)?.ok_or_else(|| not_a_backup(&name, "it has no manifest.json"))?;
+        Ok(Backup { name, manifest: stored.manifest, storage: Storage::Place(location.clone()) })
     }
 
     /// Reads and verifies a whole stream. A pipe cannot be read twice, so to restore from one, pass a `spool`
@@ -75,13 +85,17 @@ impl Backup {
         &self.manifest
     }
 
+    pub(super) fn into_manifest(self) -> Manifest {
+        self.manifest
+    }
+
     /// Verifies all checksums.
     ///
     /// # Errors
     /// Names the first damaged file and the position in it.
     pub fn verify(&self, on_progress: OnProgress<'_>) -> Result<()> {
         // A stream is verified when it is opened.
-        if matches!(self.storage, Storage::Directory(_)) {
+        if matches!(self.storage, Storage::Place(_)) {
             let mut reader = self.records();
             while reader.next(on_progress)?.is_some() {}
         }
@@ -90,32 +104,30 @@ impl Backup {
 
     pub(super) fn records(&self) -> RecordReader<'_> {
         let total_bytes = self.manifest.files.iter().map(|file| file.bytes).sum();
-        RecordReader { backup: self, index: 0, frames: None, finished_bytes: 0, total_bytes }
+        let files = self.manifest.named_files().collect::<Vec<_>>().into_iter();
+        RecordReader { backup: self, files, current: None, finished_bytes: 0, total_bytes }
     }
 
-    fn open_data(&self, index: usize, bytes: u64) -> Result<FrameReader<'_>> {
-        let (name, input): (String, Box<dyn Read + '_>) = match &self.storage {
-            Storage::Directory(directory) => {
-                let path = data_path(directory, index);
-                let file = File::open(&path).map_err(|e| io_error("read", path.display(), &e))?;
-                (path.display().to_string(), Box::new(file.take(bytes)))
-            }
+    fn open_data(&self, name: &str, entry: &FileEntry) -> Result<DataReader<'_>> {
+        match &self.storage {
+            Storage::Place(location) => DataReader::open(&*location.0, name, entry),
             Storage::File(file, start) => {
                 let mut file: &File = file;
                 file.seek(SeekFrom::Start(*start)).map_err(|e| io_error("read", &self.name, &e))?;
-                (self.name.clone(), Box::new(file.take(bytes)))
+                let frames = read_header(self.name.clone(), Box::new(file.take(entry.bytes)))?;
+                Ok(DataReader { frames, expected: entry.content(), origin: None })
             }
-            Storage::Consumed => return Err(OpsError::Invalid(format!("{} cannot be read twice", self.name))),
-        };
-        FrameReader::open(name.clone(), input)?.ok_or_else(|| damaged(name, "the file header is invalid"))
+            Storage::Consumed => Err(OpsError::Invalid(format!("{} cannot be read twice", self.name))),
+        }
     }
 }
 
 /// Iterates over the records of all data files, in the order in which they were written.
 pub(super) struct RecordReader<'a> {
     backup: &'a Backup,
-    index: usize,
-    frames: Option<FrameReader<'a>>,
+    /// The files that follow the current one.
+    files: std::vec::IntoIter<(String, &'a FileEntry)>,
+    current: Option<DataReader<'a>>,
     finished_bytes: u64,
     total_bytes: u64,
 }
@@ -123,21 +135,55 @@ pub(super) struct RecordReader<'a> {
 impl RecordReader<'_> {
     /// Returns the next records. The backup is known to be intact only once this has returned `None`.
     pub(super) fn next(&mut self, on_progress: OnProgress<'_>) -> Result<Option<Records>> {
-        while let Some(expected) = self.backup.manifest.files.get(self.index) {
-            let frames = match &mut self.frames {
-                Some(frames) => frames,
-                None => self.frames.insert(self.backup.open_data(self.index, expected.bytes)?),
-            };
-            if let Some(Frame::Records(records)) = frames.next()? {
-                on_progress(self.finished_bytes + frames.seen.bytes, self.total_bytes);
-                return Ok(Some(records));
+        loop {
+            if let Some(reader) = &mut self.current {
+                if let Some(records) = reader.next()? {
+                    on_progress(self.finished_bytes + reader.position(), self.total_bytes);
+                    return Ok(Some(records));
+                }
+                self.finished_bytes += reader.position();
+                self.current = None;
             }
-            check_against_manifest(frames, std::slice::from_ref(expected))?;
-            self.finished_bytes += expected.bytes;
-            (self.index, self.frames) = (self.index + 1, None);
+            let Some((name, entry)) = self.files.next() else { return Ok(None) };
+            self.current = Some(self.backup.open_data(&name, entry)?);
         }
-        Ok(None)
     }
+}
+
+/// Iterates over the records of one data file.
+pub(super) struct DataReader<'a> {
+    frames: FrameReader<'a>,
+    expected: DataFile,
+    /// The place and the name of the file, unless it is a stream.
+    origin: Option<(&'a dyn Place, String)>,
+}
+
+impl<'a> DataReader<'a> {
+    pub(super) fn open(place: &'a dyn Place, name: &str, entry: &FileEntry) -> Result<DataReader<'a>> {
+        let input = place.open(name, entry.bytes).map_err(|e| io_error("read", place.name_of(name), &e));
+        let frames = input.and_then(|input| read_header(place.name_of(name), input));
+        let frames = frames.map_err(|error| place::unless_pruned(place, name, error))?;
+        Ok(DataReader { frames, expected: entry.content(), origin: Some((place, name.to_owned())) })
+    }
+
+    /// Returns the next records. The file is known to be intact only once this has returned `None`.
+    pub(super) fn next(&mut self) -> Result<Option<Records>> {
+        match (self.frames.next(), &self.origin) {
+            (Ok(Some(Frame::Records(records))), _) => Ok(Some(records)),
+            (Ok(_), _) => check_against_manifest(&self.frames, &[self.expected]).map(|()| None),
+            (Err(error), Some((place, name))) => Err(place::unless_pruned(*place, name, error)),
+            (Err(error), None) => Err(error),
+        }
+    }
+
+    /// Returns the number of bytes that have been read.
+    pub(super) const fn position(&self) -> u64 {
+        self.frames.seen.bytes
+    }
+}
+
+fn read_header<'a>(name: String, input: Box<dyn Read + 'a>) -> Result<FrameReader<'a>> {
+    FrameReader::open(name.clone(), input)?.ok_or_else(|| damaged(name, "the file header is invalid"))
 }
 
 fn check_against_manifest(frames: &FrameReader<'_>, expected: &[DataFile]) -> Result<()> {
@@ -152,7 +198,7 @@ fn verify_stream(name: &str, input: Box<dyn Read + '_>, size: u64, on_progress: 
             Some(Frame::Records(_)) => on_progress(frames.seen.bytes, size),
             Some(Frame::Manifest(json)) => {
                 let manifest = Manifest::decode(name, &json)?;
-                check_against_manifest(&frames, &manifest.files)?;
+                check_against_manifest(&frames, &manifest.files.iter().map(FileEntry::content).collect::<Vec<_>>())?;
                 return if frames.is_at_end()? { Ok(manifest) } else { Err(frames.damaged("data follows its end")) };
             }
             None => return Err(frames.damaged("the stream ends before its manifest")),
@@ -163,7 +209,7 @@ fn verify_stream(name: &str, input: Box<dyn Read + '_>, size: u64, on_progress: 
 fn not_a_backup(name: &str, reason: &str) -> OpsError {
     OpsError::blocked(
         format!("{name} is not a backup: {reason}"),
-        "pass the directory or the stream that `logbus backup create` wrote; decompress or decrypt a stream first",
+        "pass the directory, URL or stream that `logbus backup create` wrote; decompress or decrypt a stream first",
     )
 }
 

@@ -25,7 +25,7 @@ use super::{Backup, BackupError, OnProgress};
 use crate::acls::Acl;
 use crate::fetch::batch_error;
 use crate::groups::translated::{GroupTranslation, PositionKind, TranslatedOffset};
-use crate::topic_patterns::{Rename, TopicSelection, rename_all};
+use crate::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, rename_all};
 use crate::{OpsError, Result};
 use logbus_client::Cluster;
 use logbus_model::plural;
@@ -131,13 +131,14 @@ impl<'a> Restore<'a> {
             return Err(OpsError::blocked("the last run of the backup did not finish", hint).into());
         }
         let names: Vec<&str> = manifest.topics.keys().map(String::as_str).collect();
-        let selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
+        let mut selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
+        let mut report = RestoreReport::default();
+        report.warnings.extend(guard_remote_log_metadata(&mut selected, options));
         let pairs = rename_all(selected, &options.renames)?;
         let mut topics = target::inspect(cluster, manifest, &pairs, options).await?;
         let schemas = plan_schemas(manifest, options).await?;
         survey_records(backup, &mut topics, on_progress)?;
 
-        let mut report = RestoreReport::default();
         for (from, topic) in &mut topics {
             topic.check_existing_records(cluster, options).await?;
             report.warnings.extend(topic.warnings(&manifest.topics[from]));
@@ -192,6 +193,21 @@ impl<'a> Restore<'a> {
         access::create(cluster, &report.acls).await?;
         Ok(report)
     }
+}
+
+/// Leaves out the metadata of tiered storage unless it is selected by name, and returns a warning if the backup has it.
+fn guard_remote_log_metadata(selected: &mut Vec<String>, options: &RestoreOptions) -> Option<String> {
+    const DANGER: &str = "a cluster that reads it would delete the source's remote segments";
+    let topic = REMOTE_LOG_METADATA_TOPIC;
+    let index = selected.iter().position(|name| name == topic)?;
+    if options.renames.iter().find_map(|rule| rule.apply(topic)).is_some_and(|new| new != topic) {
+        return None;
+    }
+    if options.topics.include.iter().any(|name| name == topic) {
+        return Some(format!("{topic} is restored under its own name: {DANGER}"));
+    }
+    selected.remove(index);
+    Some(format!("{topic} is left out, because {DANGER}; restore it with --rename to inspect it"))
 }
 
 async fn plan_schemas<'a>(

@@ -1,12 +1,16 @@
 //! The writer and the reader together: every kind of damage is detected, and a crash is not damage.
 
-use std::fs::{self, File};
-use std::path::Path;
+mod places;
 
-use super::directory::{Directory, data_path};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+
 use super::frame::Records;
+use super::manifest::numbered_name;
+use super::session::Session;
 use super::writer::{Output, Writer};
-use super::{Backup, Manifest, Run};
+use super::{Backup, Location, Manifest, Run};
 use crate::Result;
 use crate::fetch::Batch;
 use logbus_model::{Offset, TimestampMs};
@@ -27,7 +31,7 @@ pub(super) fn batch(records: &[(i64, i64)]) -> Batch {
 /// Writes one frame for each offset.
 fn write(output: Output, earlier: Manifest, offsets: &[i64], finished_ms: Option<i64>) {
     tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
-        let writer = Writer::start(output, earlier.files);
+        let writer = Writer::start(output, earlier);
         for &offset in offsets {
             writer.append(Records { at: ("t".to_owned(), 0), batches: vec![batch(&[(offset, 1)])] }).await;
         }
@@ -38,9 +42,17 @@ fn write(output: Output, earlier: Manifest, offsets: &[i64], finished_ms: Option
     });
 }
 
+fn data_path(directory: &Path, index: usize) -> PathBuf {
+    directory.join(numbered_name(index))
+}
+
+fn lock(path: &Path) -> Result<(Session, Manifest)> {
+    Session::open(&Location::directory(path), &AtomicBool::new(false))
+}
+
 fn add_run(path: &Path, offsets: &[i64], finished_ms: Option<i64>) {
-    let (directory, earlier) = Directory::open(path).unwrap();
-    write(Output::Directory(directory), earlier, offsets, finished_ms);
+    let (session, earlier) = lock(path).unwrap();
+    write(Output::Place(session), earlier, offsets, finished_ms);
 }
 
 fn read(path: &Path) -> Result<Vec<i64>> {
@@ -105,8 +117,8 @@ fn data_after_the_last_checkpoint_is_ignored_and_then_replaced() {
 #[test]
 fn a_directory_that_is_in_use_or_has_other_files_is_not_written_to() {
     let temp = tempfile::tempdir().unwrap();
-    let error = || Directory::open(temp.path()).map(drop).unwrap_err().to_string();
-    let held = Directory::open(temp.path()).unwrap();
+    let error = || lock(temp.path()).map(drop).unwrap_err().to_string();
+    let held = lock(temp.path()).unwrap();
     assert!(error().starts_with("another process is writing"));
     drop(held);
     fs::write(data_path(temp.path(), 0), "records whose manifest is lost").unwrap();
@@ -117,6 +129,6 @@ fn a_directory_that_is_in_use_or_has_other_files_is_not_written_to() {
 fn a_manifest_may_have_a_byte_order_mark_and_crlf_but_not_a_newer_format() {
     let json = Manifest::default().encode().unwrap();
     assert!(Manifest::decode("m", format!("\u{feff}{}", json.replace('\n', "\r\n")).as_bytes()).is_ok());
-    let error = Manifest::decode("m", br#"{"format": 2}"#).unwrap_err();
-    assert!(error.to_string().starts_with("m has backup format 2"), "{error}");
+    let error = Manifest::decode("m", br#"{"format": 3}"#).unwrap_err();
+    assert!(error.to_string().starts_with("m has backup format 3"), "{error}");
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use logbus_client::At;
+use logbus_client::{At, READ_HINT, is_unreadable_log};
 use logbus_model::format::grouped;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 
@@ -54,6 +54,8 @@ impl Gap {
 pub enum Outage {
     /// It has no leader.
     NoLeader,
+    /// Its leader cannot read the log. The text is that of the error code.
+    Unreadable(&'static str),
     /// Anything else, as a clause.
     Other(String),
 }
@@ -62,6 +64,7 @@ impl From<ErrorCode> for Outage {
     fn from(code: ErrorCode) -> Outage {
         match code {
             ErrorCode::LeaderNotAvailable => Outage::NoLeader,
+            code if is_unreadable_log(code) => Outage::Unreadable(code.message().trim_end_matches('.')),
             other => Outage::Other(Outage::reason(other).trim_end_matches('.').to_owned()),
         }
     }
@@ -132,6 +135,7 @@ impl Omission {
                 };
                 match outage {
                     Outage::NoLeader => format!("{subject} of {topic} {has} no leader"),
+                    Outage::Unreadable(cause) => format!("{subject} of {topic} could not be read: {cause}"),
                     Outage::Other(cause) => format!("{subject} of {topic} could not be read: {cause}"),
                 }
             }
@@ -148,6 +152,7 @@ impl Omission {
         match self {
             Omission::HeldBack(topic, _) => format!("`{}` shows the producer", command("explain lso", topic)),
             Omission::Deleted(topic, _) => format!("`{}` shows the offsets that remain", command("offsets get", topic)),
+            Omission::Unreachable(.., Outage::Unreadable(_)) => READ_HINT.to_owned(),
             Omission::Unreachable(..) => "`logbus health` shows the cause".to_owned(),
             Omission::Uncompared(topic, _) => {
                 format!("`{}` shows the records", command("consume", topic).flag("--from-beginning -f json"))

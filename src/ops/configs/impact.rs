@@ -1,11 +1,14 @@
 //! Previews config changes: the old and new values, the records that would be removed, and `min.insync.replicas`
 //! values that a topic cannot meet. Uses only requests that every Kafka cluster serves.
 
+mod one_topic;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use tokio::task::JoinSet;
 
+pub(crate) use self::one_topic::{reaches_retention_of, shortens_retention_of};
 use super::layers::{Edits, Layers, MIN_ISR, RETENTION_KEYS, ReplicaConfigs, broker_value, source_of};
 pub use super::retention::Cause;
 use super::retention::{Retention, records_over_limit};
@@ -165,9 +168,11 @@ fn uncountable_removal(change: &ValueChange) -> Option<String> {
         "log.retention.disk.usage.percent" if percent(new) < old.map_or(100, percent) => {
             Some(format!("the oldest segments are deleted from disks that are over {new}% full"))
         }
-        "remote.storage.enable" if old == Some("true") && new.eq_ignore_ascii_case("false") => {
-            Some(format!("{}: the records in remote storage are deleted", change.resource.name))
-        }
+        "remote.storage.enable" if new.eq_ignore_ascii_case("false") => match old {
+            Some(old) if old.eq_ignore_ascii_case("false") => None,
+            Some(_) => Some(format!("{}: the records in remote storage are deleted", change.resource.name)),
+            None => Some(format!("{}: if it is tiered, its remote records are deleted", change.resource.name)),
+        },
         _ => None,
     }
 }

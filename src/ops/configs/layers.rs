@@ -112,6 +112,10 @@ pub(super) const RETENTION_KEYS: [(&str, &str); 5] = [
     ("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"),
 ];
 
+/// Topic configs without a broker default. While a topic sets one, brokers do not report its default, which is `false`.
+const TOPIC_ONLY_FLAGS: [&str; 3] =
+    ["remote.storage.enable", "remote.log.copy.disable", "remote.log.delete.on.disable"];
+
 /// Has the same name for topics and brokers.
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
@@ -126,9 +130,13 @@ pub(super) struct ReplicaConfigs<'a> {
 impl ReplicaConfigs<'_> {
     /// Returns the value of a topic config after `edits`, or `None` if the cluster does not reveal it.
     pub fn value(&self, key: &str, edits: &Edits<'_>) -> Option<(Source, String)> {
+        let change = edits.get(ResourceType::Topic, self.topic, key);
+        if change == Some(&Change::Unset) && TOPIC_ONLY_FLAGS.contains(&key) {
+            return Some((Source::Default, "false".to_owned()));
+        }
         let broker_key = RETENTION_KEYS.iter().find(|(name, _)| *name == key).map_or(key, |(_, name)| name);
         let layers = Layers::from_entries(self.topic_entries, key)
-            .with(Source::Topic, edits.get(ResourceType::Topic, self.topic, key))
+            .with(Source::Topic, change)
             .with(Source::DynamicBrokerDefault, edits.get(ResourceType::Broker, "", broker_key));
         let from_topic = layers.effective().map(|(source, value)| (source, value.to_owned()));
         if matches!(from_topic, Some((Source::Topic, _))) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::job::Job;
 use super::route::Partitioning;
+use crate::tiering::protection;
 use crate::topic_patterns::{Rename, TopicSelection, rename_all};
 use crate::topics::{self, DescribedTopic, NewPartitions, NewTopic, log_size};
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
@@ -84,9 +85,10 @@ pub fn pairs_in(metadata: &Metadata, from: &str, to: &str, is_same_cluster: bool
 /// Describes both topics of each pair. A source that does not exist is left out.
 ///
 /// # Errors
-/// Fails if a cluster does not respond, or hides a topic.
+/// Fails if a cluster does not respond or hides a topic, or if a destination is `__remote_log_metadata`.
 pub async fn describe_pairs(job: &Job, pairs: &[(String, String)]) -> Result<Vec<TopicPair>> {
     let (from, to): (Vec<String>, Vec<String>) = pairs.iter().cloned().unzip();
+    to.iter().try_for_each(|name| protection::check_destination(name))?;
     let (sources, destinations) = tokio::try_join!(describe(&job.source, &from), describe(&job.destination, &to))?;
     let pair = |(from, to): &(String, String)| {
         let (source, destination) = (sources.get(from)?, destinations.get(to));

@@ -7,7 +7,9 @@ use serde::Serialize;
 use super::OffsetRows;
 use super::{DescribedGroup, describe_one};
 use crate::{OpsError, Result, csv};
-use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
+use logbus_client::{
+    At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, Topics, is_leader_missing, lookup_error,
+};
 use logbus_model::{ErrorCode, TimestampMs};
 
 pub use crate::compat::groups_reset::*;
@@ -174,7 +176,10 @@ pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope,
             OpsError::Leaderless { .. } => true,
             // If no broker responds at all, there is no election to wait for.
             OpsError::Client(e) if e.is_unreachable() => fresh.metadata(Topics::None).await.is_ok(),
-            OpsError::Client(e) => e.code() == Some(ErrorCode::LeaderNotAvailable),
+            // After a disk failure, another replica becomes the leader.
+            OpsError::Client(e) => {
+                matches!(e.code(), Some(ErrorCode::LeaderNotAvailable | ErrorCode::KafkaStorageError))
+            }
             _ => false,
         };
         if !is_retriable || !backoff.pause().await {
@@ -209,6 +214,10 @@ pub(super) async fn moves(
     // The group may have offsets for deleted topics. Waiting for a broker to return would not help with those.
     if !gone.is_empty() {
         return Err(unknown_partitions(&gone));
+    }
+    let mut errors = responses.into_iter().flatten().flatten().filter_map(|(at, found)| Some((at, found.err()?)));
+    if let Some(((topic, partition), code)) = errors.find(|(_, code)| !is_leader_missing(*code)) {
+        return Err(lookup_error(&format!("{topic}-{partition}"), code).into());
     }
     let leaderless = named(&mut partitions.iter().filter(|at| !is_known(at)));
     if !leaderless.is_empty() {

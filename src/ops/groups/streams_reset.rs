@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::DescribedGroup;
 use crate::Result;
-use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Target};
+use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Target, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
@@ -39,8 +39,7 @@ async fn list_offsets(cluster: &Cluster, partitions: &[At], at: OffsetAt) -> Res
     let queries: Vec<(At, OffsetAt)> = partitions.iter().map(|partition| (partition.clone(), at)).collect();
     let mut found = BTreeMap::new();
     for (partition, result) in cluster.list_offsets(queries, Isolation::ReadUncommitted).await? {
-        let subject = || format!("{}-{}", partition.0, partition.1);
-        let offset = result.map_err(|code| ClientError::refused(subject(), code, None))?.offset;
+        let offset = result.map_err(|code| lookup_error(&format!("{}-{}", partition.0, partition.1), code))?.offset;
         found.insert(partition, offset);
     }
     Ok(found)

@@ -41,6 +41,8 @@ check_ids! {
     Uncleanable = "replicas not compacted",
     Tombstones = "compacted partitions missing a replica",
     Disk = "disk",
+    Uploads = "delayed uploads",
+    RemoteMetadata = "partitions missing remote metadata",
     Lag = "consumer lag",
     Groups = "groups not keeping up",
     RebalanceLoops = "groups in a rebalance loop",

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use super::apply::{Failure, Results, add_partitions, config_proposals, set_configs, set_quotas};
 use super::diff::{Change, Step};
 use super::users;
-use crate::Result;
 use crate::configs::impact::{self, Impact, MinIsrExcess};
 use crate::configs::no_effect;
+use crate::tiering::METADATA_TOPIC;
+use crate::tiering::protection::{self, Damage};
 use crate::topics::{self, NewTopic};
+use crate::{OpsError, Result};
 use logbus_client::Cluster;
 use logbus_model::ScramMechanism;
 use logbus_wire::messages::delete_topics::DeleteTopicsRequest;
@@ -53,6 +55,7 @@ pub async fn validate<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<Va
     add_partitions(cluster, &possible, true, &mut results).await?;
     set_configs(cluster, &possible, true, &mut results).await?;
     set_quotas(cluster, &possible, true, &mut results).await?;
+    validation.rejected = Box::pin(protect_remote_metadata(cluster, &possible)).await?;
 
     let failures = results.into_iter().filter_map(|(change, result)| Some((change, result.err()?)));
     let local = possible.iter().filter_map(|change| Some((*change, check_locally(cluster, change).err()?)));
@@ -77,6 +80,33 @@ pub async fn preview(cluster: &Cluster, changes: &[Change]) -> Result<Impact> {
     }
     impact.no_effect.extend(no_effect::of_new_topics(cluster, &of_new_topics).await);
     Ok(impact)
+}
+
+/// Rejects the changes that would damage the metadata topic of tiered storage.
+async fn protect_remote_metadata<'a>(cluster: &Cluster, changes: &[&'a Change]) -> Result<Vec<Rejection<'a>>> {
+    let reason_of = |checked: Result<()>| match checked {
+        Err(OpsError::Blocked { message, hint, .. }) => Ok(Some(format!("{message}; {hint}"))),
+        other => other.map(|()| None),
+    };
+    let reject = |change: &'a Change, reason: String| Rejection { change, reason, depends_on_caller: false };
+    let mut rejected = Vec::new();
+    for &change in changes {
+        let damage = match change.step {
+            Step::DeleteTopic => Damage::Delete,
+            Step::AddPartitions(_) => Damage::AddPartitions,
+            _ => continue,
+        };
+        let reason = reason_of(protection::check_topic(cluster, &change.name, damage).await)?;
+        rejected.extend(reason.map(|reason| reject(change, reason)));
+    }
+    if let Some(reason) = reason_of(protection::check_configs(cluster, &config_proposals(changes).1).await)? {
+        for &change in changes {
+            if config_proposals(&[change]).1.iter().any(|each| impact::reaches_retention_of(each, METADATA_TOPIC)) {
+                rejected.push(reject(change, reason.clone()));
+            }
+        }
+    }
+    Ok(rejected)
 }
 
 fn check_locally(cluster: &Cluster, change: &Change) -> Result<(), Failure> {

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::{Software, Status, dynamic_configs, topic_configs, versions};
+use super::{NodeStorage, Software, Status, dynamic_configs, tiered, topic_configs, versions};
 use crate::Result;
 use crate::doctor::Health;
 use crate::restart::{self, Reason};
-use crate::topics::{self, DescribedTopic};
+use crate::topics;
 use logbus_client::Cluster;
 use logbus_model::plural;
 
@@ -60,7 +60,7 @@ pub struct NodeFile {
 }
 
 /// Checks whether the cluster can move to `to`. `max_level` returns the highest level of a feature that logbus supports.
-/// Findings that differ only in their node are merged.
+/// Findings that differ only in their node are merged. A tiered topic fails the check, because `files` do not name a bucket.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster does not respond.
@@ -71,22 +71,38 @@ pub async fn check(
     files: &[NodeFile],
     max_level: fn(&str) -> i16,
 ) -> Result<Vec<Finding>> {
+    check_with_storage(cluster, status, to, files, &[], max_level).await
+}
+
+/// Like [`check`], but accepts tiered topics if `storage` shows that every broker can read them.
+///
+/// # Errors
+/// [`crate::OpsError`] if the cluster does not respond.
+#[doc(hidden)]
+pub async fn check_with_storage(
+    cluster: &Cluster,
+    status: &Status,
+    to: Software,
+    files: &[NodeFile],
+    storage: &[NodeStorage],
+    max_level: fn(&str) -> i16,
+) -> Result<Vec<Finding>> {
     let mut findings = check_nodes(status);
     findings.push(check_quorum(status));
     if status.stable {
         findings.push(check_availability(cluster, status).await?);
     }
     if to == Software::Logbus {
-        let described = topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await?;
-        let unreadable = described.iter().filter(|(_, topic)| topic.is_err()).count();
-        let described: Vec<_> = described.into_iter().filter_map(|(_, topic)| topic.ok()).collect();
+        let (described, unreadable) = describe_topics(cluster).await?;
         findings.extend(versions::check_for_logbus(cluster, status, &described, max_level).await?);
-        findings.push(check_tiered_storage(&described, unreadable));
+        findings.extend(tiered::check(cluster, status, to, &described, unreadable, storage).await);
         findings.extend(topic_configs::check(&described));
         findings.extend(dynamic_configs::check(cluster, status).await);
         findings.extend(check_files(status, files));
     } else if status.stable {
         findings.push(versions::check_for_kafka(cluster).await?);
+        let (described, unreadable) = describe_topics(cluster).await?;
+        findings.extend(tiered::check(cluster, status, to, &described, unreadable, storage).await);
     }
     let mut merged: Vec<Finding> = Vec::new();
     for finding in findings {
@@ -96,6 +112,13 @@ pub async fn check(
         }
     }
     Ok(merged)
+}
+
+/// Returns the topics that can be described, and the number of the others.
+async fn describe_topics(cluster: &Cluster) -> Result<(Vec<topics::DescribedTopic>, usize)> {
+    let described = topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await?;
+    let unreadable = described.iter().filter(|(_, topic)| topic.is_err()).count();
+    Ok((described.into_iter().filter_map(|(_, topic)| topic.ok()).collect(), unreadable))
 }
 
 pub(super) fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
@@ -155,25 +178,6 @@ async fn check_availability(cluster: &Cluster, status: &Status) -> Result<Findin
     Ok(Finding::new(CHECK, Health::Warning, detail).with_hint("give them more replicas than min.insync.replicas"))
 }
 
-fn check_tiered_storage(described: &[DescribedTopic], unreadable: usize) -> Finding {
-    const CHECK: &str = "tiered storage";
-    let is_tiered = |topic: &&DescribedTopic| {
-        let value = topic.configs.iter().find(|c| c.name == "remote.storage.enable").and_then(|c| c.value.as_deref());
-        value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-    };
-    let tiered = names(described.iter().filter(is_tiered).map(|topic| topic.name.as_str()));
-    let unreadable = unreadable + described.iter().filter(|topic| topic.configs.is_empty()).count();
-    if !tiered.is_empty() {
-        Finding::new(CHECK, Health::Failed, format!("logbus cannot read the remote segments of {tiered}"))
-            .with_hint("copy these topics with `logbus copy` to ones without remote.storage.enable")
-    } else if unreadable > 0 {
-        Finding::new(CHECK, Health::Failed, format!("cannot read the configs of {}", plural(unreadable, "topic")))
-            .with_hint("use a principal with DescribeConfigs on all topics")
-    } else {
-        Finding::new(CHECK, Health::Ok, "no topic uses it")
-    }
-}
-
 fn check_files(status: &Status, files: &[NodeFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in &status.nodes {
@@ -196,7 +200,6 @@ fn check_files(status: &Status, files: &[NodeFile]) -> Vec<Finding> {
 mod tests {
     use super::super::Node;
     use super::*;
-    use crate::configs::{ConfigEntry, Source};
 
     fn voters(count: i32) -> Status {
         let nodes = (1..=count).map(|id| Node { id, controller: true, ..Node::default() }).collect();
@@ -214,23 +217,5 @@ mod tests {
         let findings = check_files(&voters(1), &[NodeFile { id: 7, findings: Vec::new() }]);
         let found: Vec<_> = findings.iter().map(|finding| (finding.health, finding.nodes[0])).collect();
         assert_eq!(found, [(Health::Failed, 1), (Health::Failed, 7)]);
-    }
-
-    #[test]
-    fn tiered_topics_and_unreadable_configs_block_the_migration() {
-        let topic = |value: Option<&str>| {
-            let entry = |value: &str| ConfigEntry {
-                name: "remote.storage.enable".into(),
-                value: Some(value.into()),
-                source: Source::Topic,
-                sensitive: false,
-                read_only: false,
-                synonyms: Vec::new(),
-            };
-            let (id, configs) = (logbus_model::Uuid::ZERO, value.map(entry).into_iter().collect());
-            DescribedTopic { name: "t".into(), id, internal: false, partitions: Vec::new(), configs }
-        };
-        let health = [Some("false"), Some("true"), None].map(|value| check_tiered_storage(&[topic(value)], 0).health);
-        assert_eq!(health, [Health::Ok, Health::Failed, Health::Failed]);
     }
 }

@@ -31,8 +31,6 @@ pub(super) fn check(topics: &[DescribedTopic]) -> Vec<Finding> {
             "message.timestamp.difference.max.ms" => {
                 "set message.timestamp.before.max.ms and message.timestamp.after.max.ms instead".to_owned()
             }
-            // Turning it off would delete the remote segments.
-            "remote.storage.enable" => "see the check of tiered storage".to_owned(),
             _ => format!("it stays stored; `logbus configs unset --topic TOPIC {name}` removes it"),
         };
         Finding::new(CHECK, Health::Warning, format!("{name} has no effect in logbus: {}", names(topics)))

@@ -93,8 +93,10 @@ pub struct Tiering {
     pub local_retention_ms: Option<i64>,
     /// `local.retention.bytes` summed over all partitions, or `None` if unlimited.
     pub local_retention_bytes: Option<i64>,
-    /// An estimate of the bytes that are only in remote storage now, or `None` if unknown.
+    /// The bytes that are only in remote storage now, or `None` if unknown.
     pub remote_now: Option<i64>,
+    /// Whether that figure is an estimate.
+    pub remote_now_estimated: bool,
 }
 
 impl Tiering {
@@ -246,6 +248,7 @@ fn tiering(topic: &DescribedTopic, load: &Load, logs: &Logs) -> Option<Tiering> 
         local_retention_ms: limit(topic, "local.retention.ms").or(load.retention_ms),
         local_retention_bytes: size_limit(topic, "local.retention.bytes").or(load.retention_bytes),
         remote_now: logs.topic_size(&topic.name).remote.map_or(Some(0), |remote| remote.estimated_bytes),
+        remote_now_estimated: logs.topic_size(&topic.name).is_estimate(),
     })
 }
 
@@ -363,7 +366,12 @@ mod tests {
 
     #[test]
     fn a_tiered_topic_needs_disk_for_its_local_retention_and_one_remote_copy() {
-        let tiering = Tiering { local_retention_ms: Some(60_000), local_retention_bytes: None, remote_now: None };
+        let tiering = Tiering {
+            local_retention_ms: Some(60_000),
+            local_retention_bytes: None,
+            remote_now: None,
+            remote_now_estimated: false,
+        };
         let (needs, remote) = tiering.needs(&load());
         assert_eq!((needs.disk, remote), (Some(100_000.0 * 60.0 * 3.0), Some(100_000.0 * 3_600.0)));
     }

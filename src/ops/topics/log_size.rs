@@ -1,7 +1,8 @@
 //! Measures the logs of partitions, including the remote tier of tiered topics (KIP-405).
 //!
-//! DescribeLogDirs reports only local segments, and no request reports the remote ones. Their size is estimated from
-//! the number of offsets that are no longer local, and the average size of a record.
+//! DescribeLogDirs reports only local segments, and no request reports the remote ones. Their size comes from
+//! `__remote_log_metadata`. If that cannot be read, it is estimated from the number of offsets that are no longer local,
+//! and the average size of a record.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,10 +12,12 @@ use tokio::task::JoinSet;
 
 use crate::Result;
 use crate::log_dirs::{self, Directories};
+use crate::tiering::coverage::coverage;
+use crate::tiering::metadata::MetadataReader;
 use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt};
 use logbus_model::ErrorCode;
 use logbus_wire::batch::batches;
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
 /// Size of a sample of records. A broker returns a larger first batch in full.
 const SAMPLE_BYTES: i32 = 256 << 10;
@@ -28,8 +31,18 @@ const MAX_CONCURRENT_SAMPLES: usize = 8;
 pub struct RemoteTier {
     /// Their number, counted by offsets.
     pub records: Option<i64>,
-    /// An estimate of their size in bytes.
+    /// Their size in bytes, which is an estimate unless `is_exact`.
     pub estimated_bytes: Option<i64>,
+    /// Whether the size comes from the metadata of the remote segments.
+    pub is_exact: bool,
+}
+
+/// What one measurement of remote tiers keeps for the next.
+#[derive(Debug, Default)]
+pub(crate) struct RemoteCache {
+    pub(crate) metadata: MetadataReader,
+    /// The sampled record size of each topic. A sample is a request to the bucket, so a poller takes it once.
+    sampled: BTreeMap<String, f64>,
 }
 
 /// The size of a partition's log, or of several.
@@ -50,7 +63,7 @@ impl LogSize {
 
     /// Returns whether [`LogSize::bytes`] is an estimate.
     pub const fn is_estimate(&self) -> bool {
-        self.remote.is_some()
+        matches!(self.remote, Some(RemoteTier { is_exact: false, .. }))
     }
 
     /// Adds sizes. A figure is unknown if any of its parts is, because a partial sum would look complete.
@@ -62,6 +75,7 @@ impl LogSize {
                 (Some(a), Some(b)) => Some(RemoteTier {
                     records: add(a.records, b.records),
                     estimated_bytes: add(a.estimated_bytes, b.estimated_bytes),
+                    is_exact: a.is_exact && b.is_exact,
                 }),
                 (a, b) => a.or(b),
             },
@@ -134,6 +148,15 @@ fn average<'a>(logs: impl Iterator<Item = &'a PartitionLog>) -> Option<f64> {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable. An offset or a size that is unavailable is not an error.
 pub async fn measure(cluster: &Cluster, partitions: &[At], brokers: &[i32]) -> Result<Logs> {
+    Box::pin(measure_with(cluster, partitions, brokers, &mut RemoteCache::default())).await
+}
+
+pub(crate) async fn measure_with(
+    cluster: &Cluster,
+    partitions: &[At],
+    brokers: &[i32],
+    cache: &mut RemoteCache,
+) -> Result<Logs> {
     let look_up = |partitions: &[At], kind: OffsetAt| {
         let wanted: Vec<_> = partitions.iter().map(|at| (at.clone(), kind)).collect();
         cluster.list_offsets(wanted, Isolation::ReadUncommitted)
@@ -164,13 +187,14 @@ pub async fn measure(cluster: &Cluster, partitions: &[At], brokers: &[i32]) -> R
         let remote = match local_start.zip(start).map(|(local, start)| local - start) {
             Some(0) => None,
             None if local_bytes.is_none() => None,
-            records => Some(RemoteTier { records, estimated_bytes: None }),
+            records => Some(RemoteTier { records, estimated_bytes: None, is_exact: false }),
         };
         (at.clone(), PartitionLog { start, local_start, end, size: LogSize { local_bytes, remote } })
     };
     let partitions = partitions.iter().map(log_of).collect();
     let mut logs = Logs { partitions, directories };
-    estimate_remote_tiers(cluster, &mut logs).await;
+    read_remote_tiers(cluster, &mut logs, &mut cache.metadata).await;
+    estimate_remote_tiers(cluster, &mut logs, &mut cache.sampled).await;
     Ok(logs)
 }
 
@@ -178,23 +202,45 @@ fn offset(found: &BTreeMap<At, std::result::Result<FoundOffset, ErrorCode>>, at:
     Some(found.get(at)?.as_ref().ok()?.offset).filter(|offset| *offset >= 0)
 }
 
-/// Fills in the size of each remote tier. The record size comes from the partition's local records, else from the
-/// topic's, else from a sample.
-async fn estimate_remote_tiers(cluster: &Cluster, logs: &mut Logs) {
-    let tiered = logs.partitions.iter().filter(|(_, log)| log.size.remote.is_some());
+/// Fills in the size of each remote tier that the metadata topic describes in full.
+async fn read_remote_tiers(cluster: &Cluster, logs: &mut Logs, reader: &mut MetadataReader) {
+    let has_remote_records = |log: &PartitionLog| log.size.remote.is_some_and(|remote| remote.records.is_some());
+    let tiered: Vec<At> =
+        logs.partitions.iter().filter(|(_, log)| has_remote_records(log)).map(|(at, _)| at.clone()).collect();
+    if tiered.is_empty() {
+        return;
+    }
+    let read = Box::pin(reader.read(cluster, &tiered)).await;
+    for (at, PartitionLog { start, local_start, size, .. }) in &mut logs.partitions {
+        let copies = || coverage(reader.replay.log(read.key(at).ok()?), (*start)?, (*local_start)?);
+        if let Some(remote) = &mut size.remote
+            && let Some(copies) = copies()
+        {
+            (remote.estimated_bytes, remote.is_exact) = (Some(copies.only_remote), true);
+        }
+    }
+}
+
+/// Estimates the size of the other remote tiers. The record size comes from the partition's local records, else from
+/// the topic's, else from a sample.
+async fn estimate_remote_tiers(cluster: &Cluster, logs: &mut Logs, sampled: &mut BTreeMap<String, f64>) {
+    sampled.retain(|topic, _| logs.of_topic(topic).next().is_some());
+    let tiered = logs.partitions.iter().filter(|(_, log)| log.size.is_estimate());
     let first_remote: BTreeMap<&String, (At, i64)> =
         tiered.filter_map(|(at, log)| Some((&at.0, (at.clone(), log.start?)))).collect();
     let (mut by_topic, mut to_sample) = (BTreeMap::new(), Vec::new());
     for (topic, position) in first_remote {
         match logs.local_record_bytes(topic) {
             Some(bytes) => drop(by_topic.insert(topic.clone(), bytes)),
+            None if sampled.contains_key(topic) => {}
             None => to_sample.push(position),
         }
     }
-    by_topic.extend(sample_record_bytes(cluster, to_sample).await);
+    sampled.extend(sample_record_bytes(cluster, to_sample).await);
     for (at, log) in &mut logs.partitions {
-        let record_bytes = average(std::iter::once(&*log)).or_else(|| by_topic.get(&at.0).copied());
-        if let Some(remote) = &mut log.size.remote {
+        let record_bytes =
+            average(std::iter::once(&*log)).or_else(|| by_topic.get(&at.0).or(sampled.get(&at.0)).copied());
+        if let Some(remote) = log.size.remote.as_mut().filter(|remote| !remote.is_exact) {
             remote.estimated_bytes = remote.records.zip(record_bytes).map(|(n, bytes)| (n as f64 * bytes) as i64);
         }
     }
@@ -215,7 +261,8 @@ pub(crate) async fn sample_record_bytes(cluster: &Cluster, positions: Vec<(At, i
     found
 }
 
-async fn sample(cluster: &Cluster, (topic, partition): &At, fetch_offset: i64) -> Option<f64> {
+/// Fetches a few records at an offset that may be in remote storage. Returns `None` if the leader does not respond.
+pub(crate) async fn fetch_at(cluster: &Cluster, (topic, partition): &At, fetch_offset: i64) -> Option<PartitionData> {
     let wanted =
         FetchPartition { partition: *partition, fetch_offset, partition_max_bytes: SAMPLE_BYTES, ..Default::default() };
     let request = FetchRequest {
@@ -226,7 +273,11 @@ async fn sample(cluster: &Cluster, (topic, partition): &At, fetch_offset: i64) -
     };
     let timeout = SAMPLE_WAIT + cluster.config().request_timeout;
     let response = cluster.send_to(cluster.leader(topic, *partition)?, &request, timeout).await.ok()?;
-    let records = response.responses.into_iter().next()?.partitions.into_iter().next()?.records?;
+    response.responses.into_iter().next()?.partitions.into_iter().next()
+}
+
+async fn sample(cluster: &Cluster, at: &At, offset: i64) -> Option<f64> {
+    let records = fetch_at(cluster, at, offset).await?.records?;
     let headers: Vec<_> = batches(&records).map_while(|batch| batch.ok()).map(|(header, _)| header).collect();
     let offsets = headers.last()?.next_offset().0.checked_sub(headers.first()?.base_offset.0).filter(|n| *n > 0)?;
     Some(headers.iter().map(|header| header.size_in_bytes()).sum::<usize>() as f64 / offsets as f64)

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::{Written, rates};
 use crate::Result;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics};
-use logbus_model::{SortRows as _, TimestampMs};
+use logbus_model::{ErrorCode, SortRows as _, TimestampMs};
 
 /// Maximum time for reading the sample.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -71,6 +71,21 @@ impl Skew {
 /// # Errors
 /// [`crate::OpsError`] if the topic does not exist or cannot be read.
 pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64, keys: usize) -> Result<Skew> {
+    Ok(skew_with_errors(cluster, topic, window, sample, keys).await?.0)
+}
+
+/// Like [`skew`], and also returns the error code of each partition in [`Skew::untold`].
+///
+/// # Errors
+/// As [`skew`].
+#[doc(hidden)]
+pub async fn skew_with_errors(
+    cluster: &Cluster,
+    topic: &str,
+    window: Duration,
+    sample: u64,
+    keys: usize,
+) -> Result<(Skew, Vec<(i32, ErrorCode)>)> {
     let described = cluster.topic(topic, true).await?;
     let metadata = cluster.metadata(Topics::Named(&[topic.to_owned()])).await?;
     let now = TimestampMs::now();
@@ -89,15 +104,17 @@ pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64,
     let (mut shares, mut logs, mut unavailable) = (Vec::new(), Vec::new(), Vec::new());
     for p in &described.partitions {
         let at = (topic.to_owned(), p.index);
-        let offset_in = |map: &BTreeMap<At, std::result::Result<logbus_client::FoundOffset, _>>| {
-            map.get(&at).and_then(|found| found.as_ref().ok()).copied()
+        let offset_in = |map: &BTreeMap<At, std::result::Result<logbus_client::FoundOffset, ErrorCode>>| {
+            map.get(&at).copied().unwrap_or(Err(ErrorCode::LeaderNotAvailable))
         };
         // Counting this partition as empty would inflate the shares of the others.
-        let (Some(start), Some(end), Some(first)) = (offset_in(&starts), offset_in(&ends), offset_in(&firsts)) else {
-            unavailable.push(p.index);
-            continue;
+        let (start, end, first) = match (offset_in(&starts), offset_in(&ends), offset_in(&firsts)) {
+            (Ok(start), Ok(end), Ok(first)) => (start.offset, end.offset, first),
+            (Err(code), ..) | (_, Err(code), _) | (.., Err(code)) => {
+                unavailable.push((p.index, code));
+                continue;
+            }
         };
-        let (start, end) = (start.offset, end.offset);
         logs.push(Written { start, end, first });
         shares.push(Share {
             partition: p.index,
@@ -113,7 +130,8 @@ pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64,
     shares.iter_mut().zip(rates).for_each(|(share, rate)| share.rate = rate);
     relate_to_mean(&mut shares);
     let (sampled, keys) = if sample > 0 { hot_keys(cluster, topic, &shares, sample, keys).await? } else { (0, vec![]) };
-    Ok(Skew { topic: topic.to_owned(), partitions: shares, untold: unavailable, sampled, keys })
+    let untold = unavailable.iter().map(|(partition, _)| *partition).collect();
+    Ok((Skew { topic: topic.to_owned(), partitions: shares, untold, sampled, keys }, unavailable))
 }
 
 fn relate_to_mean(shares: &mut [Share]) {
@@ -149,9 +167,12 @@ async fn hot_keys(
     let (started, mut sampled) = (Instant::now(), 0);
     while !remaining.is_empty() && started.elapsed() < SAMPLE_TIMEOUT {
         let polled = consumer.poll(Duration::from_secs(1)).await?;
-        // No more records will come: transaction markers have offsets but are not delivered.
         if polled.is_empty() {
-            break;
+            // No more records will come: transaction markers have offsets but are not delivered.
+            let Some(stall) = consumer.stall() else { break };
+            if stall.since.elapsed() >= cluster.config().api_timeout || started.elapsed() >= SAMPLE_TIMEOUT {
+                return Err(stall.error.clone().into());
+            }
         }
         for records in polled {
             let partition = records.partition;

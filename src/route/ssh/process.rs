@@ -34,17 +34,18 @@ rm -rf -- "$directory"
 exit "$status"
 "#;
 
-const OPTIONS: [&str; 6] = [
+const OPTIONS: [&str; 5] = [
     // A shared master connection or a forked process would keep the tunnel open after we exit.
     "ControlPath=none",
     // OpenSSH before 8.7 lacks the next option. Naming only that would replace the user's own list.
     "IgnoreUnknown=*",
     "ForkAfterAuthentication=no",
     // These detect a dead network.
-    "ConnectTimeout=10",
     "ServerAliveInterval=5",
     "ServerAliveCountMax=3",
 ];
+
+const MAX_CONNECT_SECONDS: u64 = 60;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -62,7 +63,7 @@ pub(super) struct SshProcess {
 
 impl SshProcess {
     /// Starts `ssh`, and waits until it has logged in. The error is its last message.
-    pub(super) fn start(destination: &str, prompts: Prompts) -> Result<SshProcess, String> {
+    pub(super) fn start(destination: &str, prompts: Prompts, connect_timeout: Duration) -> Result<SshProcess, String> {
         let directory = std::env::temp_dir().join(format!("logbus-ssh-{}", Uuid::random()));
         let created = DirBuilder::new().mode(0o700).create(&directory);
         created.map_err(|error| format!("cannot create {}: {}", directory.display(), io_error_text(&error)))?;
@@ -70,6 +71,9 @@ impl SshProcess {
         command.args(["-c", SUPERVISOR, "sh"]).arg(&directory).args(["-N", "-D"]).arg(directory.join("socks"));
         let batch_mode = (prompts == Prompts::Forbidden).then_some("BatchMode=yes");
         command.args(OPTIONS.into_iter().chain(batch_mode).flat_map(|option| ["-o", option]));
+        // `ssh` takes whole seconds, and zero would mean no limit.
+        let seconds = (connect_timeout.as_secs_f64().ceil() as u64).clamp(1, MAX_CONNECT_SECONDS);
+        command.arg("-o").arg(format!("ConnectTimeout={seconds}"));
         command.args(["--", destination]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
         let supervisor = command.spawn().map_err(|error| {
             let _ = std::fs::remove_dir(&directory);
@@ -77,7 +81,7 @@ impl SshProcess {
         })?;
         let mut process = SshProcess { supervisor, directory };
         // A person may have to find a password or a second factor.
-        process.wait_for_login(Duration::from_secs(if prompts == Prompts::Allowed { 120 } else { 20 }))?;
+        process.wait_for_login(Duration::from_secs(if prompts == Prompts::Allowed { 120 } else { 2 * seconds }))?;
         Ok(process)
     }
 

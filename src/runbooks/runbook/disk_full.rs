@@ -2,6 +2,7 @@
 
 mod disks;
 mod moves;
+mod tiered;
 
 use std::collections::BTreeSet;
 
@@ -11,10 +12,11 @@ use disks::{Dir, Disks};
 use logbus_actions::partitions::MoveToLogDirs;
 use logbus_actions::topics::TrimTopic;
 use logbus_client::Cluster;
-use logbus_findings::{Kind, Subject};
+use logbus_findings::{Kind, Subject, uploads};
 use logbus_model::{SuggestedCommand, TimestampMs, format, plural};
 use logbus_ops::reassign::name;
 use logbus_ops::records::{Trim, TrimTo};
+use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::times::rfc3339;
 
 /// Grows disks, restarts brokers with an offline log directory, moves replicas and, as a last resort, deletes records.
@@ -38,6 +40,9 @@ impl Runbook for DiskFull {
 
     async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
         run.require_full_view().await?;
+        if let Some((topic, _)) = &self.trim {
+            protection::check_topic(&run.cluster(), topic, Damage::Trim).await?;
+        }
         let report = inspect(&run.cluster(), self.limit).await?;
         run.findings.extend(report.of_kind(Kind::DiskFull).chain(report.of_kind(Kind::LogDirOffline)).cloned());
         for down in report.of_kind(Kind::BrokerDown) {
@@ -52,6 +57,13 @@ impl Runbook for DiskFull {
             return Ok(self.conclude(&before, Outcome::Healthy));
         }
         before.unhealthy().for_each(|dir| run.found(format!("{}{}", dir.state(), dir.largest_topics())));
+        for delayed in report.findings.iter().filter(|finding| uploads::is_about_uploads(finding.id.kind)) {
+            run.finding(delayed);
+            run.suggest(
+                "local retention frees space only after an upload",
+                &SuggestedCommand::new("runbook stalled-uploads"),
+            );
+        }
         let is_growth_pending = self.grow(run, &before).await?;
         self.restart(run, &before).await?;
         if self.move_replicas {
@@ -145,7 +157,10 @@ impl DiskFull {
         let disks = self.read(&run.cluster()).await?;
         let Some((topic, time)) = &self.trim else {
             if disks.full().next().is_some() && run.end_preview().is_ok() {
-                run.next("to free space, move replicas (--move) or delete records (--trim)");
+                Box::pin(tiered::advise_on_full_disks(run, &disks)).await?;
+                run.next(
+                    "to free space, move replicas (--move) or delete records of a topic that is not tiered (--trim)",
+                );
             }
             return Ok(());
         };
@@ -154,11 +169,14 @@ impl DiskFull {
             run.note(format!("no records are deleted, because no full disk holds topic {topic}"));
             return Ok(());
         }
+        let partitions = Vec::from_iter(BTreeSet::from_iter(full.iter().flat_map(|dir| dir.partitions_of(topic))));
+        if Box::pin(tiered::skips_trim(run, topic, &partitions)).await? {
+            return Ok(());
+        }
         if is_growth_pending {
             run.next("the disk may still grow; to delete records anyway, leave out --grow-with");
             return Ok(());
         }
-        let partitions = Vec::from_iter(BTreeSet::from_iter(full.iter().flat_map(|dir| dir.partitions_of(topic))));
         let trim = TrimTopic { topic: topic.clone(), partitions: Some(partitions), to: TrimTo::Time(*time) };
         let (preview, time) = (run.preview(trim).await?, rfc3339(time.0));
         if !preview.report.has_changes {

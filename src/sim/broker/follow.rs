@@ -98,6 +98,9 @@ impl super::Replica {
             return;
         }
         let (Some(follower), Some(state)) = (&mut self.follower, &mut self.state) else { return };
+        if got.error == ErrorCode::OffsetMovedToTieredStorage {
+            self.moved_at = Some(got.position);
+        }
         let response = FetchOutcome { error: got.error, diverging: got.diverging };
         match follower.on_response(&got.position, &response, &self.log, ctx.wall, FETCH_BACKOFF_MS) {
             Action::Append => {
@@ -111,7 +114,12 @@ impl super::Replica {
                 let moved = state.follow(got.high_watermark, self.log.end());
                 // Advance the log start in the same step: records that the leader has deleted were never compared with
                 // its log, so they must not be readable.
-                self.log.delete_below(got.log_start.min(state.high_watermark()));
+                let log_start = got.log_start.min(state.high_watermark());
+                if ctx.remote.rules.is_enabled {
+                    self.log.raise_start(log_start);
+                } else {
+                    self.log.delete_below(log_start);
+                }
                 if moved {
                     ctx.oracle.ledger.followed(self.part, index, before, state.high_watermark(), &self.log);
                 }

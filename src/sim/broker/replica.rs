@@ -4,6 +4,7 @@ use super::super::context::Ctx;
 use super::super::log::{Batch, SimLog};
 use super::super::message::{Addr, Message, PartIndex};
 use super::InFlight;
+use super::tiering::Task;
 use logbus_log::producers::{AppendDecision, ProducerRefusal};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::metadata::PartitionImage;
@@ -11,7 +12,7 @@ use logbus_state::partition::{
     Acks, AlterOutcome, Altered, Assigned, Assignment, Fetched, FollowerFetch, IsrProposal, IsrRules, LogEnds,
     PartitionState, ReplicaEligibility,
 };
-use logbus_state::replication::FollowerState;
+use logbus_state::replication::{FollowerState, Position};
 
 /// A produce request that waits until its records are committed.
 #[derive(Debug)]
@@ -33,6 +34,12 @@ pub struct Replica {
     pub(super) follower: Option<FollowerState>,
     /// The in-flight ListOffsets request to the leader.
     pub(super) locating: Option<InFlight>,
+    /// The position at which a fetch failed with OFFSET_MOVED_TO_TIERED_STORAGE.
+    pub(super) moved_at: Option<Position>,
+    /// The running copy to the bucket.
+    pub(super) copying: Option<Task>,
+    /// The running deletion from the bucket.
+    pub(super) deleting: Option<Task>,
     /// The high watermark last sent to each follower in this leader epoch, by follower index.
     sent_high_watermarks: Vec<Offset>,
     pending: Vec<PendingProduce>,
@@ -48,6 +55,9 @@ impl Replica {
             state: None,
             follower: None,
             locating: None,
+            moved_at: None,
+            copying: None,
+            deleting: None,
             sent_high_watermarks: Vec::new(),
             pending: Vec::new(),
             offline: false,

@@ -32,6 +32,7 @@ impl Broker {
         offset: Offset,
         epoch: LeaderEpoch,
         max: usize,
+        ctx: &mut Ctx<'_>,
     ) -> Result<(Offset, LeaderEpoch, Vec<Batch>), ErrorCode> {
         let replica = &self.replicas[part];
         let state = replica.leading(epoch)?;
@@ -39,7 +40,11 @@ impl Broker {
             return Err(ErrorCode::OffsetOutOfRange);
         }
         let high_watermark = state.high_watermark();
-        let batches = replica.log.read(offset, high_watermark, max).to_vec();
+        let batches = if offset < replica.log.local_start() {
+            self.read_remote(part, (offset, high_watermark), max, ctx)?
+        } else {
+            replica.log.read(offset, high_watermark, max).to_vec()
+        };
         Ok((high_watermark, state.assignment().leader_epoch, batches))
     }
 
@@ -114,14 +119,18 @@ impl Broker {
         }
         let mut got = Vec::with_capacity(delayed.wants.len());
         for want in &delayed.wants {
-            let replica = &mut self.replicas[want.part];
-            let mut response = replica.fetch_response(want, fenced);
+            let mut response = self.replicas[want.part].fetch_response(want, fenced);
+            if response.error == ErrorCode::OffsetMovedToTieredStorage
+                && let Some(batches) = self.read_for_stranded_follower(want, REPLICA_BATCHES, ctx)
+            {
+                (response.error, response.batches) = (ErrorCode::None, batches);
+            }
             if let Some((_, code)) = rejected.iter().find(|(part, _)| *part == want.part) {
                 response.error = *code;
                 response.batches.clear();
             }
             if response.error == ErrorCode::None {
-                replica.record_sent_high_watermark(index, response.high_watermark);
+                self.replicas[want.part].record_sent_high_watermark(index, response.high_watermark);
             }
             got.push(response);
         }
@@ -201,6 +210,9 @@ impl super::Replica {
         }
         if position.offset < self.log.start() || position.offset > self.log.end() {
             return PositionCheck::Rejected(ErrorCode::OffsetOutOfRange);
+        }
+        if position.offset < self.log.local_start() {
+            return PositionCheck::Rejected(ErrorCode::OffsetMovedToTieredStorage);
         }
         PositionCheck::Matches
     }

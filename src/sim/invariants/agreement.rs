@@ -82,7 +82,7 @@ impl Agreement {
                 log.end()
             ));
         }
-        let from = from.min(Offset(settled.len() as i64));
+        let from = from.min(Offset(settled.len() as i64)).max(log.start());
         for batch in log.read(from, to, usize::MAX / 2) {
             let epoch = batch.header.leader_epoch;
             for (offset, value) in batch.records().filter(|(offset, _)| *offset >= from.get()) {

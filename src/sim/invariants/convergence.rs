@@ -6,8 +6,10 @@ use super::super::client::Producer;
 use super::super::controller::{Controller, TOPIC};
 use super::super::log::SimLog;
 use super::super::message::broker_index;
+use super::super::remote::Outages;
 use super::super::time::{MS, RECOVERY_TIMEOUT, SECOND};
 use super::super::world::{Slot, World};
+use super::tiers::pending_work;
 
 /// Ends all faults and waits until producers make progress, replicas catch up and all records are read. Returns `false`
 /// on a timeout, if another invariant is violated, or if an unclean election has happened (see [`recovers`]).
@@ -58,6 +60,7 @@ fn heal(world: &mut World) {
 pub(in super::super) fn heal_all_but_disks(world: &mut World) {
     world.producers.iter_mut().for_each(|producer| producer.set_quiet(None));
     world.network.heal();
+    world.remote.outages.fill(Outages::default());
     for machine in &mut world.machines {
         machine.slow_disk_until = 0;
     }
@@ -100,7 +103,7 @@ fn divergence(world: &World) -> Option<String> {
             let replica = log(*id)?;
             let start = leader.start().max(replica.start());
             let records = |log: &SimLog| -> Vec<(i64, u64)> {
-                log.batches().iter().flat_map(|batch| batch.records()).filter(|(at, _)| *at >= start.get()).collect()
+                log.whole().flat_map(|batch| batch.records()).filter(|(at, _)| *at >= start.get()).collect()
             };
             if replica.end() != leader.end() || records(replica) != records(leader) {
                 return Some(format!("the log of partition {part} on broker {id} differs from its leader's"));
@@ -130,7 +133,7 @@ fn unsettled_reason(world: &World) -> Option<String> {
         let index = world.brokers.iter().position(|slot| !at_rest(slot))?;
         Some(format!("broker {index} is not settled"))
     };
-    unhealthy_reason(world).or_else(restless)
+    unhealthy_reason(world).or_else(restless).or_else(|| pending_work(world))
 }
 
 /// Returns the reason why the cluster is not healthy, if any.
@@ -161,9 +164,10 @@ pub(in super::super) fn unhealthy_reason(world: &World) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::super::super::bug::Bug;
+    use super::super::super::plan::Plan;
     use super::super::super::rng::Rng;
     use super::super::super::time::Micros;
-    use super::super::super::world::{Plan, StopKind};
+    use super::super::super::world::StopKind;
     use super::*;
 
     fn running() -> World {

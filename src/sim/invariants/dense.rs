@@ -13,7 +13,7 @@ pub fn check_log(part: PartIndex, broker: usize, log: &SimLog, found: &mut Viola
     let mut wrong = |rule, what: String| {
         found.push(Violation { rule, what: format!("broker {broker}, partition {part}: {what}") });
     };
-    let mut next = log.start().get();
+    let mut next = log.first_base().get();
     let mut epoch = -1;
     let mut sequences: BTreeMap<(i64, i16), Sequence> = BTreeMap::new();
     for batch in log.batches() {

@@ -1,9 +1,10 @@
 //! Disk failures, and the quiet partition on which no write reveals them.
 
 use super::super::invariants::{heal_all_but_disks, serves_healthy_partitions, unhealthy_reason};
+use super::super::plan::Plan;
 use super::super::rng::Rng;
 use super::super::time::{MS, Micros, PROGRESS_TIMEOUT, SECOND};
-use super::super::world::{Plan, StopKind, World};
+use super::super::world::{StopKind, World};
 use super::{Fault, Nemesis, target};
 
 /// A kind of disk failure.

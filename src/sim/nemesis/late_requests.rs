@@ -21,7 +21,7 @@ pub(crate) fn outlived_producer_state(world: &World, broker: usize, part: PartIn
     if replica.leader_epoch().is_none() || log.batches().iter().any(|stored| is_from_producer(stored.value)) {
         return false;
     }
-    (0..log.start().get())
+    (0..log.first_base().get())
         .filter_map(|offset| Some((offset, world.oracle.ledger.value(part, offset)?)))
         .rfind(|(_, value)| is_from_producer(*value))
         .is_some_and(|(offset, value)| offset < log.copied_from().get() && value >= batch.value)

@@ -31,6 +31,7 @@ pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, b
     if wanted > 0 {
         let affects_partitions = found
             .iter()
+            .filter(|f| !f.id.kind.is_about_tiers())
             .any(|f| f.forecast_ms().is_none() && matches!(f.id.subject, Subject::Cluster | Subject::Broker(_)));
         let hint = if affects_partitions { "press 3 then ! for the partitions" } else { "" };
         causes::draw(&lines, found.len(), hint, theme, problems_area, buf);
@@ -45,7 +46,7 @@ pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, b
     if area.width >= TWO_COLUMNS {
         let [left, _, right] =
             Layout::horizontal([Constraint::Fill(1), Constraint::Length(1), Constraint::Fill(1)]).areas(bottom);
-        draw_topics(topics, theme, left, buf);
+        draw_topics(model, topics, theme, left, buf);
         draw_incidents(model, theme, right, buf);
     } else {
         // Events also get the space that the topics do not need.
@@ -54,16 +55,16 @@ pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, b
         let log_height = (model.picture.incidents.len() as u16).saturating_add(1).min(available);
         let log_height = if model.picture.incidents.is_empty() { 0 } else { log_height };
         let [traffic, log] = Layout::vertical([Constraint::Fill(1), Constraint::Length(log_height)]).areas(bottom);
-        draw_topics(topics, theme, traffic, buf);
+        draw_topics(model, topics, theme, traffic, buf);
         draw_incidents(model, theme, log, buf);
     }
     page
 }
 
-fn draw_topics(mut rows: Vec<TopicRow>, theme: &Theme, area: Rect, buf: &mut Buffer) {
+fn draw_topics(model: &Model, mut rows: Vec<TopicRow>, theme: &Theme, area: Rect, buf: &mut Buffer) {
     rows.sort_rows_by(|a, b| b.rate_in.partial_cmp(&a.rate_in).unwrap_or(std::cmp::Ordering::Equal));
     let body = section(&format!("Topics ({})", rows.len()), "busiest first", theme, area, buf);
-    topics::table(&rows, None, theme, body, buf);
+    topics::table(model, &rows, None, theme, body, buf);
 }
 
 fn draw_incidents(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) {

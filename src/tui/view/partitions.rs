@@ -9,6 +9,7 @@ use super::super::text::wrap;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
+use super::topics::{is_tiered, remote_size, with_tiers};
 use logbus_watch::details::{DetailsResponse, Setting};
 use logbus_watch::format;
 use logbus_watch::rows::{PartitionRow, Row};
@@ -26,16 +27,19 @@ const COLUMNS: &[Column] = &[
     Column::number("EPOCH", 8),
     Column::text("STATE", 0),
 ];
+/// The index of the column that tiered topics split.
+const SIZE: usize = 8;
 
 pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let rows = rows::partitions(model);
     let cursor = &model.ui.cursor[model.ui.screen.index()];
     let key = cursor.key.as_deref();
     let selected = rows.iter().position(|r| Some(r.key().as_str()) == key).unwrap_or(cursor.index);
+    let is_tiered = rows.iter().any(|r| is_tiered(model, &r.topic));
     let cells = |r: &PartitionRow| -> Vec<Cell> {
         let (p, style) = (&r.sample, theme.health(r.health()));
         let offset = |o: Option<i64>| format::or_dash(o.and_then(|o| u64::try_from(o).ok()), format::grouped);
-        vec![
+        let mut cells = vec![
             r.topic.clone().into(),
             p.index.to_string().into(),
             Cell::from(format::or_dash(p.leader, |id| id.to_string())).styled(style),
@@ -47,7 +51,11 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
             format::or_dash(p.size, format::bytes).into(),
             p.leader_epoch.to_string().into(),
             Cell::from(r.state.text()).styled(style),
-        ]
+        ];
+        if is_tiered {
+            cells.insert(SIZE + 1, remote_size(model.picture.partition_tiers(&r.topic, p.index)));
+        }
+        cells
     };
     let title = match &model.ui.open {
         Some(Open::Topic(topic)) => format!("Topics › {topic} ({})", rows.len()),
@@ -55,8 +63,14 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     };
     let body = section(&title, &controls(model), theme, area, buf);
     let body = draw_configs(model, theme, body, buf);
-    Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: Some(selected), empty: "no partitions" }
-        .draw(theme, body, buf)
+    Table {
+        columns: &with_tiers(COLUMNS, SIZE, 6, is_tiered),
+        rows: &rows,
+        cells: &cells,
+        selected: Some(selected),
+        empty: "no partitions",
+    }
+    .draw(theme, body, buf)
 }
 
 /// Draws the configs of the open topic above its partitions. Returns the area below them.

@@ -16,6 +16,7 @@ const MARGIN: usize = 1;
 const OPTIONAL_RANK: u8 = 5;
 
 /// The layout of a column.
+#[derive(Clone, Copy)]
 pub(super) struct Column<'a> {
     title: &'a str,
     right: bool,

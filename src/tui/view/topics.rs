@@ -7,6 +7,7 @@ use super::super::model::Model;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
+use logbus_ops::tiering::TierSize;
 use logbus_watch::format;
 use logbus_watch::rows::{Row, TopicRow};
 
@@ -20,18 +21,28 @@ const COLUMNS: &[Column] = &[
     Column::number("IN BYTES", 5),
     Column::words("STATE", 0, 26),
 ];
+/// The index of the column that tiered topics split.
+const SIZE: usize = 4;
 
 pub(super) fn draw(model: &Model, rows: &[TopicRow], theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let cursor = &model.ui.cursor[model.ui.screen.index()];
     let selected = rows.iter().position(|r| Some(&r.name) == cursor.key.as_ref()).unwrap_or(cursor.index);
     let body = section(&format!("Topics ({})", rows.len()), &controls(model), theme, area, buf);
-    table(rows, Some(selected), theme, body, buf)
+    table(model, rows, Some(selected), theme, body, buf)
 }
 
 /// Draws only the table, for the overview.
-pub(super) fn table(rows: &[TopicRow], selected: Option<usize>, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
+pub(super) fn table(
+    model: &Model,
+    rows: &[TopicRow],
+    selected: Option<usize>,
+    theme: &Theme,
+    area: Rect,
+    buf: &mut Buffer,
+) -> usize {
+    let is_tiered = rows.iter().any(|r| is_tiered(model, &r.name));
     let cells = |r: &TopicRow| -> Vec<Cell> {
-        vec![
+        let mut cells = vec![
             r.name.clone().into(),
             r.partitions.to_string().into(),
             r.replication.to_string().into(),
@@ -40,9 +51,29 @@ pub(super) fn table(rows: &[TopicRow], selected: Option<usize>, theme: &Theme, a
             format::or_dash(r.rate_in, format::rate).into(),
             format::or_dash(r.bytes_in, format::byte_rate).into(),
             Cell::from(state(r)).styled(theme.health(r.health())),
-        ]
+        ];
+        if is_tiered {
+            cells.insert(SIZE + 1, remote_size(model.picture.topic_tiers(&r.name)));
+        }
+        cells
     };
-    Table { columns: COLUMNS, rows, cells: &cells, selected, empty: "no topics" }.draw(theme, area, buf)
+    Table { columns: &with_tiers(COLUMNS, SIZE, 3, is_tiered), rows, cells: &cells, selected, empty: "no topics" }
+        .draw(theme, area, buf)
+}
+
+pub(super) fn is_tiered(model: &Model, topic: &str) -> bool {
+    model.picture.tiers().is_some_and(|tiers| tiers.topics.contains_key(topic))
+}
+
+/// Returns the columns. If a row is tiered, the column at `size` becomes one of this rank for each tier.
+pub(super) fn with_tiers(columns: &[Column<'static>], size: usize, rank: u8, is_tiered: bool) -> Vec<Column<'static>> {
+    let tiers = [Column::number("LOCAL", rank), Column::number("REMOTE", rank)];
+    if is_tiered { [&columns[..size], &tiers, &columns[size + 1..]].concat() } else { columns.to_vec() }
+}
+
+pub(super) fn remote_size(size: Option<TierSize>) -> Cell {
+    let size = size.unwrap_or_default();
+    size.format(size.remote_bytes).into()
 }
 
 fn state(r: &TopicRow) -> String {

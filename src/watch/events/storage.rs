@@ -1,4 +1,4 @@
-//! Events for the start and the end of findings about disks and retention.
+//! Events for the start and the end of findings about disks, retention and uploads.
 
 use std::collections::BTreeMap;
 
@@ -56,6 +56,11 @@ fn end_of(FindingId { kind, subject }: &FindingId) -> Option<String> {
         Kind::DiskFull => format!("the disk usage of broker {subject} is below the limit"),
         Kind::DiskFilling => format!("no disk of broker {subject} is forecast to fill up any more"),
         Kind::UnreadExpiring => format!("group {subject} is no longer forecast to lose records"),
+        Kind::UploadsFailing => "uploads to remote storage no longer fail".to_owned(),
+        Kind::UploadsNotStarting => "uploads to remote storage no longer wait for their start".to_owned(),
+        Kind::UploadsSlow => "uploads to remote storage are no longer too slow".to_owned(),
+        Kind::UploadsHeldBack => "no transaction holds back uploads any more".to_owned(),
+        Kind::RemoteMetadataMissing => "no remote records lack their metadata any more".to_owned(),
         _ => return None,
     })
 }
@@ -71,6 +76,7 @@ fn loss_of(cluster: &ClusterSnapshot, id: &FindingId) -> Option<String> {
 /// Returns whether the absence of a finding about the subject is evidence.
 fn is_measured(cluster: &ClusterSnapshot, subject: &Subject) -> bool {
     match subject {
+        Subject::Cluster => cluster.are_uploads_known(),
         Subject::Broker(id) => {
             let mut brokers = cluster.snapshot.brokers.iter();
             cluster.is_fresh(Part::Sizes) && brokers.any(|b| b.id == *id && b.out.is_none() && b.log_bytes.is_some())

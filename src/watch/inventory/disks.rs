@@ -30,9 +30,15 @@ impl DiskTrends {
         let check_interval = |broker| {
             inventory.brokers.get(&Some(broker))?.get("log.retention.check.interval.ms")?.text.as_ref()?.parse().ok()
         };
+        let policy = |topic: &str| {
+            let (_, policy) = inventory.retention(topic)?;
+            let mut partitions = inventory.tiers.iter().filter_map(|tiers| tiers.topics.get(topic)).flatten();
+            let is_behind = partitions.any(|(_, partition)| partition.uploads.delay().is_some());
+            Some(if is_behind { policy.without_uploads() } else { policy })
+        };
         let forecasts = self.0.iter().filter_map(|((broker, path), trend)| {
             let check_ms = check_interval(*broker).unwrap_or(DEFAULT_CHECK_INTERVAL_MS);
-            let forecast = trend.forecast(now, check_ms, |topic| Some(inventory.retention(topic)?.1))?;
+            let forecast = trend.forecast(now, check_ms, policy)?;
             Some(FillingDisk { broker: *broker, path: path.clone(), forecast })
         });
         forecasts.collect()

@@ -17,6 +17,7 @@ use crate::forecasts::Forecasts;
 use crate::inventory::Inventory;
 use crate::parts::{Part, PollResult, PollStatus};
 use crate::samples::Snapshot;
+use logbus_ops::tiering::Tiers;
 
 /// Minimum duration of a chapter, because each chapter repeats the full state.
 const MIN_CHAPTER_MS: i64 = 60_000;
@@ -61,6 +62,7 @@ pub struct Recorder {
     seen: PollStatus,
     connect: Option<ConnectState>,
     forecasts: Forecasts,
+    tiers: Option<Tiers>,
     /// Parts polled successfully since offsets were last written.
     updated_parts: BTreeSet<Part>,
     encoder: Encoder<'static, Vec<u8>>,
@@ -90,6 +92,7 @@ impl Recorder {
             seen: PollStatus::default(),
             connect: None,
             forecasts: Forecasts::default(),
+            tiers: None,
             updated_parts: BTreeSet::new(),
             encoder: encoder()?,
             chapter: None,
@@ -125,7 +128,7 @@ impl Recorder {
         self.write_line(None)
     }
 
-    /// Records the events and forecasts that follow from an inventory, but not the inventory itself.
+    /// Records the events, forecasts and remote tiers that follow from an inventory, but not the inventory itself.
     #[doc(hidden)]
     pub fn take_inventory(&mut self, inventory: Inventory, at: i64) -> io::Result<Vec<u8>> {
         self.snapshot.take_inventory(inventory, at);
@@ -216,9 +219,11 @@ impl Recorder {
     fn diff_small_fields(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
         let (old, new) = (&mut self.written, &self.snapshot.snapshot);
         let connect = self.snapshot.connectors().map(ConnectState::summary);
+        let tiers = self.snapshot.tiers().cloned();
         let rest = [
             ("connect", changed(&self.connect, &connect)?),
             ("forecasts", changed(&self.forecasts, &self.snapshot.history.forecasts)?),
+            ("tiers", changed(&self.tiers, &tiers)?),
             ("cluster_id", changed(&old.cluster_id, &new.cluster_id)?),
             ("controller", changed(&old.controller, &new.controller)?),
             ("leaderless", changed(&old.leaderless, &new.leaderless)?),
@@ -237,7 +242,7 @@ impl Recorder {
         old.quorum.clone_from(&new.quorum);
         old.transactions.clone_from(&new.transactions);
         self.seen.clone_from(&self.snapshot.seen);
-        self.connect = connect;
+        (self.connect, self.tiers) = (connect, tiers);
         self.forecasts.clone_from(&self.snapshot.history.forecasts);
         Ok(())
     }
@@ -258,7 +263,7 @@ impl Recorder {
         let ended = std::mem::replace(&mut self.encoder, encoder()?).finish()?;
         *self.encoder.get_mut() = ended;
         (self.written, self.seen, self.flushed_at) = (Snapshot::default(), PollStatus::default(), 0);
-        (self.connect, self.forecasts) = Default::default();
+        (self.connect, self.forecasts, self.tiers) = Default::default();
         Ok(())
     }
 }

@@ -12,6 +12,7 @@ mod roles;
 mod rotation;
 mod scopes;
 mod streams;
+mod tiers;
 
 use std::fs;
 use std::net::TcpListener;

@@ -8,20 +8,39 @@ use std::path::Path;
 use logbus::config::{Scope, Setting, effect, table};
 
 /// The code of a node.
-const NODE: [&str; 3] = ["broker", "admin/embedded", "cli/broker.rs"];
+const NODE: [&str; 6] = [
+    "broker",
+    "admin/embedded",
+    "cli/broker.rs",
+    "tiering/rules.rs",
+    "tiering/objects/config.rs",
+    "tiering/objects/config",
+];
 /// The code to which a node passes its `ssl.*` and `sasl.*` settings. Other client configs only share a name.
 const SECURITY: [&str; 2] = ["client/security", "credentials"];
 /// Files and directories that name configs without applying them.
-const EXCLUDED: [&str; 7] =
-    ["tests", "tests.rs", "testing.rs", "compat", "compat.rs", "runtime/config_rules.rs", "log_dirs/tiered.rs"];
+const EXCLUDED: [&str; 9] = [
+    "tests",
+    "tests.rs",
+    "testing.rs",
+    "compat",
+    "compat.rs",
+    "runtime/config_rules.rs",
+    "config_rules/tiered.rs",
+    "log_dirs/tiered.rs",
+    "objects/config/kafka.rs",
+];
 /// The files with getters.
 const GETTERS: [&str; 3] = ["config/broker/getters.rs", "config/broker/listeners.rs", "config/topic.rs"];
 
 /// Configs that take effect in a way that the search cannot follow, each with the file and the code that applies it.
-const INDIRECT: [(&str, &str, &str); 5] = [
+const INDIRECT: [(&str, &str, &str); 8] = [
     ("broker.id", "config/broker.rs", "id(\"broker.id\")"),
     ("config.providers", "config/providers.rs", "\"config.providers\""),
-    ("remote.storage.enable", "broker/runtime/config_rules.rs", "Err(ConfigValidationError::NoRemoteStorage)"),
+    ("local.retention.bytes", "tiering/rules.rs", "inherit(\"local.retention.bytes\""),
+    ("local.retention.ms", "tiering/rules.rs", "inherit(\"local.retention.ms\""),
+    ("remote.copy.lag.bytes", "tiering/rules.rs", "inherit(\"remote.copy.lag.bytes\""),
+    ("remote.copy.lag.ms", "tiering/rules.rs", "inherit(\"remote.copy.lag.ms\""),
     ("sasl.oauthbearer.assertion.claim.aud", "client/security/oauth/grant.rs", "[\"aud\", \"iss\", \"sub\"]"),
     ("sasl.oauthbearer.assertion.claim.sub", "client/security/oauth/grant.rs", "[\"aud\", \"iss\", \"sub\"]"),
 ];

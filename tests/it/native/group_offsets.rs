@@ -45,7 +45,7 @@ fn with_orders(partitions: i32) -> Broker {
 /// Returns the undo file that the command printed.
 fn undo_file(ran: &CommandResult) -> PathBuf {
     let line = ran.err.lines().find_map(|line| line.strip_prefix("to undo: logbus groups undo-reset "));
-    PathBuf::from(line.unwrap_or_else(|| panic!("no undo file: {}", ran.err)).trim_end_matches(" --execute"))
+    PathBuf::from(line.unwrap_or_else(|| panic!("no undo file: {}", ran.err)).split(" --execute").next().unwrap())
 }
 
 #[test]

@@ -6,13 +6,19 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
+use logbus::client::scripted::{self, MockRequest};
+use logbus::wire::api::ApiKey;
+use logbus::wire::messages::describe_configs::{DescribeConfigsResponse, DescribeConfigsResult};
+use logbus::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 use serde_json::Value;
 
+use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{
     Broker, CommandResult, collect, command_result, free_port, logbus, run_with_stdin, wait_until,
 };
 use crate::support::local_cluster::LocalCluster;
 use crate::support::mock_connect::MockConnect;
+use crate::support::tls_proxy::TlsProxy;
 
 fn run(words: &str) -> CommandResult {
     run_with_stdin(&mut logbus(words.split_whitespace()), "record\n")
@@ -224,6 +230,21 @@ fn ssh_gets_only_the_destination_reports_its_own_error_and_ends_with_logbus() {
     let arguments = std::fs::read_to_string(home.join("arguments")).unwrap();
     assert!(arguments.ends_with(" -- ops@bastion\n") && !arguments.contains("kafka"), "{arguments}");
 
+    // `ssh -G` prints the options that are in effect, and connects to nothing.
+    std::fs::write(home.join("config"), "ForkAfterAuthentication yes\nConnectTimeout 99\n").unwrap();
+    if std::path::Path::new("/usr/bin/ssh").exists() {
+        let script = r#"exec /usr/bin/ssh -G -F "$TMPDIR/config" "$@" > "$TMPDIR/effective""#;
+        for (options, timeout) in [(&[][..], "connecttimeout 10"), (&["--timeout", "2500ms"], "connecttimeout 3")] {
+            with_ssh(script).args(options).output().unwrap();
+            let effective = std::fs::read_to_string(home.join("effective")).unwrap();
+            assert!(effective.lines().any(|line| line == timeout), "{effective}");
+            assert!(!effective.contains("forkafterauthentication yes"), "{effective}");
+        }
+    }
+    with_ssh("exit 255").args(["--timeout", "2500ms"]).output().unwrap();
+    let arguments = std::fs::read_to_string(home.join("arguments")).unwrap();
+    assert!(arguments.contains("ForkAfterAuthentication=no") && arguments.contains("ConnectTimeout=3 "), "{arguments}");
+
     let script = r#"trap 'touch "$TMPDIR/ended"; exit' TERM; touch "$TMPDIR/started"; while :; do sleep 0.1; done"#;
     let mut child = with_ssh(script).spawn().unwrap();
     assert!(wait_until(|| home.join("started").exists()));
@@ -240,5 +261,86 @@ fn an_invalid_route_is_an_error_that_shows_no_password() {
     {
         let ran = run(&format!("topics list -b 127.0.0.1:{} {route}", free_port()));
         assert!(ran.code == 2 && !ran.err.contains("s3cret"), "{route}: {}", ran.err);
+    }
+}
+
+#[test]
+fn a_printed_undo_command_and_a_hint_run_on_the_same_cluster() {
+    let broker = advertising("kafka.invalid:9092");
+    let cluster = format!("-b kafka.invalid:9092 --map-address kafka.invalid:9092={}", broker.bootstrap());
+    done(&format!("produce t {cluster}"));
+    done(&format!("groups reset-offsets g --topic t --to-latest --execute {cluster}"));
+    let reset = run(&format!("groups reset-offsets g --topic t --to-earliest --execute {cluster}"));
+    let undo = reset.err.lines().find_map(|line| line.strip_prefix("to undo: logbus ")).unwrap();
+    assert!(undo.ends_with(&cluster), "{undo}");
+    done(undo);
+    assert_eq!(done(&format!("groups describe g -o csv --columns committed --no-headers {cluster}")).trim(), "1");
+    let missing = run(&format!("topics describe nothing {cluster}"));
+    assert!(missing.err.contains(&format!("`logbus topics list {cluster}`")), "{}", missing.err);
+}
+
+#[test]
+fn the_daemon_logs_that_its_address_leads_to_a_new_cluster() {
+    let mut broker = Broker::start();
+    let cluster = format!("-b {}", broker.bootstrap());
+    let old = done(&format!("cluster id {cluster}"));
+    let daemon = AdminDaemon::start(&["--name", "main", "-b", &broker.bootstrap()]);
+    assert!(wait_until(|| daemon.get("/v3/clusters/main").body.contains(old.trim())));
+    broker.kill();
+    std::fs::remove_dir_all(broker.data()).unwrap();
+    broker.restart();
+    let new = done(&format!("cluster id {cluster}"));
+    let expected = format!("now leads to cluster {} instead of {}", new.trim(), old.trim());
+    assert!(wait_until(|| daemon.log().contains(&expected)), "{}", daemon.log());
+}
+
+/// Starts a mock of Kafka 2.8 that advertises `kafka.invalid:9092`, and denies DescribeConfigs. Returns its address.
+fn mock_broker(runtime: &tokio::runtime::Runtime, cluster_id: Option<&'static str>) -> String {
+    let script = move |request: &MockRequest| match request.key {
+        ApiKey::ApiVersions => request.versions_of_kafka_2_8(),
+        ApiKey::Metadata => {
+            let host = "kafka.invalid".to_owned();
+            let brokers = vec![MetadataResponseBroker { node_id: 1, host, port: 9092, ..Default::default() }];
+            let cluster_id = cluster_id.map(str::to_owned);
+            request.answer(&MetadataResponse { brokers, controller_id: 1, cluster_id, ..Default::default() })
+        }
+        ApiKey::DescribeConfigs => {
+            let results = vec![DescribeConfigsResult { error_code: 31, ..Default::default() }];
+            request.answer(&DescribeConfigsResponse { results, ..Default::default() })
+        }
+        _ => None,
+    };
+    runtime.block_on(scripted::cluster(script)).config().bootstrap[0].clone()
+}
+
+#[test]
+fn a_broker_whose_identity_is_unknown_never_passes_silently() {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let (with_id, without_id) = (mock_broker(&runtime, Some("one")), mock_broker(&runtime, None));
+    let versions = |bootstrap: &str, mapped: &str| {
+        run(&format!("brokers api-versions --timeout 5s -b {bootstrap} --map-address kafka.invalid:9092={mapped}"))
+    };
+    let ran = versions(&with_id, &without_id);
+    assert!(ran.code != 0 && ran.err.contains("a cluster without an ID instead of one"), "{ran:?}");
+    let ran = versions(&without_id, &without_id);
+    for warning in
+        ["it reports no cluster ID", "mapping of kafka.invalid:9092 leads to broker 1: DescribeConfigs failed"]
+    {
+        assert_eq!(ran.err.matches(warning).count(), 1, "{ran:?}");
+    }
+}
+
+#[test]
+fn a_tls_failure_exits_with_1_for_a_broker_and_with_3_for_a_registry() {
+    let (broker, port) = (Broker::start(), free_port());
+    let _untrusted = TlsProxy::start(port, "broker.pem", broker.bootstrap());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "security.protocol=SSL").unwrap();
+    for (words, code) in [
+        (format!("topics list -b 127.0.0.1:{port} --command-config {}", file.path().display()), 1),
+        (format!("schemas list --schema-registry https://127.0.0.1:{port}"), 3),
+    ] {
+        let ran = run(&words);
+        assert!(ran.code == code && ran.err.contains("TLS handshake"), "{words}: {ran:?}");
     }
 }

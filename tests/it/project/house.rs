@@ -31,6 +31,11 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
         "state machines take time and ids as arguments and return their effects",
     ),
     (
+        "tiering",
+        &["std::fs", "std::net", "std::thread", "SystemTime", "Instant::now", "TimestampMs::now", "Uuid::random"],
+        "plans take time and ids as arguments",
+    ),
+    (
         "sim",
         &[
             "tokio::",

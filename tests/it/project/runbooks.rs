@@ -6,6 +6,7 @@
 
 mod command;
 mod safety;
+mod uploads;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -125,6 +126,7 @@ impl Operator {
             ("hanging-transaction", &["--open"]),
             ("offset-reset", &[group]),
             ("skewed-partitions", &["--topic", topic]),
+            ("stalled-uploads", &["--repair-with", "exit 9"]),
         ]
         .into_iter()
         .filter(|(script, _)| !not.contains(script))
@@ -460,7 +462,7 @@ fn every_runbook_has_a_page_and_a_script_that_documents_its_exit_codes() {
     let folder = repository().join("docs/runbooks");
     let mut names: Vec<PathBuf> = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     names.retain(|path| path.extension().is_some_and(|end| end == "sh") && !path.ends_with("common.sh"));
-    assert_eq!(names.len(), 9, "{names:?}");
+    assert_eq!(names.len(), 10, "{names:?}");
     let index = std::fs::read_to_string(folder.join("README.md")).unwrap();
     for script in names {
         let page = script.with_extension("md");

@@ -96,6 +96,7 @@ fn a_file_that_is_not_understood_never_reaches_the_default_cluster() {
     for (text, expected) in [
         ("profiles:\n  - name: eu\n    kafka_api:\n      brokers: [eu]\n", "logbus profiles import file"),
         ("{\"bootstrap.servers\": \"eu:9092\"}", "YAML or JSON"),
+        ("", "does not name a cluster"),
         ("client.id=ops\nbootstrap.server=eu:9092", "instead of bootstrap.servers"),
     ] {
         fs::write(home.join("file"), text).unwrap();
@@ -103,6 +104,9 @@ fn a_file_that_is_not_understood_never_reaches_the_default_cluster() {
     }
     // The last file is a valid one for Java, which takes the cluster from the command line.
     done(home, &format!("topics create source -b {} --command-config file", broker.bootstrap()));
+    fs::write(home.join("file"), "").unwrap();
+    done(home, &format!("kafka-topics --list --bootstrap-server {} --command-config file", broker.bootstrap()));
+    done(home, "topics list -C default --command-config file");
     fs::write(home.join("file"), "clusters:\n- name: eu\n  brokers: [eu]\n").unwrap();
     fs::write(home.join("admin.yaml"), "clusters: [{name: a, profile: default, command_config: file}]").unwrap();
     for words in [
@@ -164,6 +168,7 @@ fn a_file_needs_consent_to_run_or_redirect_and_an_option_does_not() {
         ] {
             done(home, &format!("profiles {words}"));
             assert!(done(home, "profiles show f").out.contains(value));
+            assert!(done(home, "profiles list").out.contains(value));
             done(home, "profiles delete f");
         }
     }
@@ -177,6 +182,7 @@ fn a_profile_is_shown_without_any_secret() {
     let secrets = [
         "ssl.key.pem=s3cret",
         "sasl.pasword=s3cret",
+        "ssl.key.password=\ns3cret",
         "sasl.oauthbearer.assertion.private.key.passphrase=s3cret",
         "ssl.keystore.certificate.chain=-----BEGIN PRIVATE KEY----- s3cret",
         "logbus.proxy=socks5h://ann:12/=s3cret @s3cret@proxy:1080",
@@ -184,8 +190,27 @@ fn a_profile_is_shown_without_any_secret() {
         "schema.registry.url=https://ann:s3cret@registry",
     ];
     fs::write(home.join("logbus/profiles/old.properties"), secrets.join("\n")).unwrap();
-    for words in ["profiles show old", "profiles show old -o json"] {
+    for words in ["profiles show old", "profiles show old -o json", "profiles list", "profiles list -o json"] {
         let ran = done(home, words);
         assert!(!format!("{ran:?}").contains("s3cret") && ran.out.contains("@proxy:1080"), "{ran:?}");
+    }
+}
+
+#[test]
+fn a_copy_warns_once_about_the_ignored_settings_of_both_files() {
+    let (source, destination, home) = (Broker::start(), Broker::start(), tempfile::tempdir().unwrap());
+    let home = home.path();
+    for (name, broker) in [("from", &source), ("to", &destination)] {
+        let text = format!("metadata.broker.list={}\nplugin.library.paths=x\n", broker.bootstrap());
+        fs::write(home.join(name), text).unwrap();
+    }
+    done(home, "topics create t --command-config from");
+    for options in ["", "--follow --mirror-maker"] {
+        let ran =
+            done(home, &format!("copy t t --create-topics --command-config from --to-command-config to {options}"));
+        for name in ["from", "to"] {
+            let warning = format!("warning: {name}: plugin.library.paths is ignored");
+            assert_eq!(ran.err.matches(&warning).count(), 1, "{options}: {}", ran.err);
+        }
     }
 }

@@ -60,7 +60,7 @@ fn clients_authenticate_with_every_mechanism_and_wrong_passwords_fail() {
     let log = server.log_with("authentication failed: unknown user");
     assert!(log.contains("mechanism=\"PLAIN\" user=\"alice\""), "{log}");
     assert_eq!(log.matches("authentication failed: ").count(), 5, "{log}");
-    assert!(!log.contains("guessed") && !log.contains("eve") && !log.contains("-secret"), "{log}");
+    assert!(!log.contains("guessed") && !log.contains("\"eve") && !log.contains("-secret"), "{log}");
 }
 
 #[test]

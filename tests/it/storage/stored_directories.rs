@@ -17,6 +17,10 @@
 //!
 //! Format 4 (since bb6882d; written by the broker of 5cdaae2): the contents of format 3, plus the consumer group `pricing`,
 //! the share group `jobs` and the streams group `totals`, which all read `prices`. `totals` still has a member.
+//!
+//! Formats 5 and 6 changed no file of the broker.
+//!
+//! Format 7: a data directory and its bucket. The tiered topic `clicks` has 40 records, and only the last ten are on disk.
 
 use std::process::Command;
 
@@ -24,11 +28,15 @@ use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, repository, run_with_stdin, wait_until};
 
 fn start_on_fixture(archive: &str, settings: &[&str]) -> Broker {
+    Broker::in_directory(unpack(archive), settings)
+}
+
+fn unpack(archive: &str) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     let archive = repository().join("tests/fixtures/data-directories").join(archive);
     let unpacked = Command::new("tar").arg("-C").arg(directory.path()).arg("-xzf").arg(archive).status().unwrap();
     assert!(unpacked.success());
-    Broker::in_directory(directory, settings)
+    directory
 }
 
 fn tool(bootstrap: &str, command_line: &str) -> CommandResult {
@@ -101,6 +109,16 @@ fn format_4_directory_keeps_groups_of_every_type() {
     }
     let types = tool(&at, "groups list -o csv --columns group,type --no-headers").out;
     assert_eq!(types, "billing,classic\ndone,classic\njobs,share\npricing,consumer\ntotals,streams\n");
+}
+
+#[test]
+fn format_7_directory_serves_its_remote_records_from_the_snapshot_of_their_metadata() {
+    let directory = unpack("format-7.tar.gz");
+    let url = format!("logbus.remote.storage.url=file://{}/bucket", directory.path().display());
+    let broker = Broker::in_directory(directory, &["remote.log.storage.system.enable=true", &url]);
+    let expected: String = (0..40).map(|n| format!("click {n}\n")).collect();
+    assert_eq!(tool(&broker.bootstrap(), "consume clicks --from-beginning --until end").out, expected);
+    assert!(!broker.log().contains("ignoring the snapshot"), "{}", broker.log());
 }
 
 /// Stops the broker and starts Apache Kafka on a copy of its directory.

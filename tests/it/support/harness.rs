@@ -292,9 +292,11 @@ pub fn wait_for_exit(child: &mut Child) -> Option<ExitStatus> {
 }
 
 /// Polls a condition until it is true. Returns `false` if [`TEST_TIMEOUT`] expires first.
+/// `LOGBUS_TEST_WAIT_SECONDS` shortens that while you debug a test.
 pub fn wait_until(mut condition: impl FnMut() -> bool) -> bool {
     let began = Instant::now();
-    while began.elapsed() < TEST_TIMEOUT {
+    let seconds = std::env::var("LOGBUS_TEST_WAIT_SECONDS").map(|text| text.parse().expect("a number of seconds"));
+    while began.elapsed() < seconds.clone().map_or(TEST_TIMEOUT, Duration::from_secs) {
         if condition() {
             return true;
         }

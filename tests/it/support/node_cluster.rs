@@ -37,6 +37,11 @@ impl NodeCluster {
         NodeCluster { nodes, addresses }
     }
 
+    /// Returns a broker's `host:port`.
+    pub fn address(&self, id: usize) -> &str {
+        &self.addresses[id]
+    }
+
     /// Connects to one broker.
     pub fn client(&self, id: usize) -> TestClient {
         TestClient::connect(&self.addresses[id])

@@ -19,17 +19,24 @@ To try things by hand: `PYTHONPATH=tests/launcher python3 -m kafka_launcher 3.6.
 
 from .cluster import SUPER_USER, Cluster
 from .errors import LaunchError
+from .fault_proxy import Failure, FaultProxy
 from .jars import TIERED_STORAGE_JARS, Release
+from .logbus import LogbusCluster
 from .node import Node
 from .processes import Processes, free_port
+from .seaweedfs import SeaweedFS
 
 __all__ = [
     "SUPER_USER",
     "TIERED_STORAGE_JARS",
     "Cluster",
+    "Failure",
+    "FaultProxy",
     "LaunchError",
+    "LogbusCluster",
     "Node",
     "Processes",
     "Release",
+    "SeaweedFS",
     "free_port",
 ]

@@ -1,5 +1,7 @@
-"""Sizes and previews of tiered topics, on Kafka 3.9.1 with LocalTieredStorage."""
+"""Sizes, previews and uploads of tiered topics, on Kafka 3.9.1 with LocalTieredStorage."""
 
+import json
+import shlex
 from typing import Any
 
 from support import TIERED_STORAGE_JARS, Cluster, ClusterTest
@@ -33,10 +35,12 @@ TOPICS = {
 class Tiers(ClusterTest):
     @classmethod
     def setUpClass(cls) -> None:
-        cluster = Cluster("3.9.1", nodes=1, users=["app"], configs=BROKER, extra_jars=TIERED_STORAGE_JARS)
+        cluster = Cluster("3.9.1", nodes=1, users=["app", "ops"], configs=BROKER, extra_jars=TIERED_STORAGE_JARS)
         cls.cluster = cls.enterClassContext(cluster)
         grant = "--add --allow-principal User:app --operation All --topic app- --resource-pattern-type prefixed"
-        cluster.tool("kafka-acls", *grant.split())
+        # `ops` may also describe the cluster, but may not read the metadata topic either.
+        cluster.tool("kafka-acls", *grant.split(), "--allow-principal", "User:ops")
+        cluster.tool("kafka-acls", "--add", "--allow-principal", "User:ops", "--operation", "Describe", "--cluster")
         for topic, config in TOPICS.items():
             cls.run_logbus(
                 f"topics create {topic} -p 1 -r 1 -c remote.storage.enable=true -c segment.bytes=1048576 -c {config}"
@@ -65,11 +69,50 @@ class Tiers(ClusterTest):
             for size in (self.listed(topic), described["extents"][0]):
                 self.assertEqual(size["bytes"], self.local_bytes(topic))
                 self.assert_near(size["bytes"] + size["remote"]["estimated_bytes"], TOTAL_BYTES)
-        self.assertRegex(self.run_logbus("topics list").stdout, r"app-tiered .* ~19\.\d MiB")
+        self.assertRegex(self.run_logbus("topics list").stdout, r"app-tiered .* 19\.\d MiB")
+
+    def test_the_remote_size_is_that_of_the_stored_segments(self) -> None:
+        for topic in ("app-tiered", "app-cold"):
+            stored = sum(path.stat().st_size for path in self.cluster.home.glob(f"**/remote/**/{topic}-0-*/*.log"))
+            (described,) = self.data(f"topics describe {topic}")
+            self.assertEqual((described["tiers"]["remote_bytes"], described["tiers"]["is_estimate"]), (stored, False))
+            self.assertEqual(described["extents"][0]["uploads"], {"state": "ok"})
+            polled = next(row for row in self.data("top --once")["topics"] if row["topic_name"] == topic)
+            self.assertEqual(polled["tiers"], described["tiers"])
+
+    def test_without_the_metadata_topic_sizes_are_estimates_and_uploads_unknown(self) -> None:
+        self.assertRegex(self.run_logbus("topics list", user="ops").stdout, r"app-tiered .* ~19\.\d MiB")
+        (described,) = self.data("topics describe app-tiered", "ops")
+        self.assertTrue(described["tiers"]["is_estimate"])
+        self.assert_near(described["tiers"]["total_bytes"], TOTAL_BYTES)
+        self.assertIn(
+            "needs the Read ACL",
+            self.run_logbus("runbook stalled-uploads --topic app-tiered", user="ops", code=5).stdout,
+        )
+
+    def test_failing_uploads_are_found_and_their_repair_is_proven(self) -> None:
+        self.run_logbus("topics create app-stuck -p 1 -r 1 -c remote.storage.enable=true -c segment.bytes=1048576")
+        self.kcat("-P", "-t", "app-stuck", "-Xbatch.size=100000", stdin=f"{'x' * RECORD_BYTES}\n" * 1_500)
+
+        def extent() -> Any:
+            return self.data("topics describe app-stuck")[0]["extents"][0]
+
+        self.wait_until("a segment is uploaded", lambda: extent()["tiers"]["remote_bytes"])
+        (directory,) = self.cluster.home.glob("**/remote/**/app-stuck-0-*")
+        away = directory.rename(self.cluster.home / "away")
+        directory.touch()
+        self.kcat("-P", "-t", "app-stuck", "-Xbatch.size=100000", stdin=f"{'x' * RECORD_BYTES}\n" * 2_000)
+        self.wait_until("uploads fail", lambda: extent()["uploads"].get("cause") == "failing")
+        checks = json.loads(self.run_logbus("health --sample 0s -o json", code=5).stdout)["data"]
+        (finding,) = next(check for check in checks if check["check"] == "delayed uploads")["findings"]
+        last_tiered = self.data("offsets get app-stuck --at latest-tiered")[0]["offset"]
+        self.assertEqual((finding["id"], finding["evidence"]["offset"]), ("uploads-failing", last_tiered + 1))
+        repair = shlex.quote(f"rm {directory} && mv -T {away} {directory}")
+        self.assertEqual(self.data(f"runbook stalled-uploads --repair-with {repair} --execute")["outcome"], "fixed")
 
     def test_deletion_previews_count_the_remote_tier(self) -> None:
         self.assertRegex(
-            self.run_logbus("topics delete app-tiered").stdout, r"about 19\.\d MiB including remote storage"
+            self.run_logbus("topics delete app-tiered").stdout, r"records, 19\.\d MiB including remote storage"
         )
         self.assertIn("size unknown", self.run_logbus("topics delete app-tiered", user="app").stdout)
         self.assertIn("would delete 20,000 records", self.run_logbus("topics trim app-tiered --all").stdout)
@@ -77,7 +120,7 @@ class Tiers(ClusterTest):
     def test_the_retention_preview_matches_what_kafka_deletes(self) -> None:
         (change,) = self.data("configs set --topic app-shrunk retention.bytes=3000000")
         (risk,) = change["records_at_risk"]
-        self.assertTrue(risk["remote_size_estimated"])
+        self.assertFalse(risk.get("remote_size_estimated"))
         self.assert_near(risk["records"], 17_000)
 
         def deleted() -> int:
@@ -89,7 +132,8 @@ class Tiers(ClusterTest):
 
     def test_an_estimated_or_unknown_size_is_not_taken_as_safe(self) -> None:
         preview = "configs set --topic app-tiered --dry-run"
-        self.assertIn("only an estimate", self.run_logbus(f"{preview} retention.bytes=30000000").stdout)
+        self.assertNotIn("estimate", self.run_logbus(f"{preview} retention.bytes=30000000").stdout)
+        self.assertIn("only an estimate", self.run_logbus(f"{preview} retention.bytes=30000000", user="ops").stdout)
         self.assertIn(
             "unknown number of records", self.run_logbus(f"{preview} retention.bytes=30000000", user="app").stdout
         )

@@ -9,6 +9,7 @@ use super::groups::GroupSummary;
 use super::{not_in_snapshot, unless_denied, view};
 use crate::ApiResult;
 use crate::clusters::Caller;
+use logbus_ops::tiering::TierSize;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::Level;
 use logbus_watch::partition::{State, Trust};
@@ -26,6 +27,7 @@ pub(super) struct TopicSummary {
     replication_factor: usize,
     min_isr: Option<usize>,
     pub(super) bytes: Option<u64>,
+    tiers: Option<TierSize>,
     records: Option<u64>,
     pub(super) records_in: Option<f64>,
     bytes_in: Option<f64>,
@@ -35,6 +37,7 @@ impl TopicSummary {
     pub(super) fn all(snapshot: &ClusterSnapshot) -> Vec<TopicSummary> {
         let summary = |(topic, row): (&TopicSample, TopicRow)| TopicSummary {
             level: row.health().into(),
+            tiers: snapshot.topic_tiers(&row.name),
             name: row.name,
             is_internal: topic.internal,
             state: row.tally.worst.text(),
@@ -63,6 +66,7 @@ pub(super) struct PartitionSummary {
     start: Option<i64>,
     end: Option<i64>,
     bytes: Option<u64>,
+    tiers: Option<TierSize>,
 }
 
 impl PartitionSummary {
@@ -87,6 +91,7 @@ impl PartitionSummary {
             start: partition.start,
             end: partition.end,
             bytes: partition.size,
+            tiers: snapshot.partition_tiers(&topic.name, partition.index),
         }
     }
 }

@@ -1,10 +1,12 @@
 //! The metrics of topics and partitions.
 
 use super::Source::{Partition, Topic};
-use super::view::sum;
+use super::view::{View, sum};
 use super::{Family, OWN_LABELS, family, gauge, like};
 use crate::metrics::broker_names as names;
 use crate::metrics::prometheus::flag;
+use logbus_ops::tiering::{TierSize, Uploads};
+use logbus_watch::samples::TopicSample;
 
 pub(super) const FAMILIES: &[Family] = &[
     gauge(
@@ -12,12 +14,44 @@ pub(super) const FAMILIES: &[Family] = &[
         "Total size of the leader replicas of a topic.",
         Topic(OWN_LABELS, |view, topic| sum(topic, |p| view.size(p))),
     ),
+    gauge(
+        "logbus_topic_remote_size_bytes",
+        "Size of a tiered topic in remote storage.",
+        Topic(OWN_LABELS, |view, topic| Some(tier_size(view, topic)?.remote_bytes? as f64)),
+    ),
+    gauge(
+        "logbus_topic_total_size_bytes",
+        "Size of a tiered topic in both tiers. Records that are in both count once.",
+        Topic(OWN_LABELS, |view, topic| Some(tier_size(view, topic)?.total_bytes? as f64)),
+    ),
+    gauge(
+        "logbus_topic_remote_size_estimated",
+        "1 if the remote and total size of a tiered topic are estimated from offsets, otherwise 0.",
+        Topic(OWN_LABELS, |view, topic| Some(flag(tier_size(view, topic)?.is_estimate))),
+    ),
+    gauge(
+        "logbus_topic_upload_delay_seconds",
+        "Time for which the oldest overdue segment of a tiered topic has waited, or 0 if none is overdue.",
+        Topic(OWN_LABELS, upload_delay),
+    ),
     like(
         names::MESSAGES_IN,
         "Records and transaction markers appended to a topic: the sum of its high watermarks.",
         Topic(OWN_LABELS, |view, topic| sum(topic, |p| view.end_offset(p))),
     ),
 ];
+
+fn tier_size(view: &View<'_>, topic: &TopicSample) -> Option<TierSize> {
+    view.cluster.current_tiers()?.topic_size(&topic.name)
+}
+
+/// Incomplete evidence can show a delay, but not its absence.
+fn upload_delay(view: &View<'_>, topic: &TopicSample) -> Option<f64> {
+    let mut partitions = view.cluster.current_tiers()?.topics.get(&topic.name)?.values();
+    let since_ms = partitions.clone().filter_map(|partition| Some(partition.uploads.delay()?.since_ms)).min();
+    let is_known = partitions.all(|partition| !matches!(partition.uploads, Uploads::Unknown { .. }));
+    since_ms.map(|at| view.age(at)).or(is_known.then_some(0.0))
+}
 
 /// The families with a series per partition. They are served only on request, because a large cluster has hundreds of
 /// thousands of these series, and no alert needs them.

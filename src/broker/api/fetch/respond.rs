@@ -46,7 +46,7 @@ impl Fetch {
             let outcomes = self.targets.iter().zip(&reads).map(|(target, read)| (target.slot, read.outcome(target)));
             sessions.settle(self.mode, outcomes);
             for (target, read) in self.targets.iter().zip(reads) {
-                let must_send = read.records.is_some() || read.has_urgent_fields();
+                let must_send = read.has_records() || read.has_urgent_fields();
                 let code = ErrorCode::from_code(read.data.error_code);
                 let (hw, start) = (read.data.high_watermark, read.data.log_start_offset);
                 if let (true, Some(slice)) = (target.throttled, &read.records) {

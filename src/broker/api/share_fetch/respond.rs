@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::api::call::{Call, Reply};
 use crate::api::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
+use crate::runtime::share_fetch::Batches;
 use crate::runtime::share_fetch::Delivered;
 use logbus_model::{ErrorCode, Uuid};
 use logbus_state::share_partition::{ShareError, SharePartitionKey};
@@ -121,7 +122,10 @@ fn encode_fetch(version: i16, correlation_id: i32, results: &Results, lock_ms: i
                     None => head = Some(written),
                     Some(_) => chunks.push(Chunk::Bytes(written.into())),
                 }
-                chunks.extend(delivered.batches.iter().cloned().map(Chunk::File));
+                chunks.extend(delivered.batches.iter().cloned().map(|batches| match batches {
+                    Batches::File(slice) => Chunk::File(slice),
+                    Batches::Remote(bytes) => Chunk::Bytes(bytes),
+                }));
             }
             delivered.acquired.encode(&mut out, ctx);
             out.put_uvarint(NO_TAGGED_FIELDS);
@@ -194,7 +198,7 @@ mod tests {
         let all = FileSlice { file, position: 0, len: 10, segment_base, hot: true, upper_bound, unchecked: None };
         let acquired = vec![AcquiredRecords { first_offset: 3, last_offset: 4, delivery_count: 2 }];
         let with_records = || {
-            let batches = vec![all.first(2), FileSlice { position: 7, ..all.first(3) }];
+            let batches = [all.first(2), FileSlice { position: 7, ..all.first(3) }].map(Batches::File).into();
             PartitionResult { delivered: Delivered { acquired: acquired.clone(), batches }, ..Default::default() }
         };
         let failed = PartitionResult {

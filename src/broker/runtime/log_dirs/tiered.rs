@@ -1,6 +1,6 @@
-//! Refuses to take over log directories whose topics have records in Kafka's tiered storage.
+//! Refuses to start a node that has replicas of tiered topics, but cannot use tiered storage.
 //!
-//! logbus cannot read remote segments, and opening such a log would trim the leader epochs that Kafka needs to find them.
+//! Their remote records would be unreadable, and opening such a log would trim the leader epochs that locate them.
 //! The check only reads, and runs before the directories are locked or changed.
 
 use std::collections::{BTreeSet, HashMap};
@@ -16,25 +16,26 @@ use logbus_log::files::{FileKind, parse_dir_name, parse_file_name, segment_file_
 use logbus_log::inspect::{SegmentReader, SegmentStep};
 use logbus_log::storage::{CheckpointRecord, METADATA_DIR, checkpoints_in, read_checkpoint};
 use logbus_model::{Offset, Uuid};
+use logbus_segment_objects::NoStorage;
 use logbus_state::metadata::ConfigKind;
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// Kafka creates this in a log directory when tiered storage is enabled.
-const INDEX_CACHE: &str = "remote-log-index-cache";
+/// The entries of a log directory that show that Kafka or logbus used tiered storage.
+const TRACES: [&str; 2] = ["remote-log-index-cache", logbus_tiering::SNAPSHOT_FILE];
 
-/// Returns an error that prevents startup if this node has a replica of a topic with `remote.storage.enable=true`.
-pub(crate) fn refuse_tiered_topics(config: &BrokerConfig) -> Result<(), String> {
-    let is_enabled = config.raw("remote.log.storage.system.enable").is_some_and(is_true);
-    check(&config.log_dirs(), &config.metadata_log_dir(), is_enabled)
+/// Returns an error that prevents startup if this node, which does not use tiered storage for `reason`, has a replica
+/// of a topic with `remote.storage.enable=true`.
+pub(crate) fn refuse_tiered_topics(config: &BrokerConfig, reason: &NoStorage) -> Result<(), String> {
+    check(&config.log_dirs(), &config.metadata_log_dir(), reason)
 }
 
-fn check(log_dirs: &[PathBuf], metadata_dir: &Path, is_enabled: bool) -> Result<(), String> {
+fn check(log_dirs: &[PathBuf], metadata_dir: &Path, reason: &NoStorage) -> Result<(), String> {
     let names: Vec<String> = log_dirs.iter().flat_map(|dir| file_names(dir)).collect();
     // Early versions of logbus accepted the topic config, to no effect, and their directories must still open. This also
     // spares an ordinary restart a second read of the metadata log.
     let was_logbus = names.iter().any(|name| name.starts_with("logbus-"));
-    if was_logbus && !is_enabled && !names.iter().any(|name| name == INDEX_CACHE) {
+    if was_logbus && *reason == NoStorage::Disabled && !names.iter().any(|name| TRACES.contains(&name.as_str())) {
         return Ok(());
     }
     let partitions = names.iter().filter_map(|name| parse_dir_name(name));
@@ -48,11 +49,20 @@ fn check(log_dirs: &[PathBuf], metadata_dir: &Path, is_enabled: bool) -> Result<
     if tiered.is_empty() {
         return Ok(());
     }
+    let remedy = match reason {
+        NoStorage::Disabled => {
+            "Set remote.log.storage.system.enable=true, and name their bucket in logbus.remote.storage.url or in the \
+             rsm.config.* settings of Aiven's plugin"
+        }
+        NoStorage::NotABroker => "Restore the broker role, or start the controller with other log directories",
+        NoStorage::Unusable(_) => {
+            "Correct the config. If logbus cannot read the bucket, start Apache Kafka on these directories again, copy \
+             the records that you need to topics without tiered storage, and delete the tiered topics"
+        }
+    };
     Err(format!(
-        "logbus does not support tiered storage, and these topics have remote.storage.enable=true: {}. Their remote records \
-         would become unreadable, so nothing was changed. Start Apache Kafka on these directories again and copy the records \
-         that you need to topics without tiered storage. Then delete the tiered topics, or set remote.storage.enable=false \
-         and remote.log.delete.on.disable=true on them, which deletes their remote records",
+        "this node has replicas of topics with remote.storage.enable=true: {}. It cannot read their remote records: \
+         {reason}. Nothing was changed. {remedy}",
         tiered.join(", ")
     ))
 }
@@ -177,7 +187,8 @@ mod tests {
     }
 
     fn refusal(dir: &tempfile::TempDir, is_enabled: bool) -> Option<String> {
-        check(&[dir.path().to_owned()], dir.path(), is_enabled).err()
+        let reason = if is_enabled { NoStorage::Unusable("encrypted".to_owned()) } else { NoStorage::Disabled };
+        check(&[dir.path().to_owned()], dir.path(), &reason).err()
     }
 
     #[test]
@@ -202,12 +213,15 @@ mod tests {
     }
 
     #[test]
-    fn config_from_an_older_logbus_prevents_startup_only_if_kafka_used_tiered_storage() {
+    fn config_from_an_older_logbus_prevents_startup_only_if_tiered_storage_was_used() {
         let dir = directory(&[created(), tiered("true")]);
         fs::write(dir.path().join(logbus_log::files::WRITTEN_CHECKPOINT), "").unwrap();
         assert_eq!(refusal(&dir, false), None);
-        assert!(refusal(&dir, true).is_some());
-        fs::create_dir(dir.path().join(INDEX_CACHE)).unwrap();
-        assert!(refusal(&dir, false).is_some());
+        assert!(refusal(&dir, true).unwrap().contains("remote records: encrypted."));
+        for trace in TRACES.map(|name| dir.path().join(name)) {
+            fs::write(&trace, "").unwrap();
+            assert!(refusal(&dir, false).unwrap().contains("Set remote.log.storage.system.enable=true"));
+            fs::remove_file(trace).unwrap();
+        }
     }
 }

@@ -110,7 +110,7 @@ impl Mover {
         let progress = partition.move_progress(log)?;
         let seen = MoveStatus {
             current: progress.current,
-            copy: Span { start: log.start_offset(), end: log.end_offset() },
+            copy: Span { start: log.local_start_offset(), end: log.end_offset() },
             parted: progress.parted,
             near: progress.near,
             told: self.controller_view(future),
@@ -119,7 +119,7 @@ impl Mover {
         let step = moving.next(&seen, now);
         match step {
             Step::Cut(at) => log.truncate_to(at, now).map(drop).map_err(CopyError::Copy)?,
-            Step::StartOver(at) => log.truncate_fully_and_start_at(at, now).map_err(CopyError::Copy)?,
+            Step::StartOver(at) => partition.restart_copy(log, at, now)?,
             Step::RaiseStart(at) => advance_start_offset(log, at, now).map_err(CopyError::Copy)?,
             Step::Copy => {
                 let bytes = partition.copy_to(log, now)?;

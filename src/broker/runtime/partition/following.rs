@@ -280,13 +280,17 @@ impl Partition {
 
     /// Updates the partition and its fetch position after the log was truncated.
     fn after_truncation(&self, inner: &mut Inner, state: &mut FollowerState) -> FollowerOutcome {
-        let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
+        self.after_log_truncated(inner);
+        state.truncated(&inner.log);
+        FollowerOutcome::Cut
+    }
+
+    pub(super) fn after_log_truncated(&self, inner: &mut Inner) {
+        let (start, end) = (inner.log.local_start_offset(), inner.log.end_offset());
         inner.commits.truncated(end);
         inner.state.clamp(start, end);
         inner.waiters.wake_fetches();
         self.mark_active(inner);
-        state.truncated(&inner.log);
-        FollowerOutcome::Cut
     }
 
     fn start_over(&self, inner: &mut Inner, at: Offset) -> Result<(), LogError> {
@@ -350,7 +354,7 @@ impl Partition {
 }
 
 impl Inner {
-    fn follows_in(&self, epoch: LeaderEpoch) -> bool {
+    pub(super) fn follows_in(&self, epoch: LeaderEpoch) -> bool {
         !self.state.is_leader() && self.state.assignment().leader_epoch == epoch
     }
 }

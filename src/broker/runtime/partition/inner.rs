@@ -19,7 +19,7 @@ impl Inner {
 
     /// Initializes the partition state from a log that was just opened or created.
     pub(super) fn init_state(&mut self, now: TimestampMs) {
-        let (start, end) = (self.log.start_offset(), self.log.end_offset());
+        let (start, end) = (self.log.local_start_offset(), self.log.end_offset());
         self.state.begin(end, now);
         self.state.advance(end, self.config.isr_rules(), now);
         self.state.clamp(start, end);

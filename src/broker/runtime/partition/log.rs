@@ -23,6 +23,7 @@ pub struct PartitionLog {
     start: Offset,
     /// The leader epoch that starts at `start`. Negative if there is none.
     epoch: LeaderEpoch,
+    is_tiered: bool,
     log: OnceCell<Box<Log>>,
 }
 
@@ -34,7 +35,7 @@ impl PartitionLog {
         config: Arc<LogConfig>,
         start: Offset,
     ) -> PartitionLog {
-        PartitionLog { log_dir, name, config, start, epoch: LeaderEpoch::NONE, log: OnceCell::new() }
+        PartitionLog { log_dir, name, config, start, epoch: LeaderEpoch::NONE, is_tiered: false, log: OnceCell::new() }
     }
 
     /// Installs an opened log.
@@ -66,12 +67,28 @@ impl PartitionLog {
         let mut log = Log::new_lazy(&self.path(), Arc::clone(&self.config), self.start, TimestampMs::now());
         // Cannot fail, because a new log is not fenced.
         let _ = log.assign_epoch_start(self.epoch, self.start);
+        let _ = log.set_tiered(self.is_tiered);
         Box::new(log)
     }
 
     /// Returns the log start offset.
     pub fn start_offset(&self) -> Offset {
         self.made().map_or(self.start, Log::start_offset)
+    }
+
+    /// Returns the first offset on disk.
+    pub(crate) fn local_start_offset(&self) -> Offset {
+        self.made().map_or(self.start, Log::local_start_offset)
+    }
+
+    /// Returns whether the topic has tiered storage on this broker.
+    pub(crate) const fn is_tiered(&self) -> bool {
+        self.is_tiered
+    }
+
+    pub(super) fn set_tiered(&mut self, is_tiered: bool) -> Result<(), LogError> {
+        self.is_tiered = is_tiered;
+        self.made_mut().map_or(Ok(()), |log| log.set_tiered(is_tiered))
     }
 
     /// Returns the log end offset.

@@ -63,7 +63,7 @@ impl Partition {
     pub fn move_progress(&self, copy: &Log) -> Result<MoveProgress, CopyError> {
         let inner = self.lock();
         self.check_movable()?;
-        let current = Span { start: inner.log.start_offset(), end: inner.log.end_offset() };
+        let current = Span { start: inner.log.local_start_offset(), end: inner.log.end_offset() };
         let parted = divergence_offset(&FutureLog(copy), &inner.log);
         let near = match self.next_missing_range(&inner, copy) {
             Ok(lacking) => lacking.is_none_or(|slice| slice.upper_bound >= current.end),
@@ -71,6 +71,20 @@ impl Partition {
             Err(_) => false,
         };
         Ok(MoveProgress { current, parted, near })
+    }
+
+    /// Empties the future log and restarts it at `offset`, the first one on disk. After a remote part, it needs the
+    /// producer state there, or it would not index the abort of an earlier transaction.
+    pub(crate) fn restart_copy(&self, copy: &mut Log, offset: Offset, now: TimestampMs) -> Result<(), CopyError> {
+        let mut inner = self.lock();
+        let remote = inner.log.made().filter(|log| log.start_offset() < log.local_start_offset()).map(Log::remote_part);
+        let remote = remote.transpose().map_err(|error| self.unreadable_source(&mut inner, copy, error))?;
+        drop(inner);
+        match remote {
+            Some(part) => copy.restart_after_remote(&part, now),
+            None => copy.truncate_fully_and_start_at(offset, now),
+        }
+        .map_err(CopyError::Copy)
     }
 
     /// Copies the next [`COPIED_AT_ONCE`] bytes to the future log. Returns the number of bytes copied, which is zero if
@@ -187,7 +201,7 @@ impl Partition {
         }
         let same_end = copy.end_offset() == inner.log.end_offset();
         Ok(same_end
-            && copy.start_offset() <= inner.log.start_offset()
+            && copy.local_start_offset() <= inner.log.local_start_offset()
             && divergence_offset(&FutureLog(copy), &inner.log).is_none())
     }
 
@@ -232,6 +246,7 @@ fn prepare_swap(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), L
     }
     if let Some(current) = inner.log.made() {
         copy.take_producers_of(current);
+        copy.take_remote_part_of(current)?;
         let is_catching_up = inner.config.compaction.is_some() && !inner.state.is_in_sync();
         copy.set_catch_up(if is_catching_up { current.catch_up()? } else { None })?;
     }

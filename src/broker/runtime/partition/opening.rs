@@ -9,6 +9,7 @@ use tracing::{error, warn};
 use super::condition::Event;
 use super::{Inner, Partition, Unopened};
 use logbus_log::files::{LogOwner, PARTITION_METADATA_FILE, read_log_owner, stray_dir_name};
+use logbus_log::tiered::RemotePart;
 use logbus_log::{CatchUp, Log, LogConfig, LogError, RecoverySpec};
 use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_state::group_commit::GroupCommit;
@@ -58,6 +59,10 @@ impl Partition {
         log.set_config(Arc::clone(&inner.config.log));
         let lost_end = log.lost_end();
         inner.log.install(log);
+        let is_tiered = inner.log.is_tiered();
+        if let Err(error) = inner.log.set_tiered(is_tiered) {
+            self.on_storage_error_locked(inner, &error);
+        }
         if inner.state.is_leader()
             && let Err(error) = self.resume_after_lost_end(inner, lost_end)
         {
@@ -86,10 +91,16 @@ impl Partition {
     /// have committed them. A follower starts at its leader's offset instead.
     pub(super) fn resume_after_lost_end(&self, inner: &mut Inner, lost_end: Offset) -> Result<(), LogError> {
         let end = inner.log.end_offset();
-        if inner.log.start_offset() == end && end < lost_end {
+        if inner.log.local_start_offset() == end && end < lost_end {
             warn!(partition = %self.name, from = %end, to = %lost_end, "all records of the log were lost; restarting it at its last known log end offset {lost_end}");
             self.ensure_topic_id(inner)?;
-            inner.log.start_over(lost_end, TimestampMs::now())?;
+            if inner.log.is_tiered() {
+                // A higher log start offset would delete the remote segments too.
+                let part = RemotePart { start: inner.log.start_offset(), ..RemotePart::none(lost_end) };
+                inner.log.restart_after_remote(&part, TimestampMs::now())?;
+            } else {
+                inner.log.start_over(lost_end, TimestampMs::now())?;
+            }
         }
         Ok(())
     }
@@ -167,7 +178,8 @@ impl Partition {
             })?;
             return Ok(Log::new_lazy(path, config, Offset::ZERO, now));
         }
-        let (log, report) = Log::open(path, config, unopened.spec, now)?;
+        let is_tiered = self.inner.lock().log.is_tiered();
+        let (log, report) = Log::open_tiered(path, config, unopened.spec, is_tiered, now)?;
         for note in &report.notes {
             warn!(partition = %self.name, "recovery: {note}");
         }

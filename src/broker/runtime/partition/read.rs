@@ -168,6 +168,9 @@ impl Partition {
         if diverging.is_none() && (request.offset < start || request.offset > end) {
             return Err(ErrorCode::OffsetOutOfRange.into());
         }
+        if inner.log.is_tiered() && diverging.is_none() && request.offset < inner.log.local_start_offset() {
+            return Err(ErrorCode::OffsetMovedToTieredStorage.into());
+        }
         if let (Some(follower), None) = (&request.follower, diverging) {
             self.update_follower_state(&mut inner, request, follower)?;
         }

@@ -189,9 +189,9 @@ fn promote(dir: &LogDir, name: &TopicPartition, topic_id: Uuid) -> Result<bool, 
     Ok(true)
 }
 
-/// Returns a log's entry for `log-start-offset-checkpoint`. It is zero unless the log start offset is above the base
-/// offset of the first segment.
+/// Returns a log's entry for `log-start-offset-checkpoint`. It is zero if the base offset of the first segment
+/// implies it.
 pub fn log_start_line(log: &Log) -> Offset {
     let start = log.start_offset();
-    if log.segments().next().is_some_and(|(base, _)| start > base) { start } else { Offset::ZERO }
+    if log.is_tiered() || log.segments().next().is_some_and(|(base, _)| start > base) { start } else { Offset::ZERO }
 }

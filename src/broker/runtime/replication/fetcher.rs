@@ -9,18 +9,16 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::super::metadata::MetadataCache;
-use super::super::partition::{FollowerOutcome, LeaderResponse, Partition};
+use super::super::partition::{FollowerOutcome, Partition};
 use super::super::replicas::Replicas;
 use super::checkpoints::PendingCheckpoints;
+use super::leader::{FetchFailure, leader_response, list_offset, send_fetch, start_from_tiered_storage};
 use super::{Replication, ReplicationSettings, Throttles, request};
-use logbus_client::{ClientConfig, ClientError, Connection, Security};
+use logbus_client::{ClientConfig, Connection, Security};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, address};
-use logbus_state::replication::{FetchOutcome, FetcherSession, FollowerState, ReplicaKey, Want};
-use logbus_wire::messages::fetch::{EpochEndOffset, FetchRequest, FetchResponse, PartitionData};
-use logbus_wire::messages::list_offsets::ListOffsetsRequest;
+use logbus_state::replication::{FetcherSession, FollowerState, ReplicaKey, Want};
+use logbus_wire::messages::fetch::{FetchResponse, PartitionData};
 
-/// The first Fetch version with topic ids.
-const MIN_FETCH_VERSION: i16 = 13;
 /// How long a newly added partition waits for the in-flight fetch before the fetcher disconnects and starts a new
 /// session. A fetch to an idle leader would otherwise delay the partition for `replica.fetch.wait.max.ms`, along with
 /// every acks=all produce to its new leader.
@@ -56,17 +54,6 @@ struct FetchedPartition {
     state: FollowerState,
     /// Whether the log had reached the high watermark of the leader's last response.
     in_sync: bool,
-}
-
-/// The reason why a request failed.
-#[derive(Debug, thiserror::Error)]
-enum FetchFailure {
-    #[error("the leader is not registered with listener {0}")]
-    NoEndpoint(String),
-    #[error("the leader does not support Fetch version 13 or later (topic ids)")]
-    TooOld,
-    #[error(transparent)]
-    Client(#[from] ClientError),
 }
 
 pub(super) struct Fetcher {
@@ -430,6 +417,17 @@ impl Fetcher {
         if !response.outcome.error.is_ok() {
             debug!(partition = %entry.partition.name(), leader = %self.leader, error = response.outcome.error.name(), "the leader returned an error for the partition");
         }
+        if response.outcome.error == ErrorCode::OffsetMovedToTieredStorage
+            && start_from_tiered_storage(
+                &self.replicas,
+                &entry.partition,
+                self.leader,
+                entry.state.position().leader_epoch,
+            )
+        {
+            self.leave(&key);
+            return;
+        }
         let (sent, now) = (request::position(want), TimestampMs::steady());
         let outcome =
             entry.partition.apply_fetch_response(&mut entry.state, &sent, &response, now, self.settings.backoff_ms);
@@ -456,41 +454,5 @@ impl Fetcher {
             FollowerOutcome::Cut => self.checkpoints.truncated(&entry.partition),
             FollowerOutcome::Failed | FollowerOutcome::Broken | FollowerOutcome::Gone => drop(self.leave(&key)),
         }
-    }
-}
-
-async fn send_fetch(
-    connection: &Connection,
-    request: &FetchRequest,
-    timeout: Duration,
-) -> Result<FetchResponse, FetchFailure> {
-    let version = connection.versions().pick::<FetchRequest>(i16::MAX).filter(|version| *version >= MIN_FETCH_VERSION);
-    let version = version.ok_or(FetchFailure::TooOld)?;
-    Ok(connection.send_in(request, version, timeout).await?)
-}
-
-/// Sends a ListOffsets request and returns the offset or the partition's error code.
-async fn list_offset(
-    connection: &Connection,
-    request: &ListOffsetsRequest,
-    timeout: Duration,
-) -> Result<Result<Offset, ErrorCode>, FetchFailure> {
-    let response = connection.send_within(request, timeout).await?;
-    let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-    Ok(match found.map(|found| (ErrorCode::from_code(found.error_code), found.offset)) {
-        Some((ErrorCode::None, offset)) if offset >= 0 => Ok(Offset(offset)),
-        Some((ErrorCode::None, _)) | None => Err(ErrorCode::UnknownServerError),
-        Some((code, _)) => Err(code),
-    })
-}
-
-fn leader_response(data: PartitionData) -> LeaderResponse {
-    let EpochEndOffset { epoch, end_offset } = data.diverging_epoch;
-    let diverging = (end_offset >= 0).then_some((LeaderEpoch(epoch), Offset(end_offset)));
-    LeaderResponse {
-        outcome: FetchOutcome { error: ErrorCode::from_code(data.error_code), diverging },
-        high_watermark: Offset(data.high_watermark),
-        log_start: Offset(data.log_start_offset),
-        records: data.records.unwrap_or_default(),
     }
 }

@@ -10,11 +10,11 @@ use bytes::Bytes;
 use tracing::info;
 
 use super::live::{LiveSharePartition, Phase};
+use super::log::{Batches, LogRead};
 use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::origin::{ListenerRole, Origin};
 use crate::runtime::partition::{Produced, run_blocking};
-use logbus_log::FileSlice;
 use logbus_model::{BrokerId, ErrorCode, PartitionId, Principal, TimestampMs, Uuid};
 use logbus_state::metadata::ConfigResource;
 use logbus_state::partition::{Acks, Isolation};
@@ -117,19 +117,24 @@ impl LiveSharePartition {
     }
 
     /// Reads the batch that contains `offset`. The result is empty if it has been deleted or is corrupt.
-    fn read_originals(&self, offset: i64) -> Result<Originals, Failure> {
-        match self.read_log(offset, 1, true, Isolation::ReadUncommitted) {
-            // The record still exists, and the next leader can copy it.
-            Err(ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::KafkaStorageError) => {
-                Err(Failure::NotLeader)
+    async fn read_originals(&self, offset: i64) -> Result<Originals, Failure> {
+        loop {
+            match run_blocking(|| self.read_log(offset, 1, true, Isolation::ReadUncommitted)) {
+                Ok(LogRead { loading: Some(loading), .. }) => loading.wait().await,
+                // The record still exists, and the next attempt or the next leader can copy it.
+                Err(ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::KafkaStorageError) => {
+                    return Err(Failure::NotLeader);
+                }
+                read => {
+                    let decode = |read: LogRead| run_blocking(|| self.decode_originals(&read.batches?.0));
+                    return Ok(read.ok().and_then(decode).unwrap_or_default());
+                }
             }
-            read => Ok(read.ok().and_then(|read| self.decode_originals(&read.records?)).unwrap_or_default()),
         }
     }
 
-    fn decode_originals(&self, slice: &FileSlice) -> Option<Originals> {
-        let (mut batch, mut scratch) = (vec![0; slice.len], Vec::new());
-        slice.read_exact_at(&mut batch, 0).ok()?;
+    fn decode_originals(&self, batches: &Batches) -> Option<Originals> {
+        let (batch, mut scratch) = (batches.read_at(0, batches.len()).ok()?, Vec::new());
         let header = BatchHeader::parse(&batch).ok()?;
         let limit = self.partition.config().produce.decompressed_limit;
         let records = RecordsIter::of(&header, &batch, &mut scratch, limit).ok()?.map(|record| {
@@ -151,7 +156,7 @@ impl Writer<'_> {
             let may_have_gaps = is_source_compacted && letters.cause == DeadLetterCause::DeliveryCountExceeded;
             for offset in letters.offsets.clone() {
                 if (self.config.copies_records || may_have_gaps) && offset >= originals.end {
-                    originals = run_blocking(|| self.share.read_originals(offset))?;
+                    originals = self.share.read_originals(offset).await?;
                 }
                 if may_have_gaps && offset < originals.end && !originals.records.contains_key(&offset) {
                     self.gaps.insert(offset);

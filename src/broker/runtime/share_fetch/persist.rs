@@ -171,7 +171,7 @@ impl LiveSharePartition {
         if stored.start_offset < 0 {
             // Store the offset before delivering anything. Otherwise the next leader would choose a later one, and skip
             // the records in between.
-            stored.start_offset = run_blocking(|| self.initial_offset(config.offset_reset))?.get();
+            stored.start_offset = self.initial_offset(broker, config.offset_reset).await?.get();
             let data = PartitionData {
                 partition,
                 state_epoch: stored.state_epoch,
@@ -186,26 +186,31 @@ impl LiveSharePartition {
     }
 
     /// Returns the offset at which a group starts that has never read the partition.
-    fn initial_offset(&self, reset: OffsetReset) -> Result<Offset, ShareError> {
-        self.partition.check_online()?;
-        let inner = self.partition.lock();
-        inner.state.check_leader(self.leader_epoch).map_err(|_| ErrorCode::NotLeaderOrFollower)?;
-        let latest = inner.state.high_watermark();
-        let found = match reset {
-            OffsetReset::Earliest => return Ok(inner.log.start_offset()),
-            OffsetReset::Invalid => {
-                let message = "The group's share.auto.offset.reset has an invalid ISO 8601 duration.";
-                return Err(ShareError::new(ErrorCode::UnknownServerError, message));
-            }
-            _ if !inner.state.knows_high_watermark() => return Err(ErrorCode::OffsetNotAvailable.into()),
-            OffsetReset::Latest => return Ok(latest),
-            OffsetReset::ByDuration(ms) => {
-                inner.log.offset_for_timestamp(TimestampMs(TimestampMs::now().get().saturating_sub(ms).max(0)))
+    async fn initial_offset(&self, broker: &Broker, reset: OffsetReset) -> Result<Offset, ShareError> {
+        run_blocking(|| self.partition.check_online())?;
+        let (latest, ms, is_tiered) = {
+            let inner = self.partition.lock();
+            inner.state.check_leader(self.leader_epoch).map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+            let latest = inner.state.high_watermark();
+            match reset {
+                OffsetReset::Earliest => return Ok(inner.log.start_offset()),
+                OffsetReset::Invalid => {
+                    let message = "The group's share.auto.offset.reset has an invalid ISO 8601 duration.";
+                    return Err(ShareError::new(ErrorCode::UnknownServerError, message));
+                }
+                _ if !inner.state.knows_high_watermark() => return Err(ErrorCode::OffsetNotAvailable.into()),
+                OffsetReset::Latest => return Ok(latest),
+                OffsetReset::ByDuration(ms) => (latest, ms, inner.log.is_tiered()),
             }
         };
-        // Release the lock, which an error needs in order to take the partition offline.
-        drop(inner);
-        let found = found.map_err(|error| self.partition.on_lookup_error(&error))?;
+        let timestamp = TimestampMs(TimestampMs::now().get().saturating_sub(ms).max(0));
+        let found = match broker.replicas.tiering().filter(|_| is_tiered) {
+            Some(tiering) => tiering.offset_for_timestamp(&self.partition, timestamp, None).await?,
+            None => {
+                let found = run_blocking(|| self.partition.lock().log.offset_for_timestamp(timestamp));
+                found.map_err(|error| self.partition.on_lookup_error(&error))?
+            }
+        };
         Ok(found.map_or(latest, |found| found.offset.min(latest)))
     }
 }

@@ -9,10 +9,11 @@ use tracing::error;
 
 use super::DeliveryConfig;
 use super::live::{LiveSharePartition, Phase};
-use crate::runtime::partition::{FetchWait, ReadRequest, ReadResult, run_blocking};
+use super::log::{Batches, LogRead};
+use crate::runtime::partition::FetchWait;
 use crate::runtime::waiters::FetchWaiter;
-use logbus_log::{AbortedTxn, FileSlice};
-use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use logbus_log::AbortedTxn;
+use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_state::partition::Isolation;
 use logbus_state::share_partition::{AcquireRequest, LogBatch, ShareError, SharePartition};
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET};
@@ -21,20 +22,18 @@ use logbus_wire::messages::share_fetch::AcquiredRecords;
 /// After a batch smaller than this, copying [`SMALL_BATCH_READ`] bytes costs less than a system call per header.
 const SMALL_BATCH: usize = 2 * 1024;
 const SMALL_BATCH_READ: usize = 16 * 1024;
-/// Number of bytes to load into the page cache when a header is not there.
-const COLD_READ: usize = 1024 * 1024;
 
 /// The records that a fetch acquired from one partition.
 #[derive(Debug, Default)]
 pub(crate) struct Delivered {
     pub(crate) acquired: Vec<AcquiredRecords>,
     /// The batches that contain them.
-    pub(crate) batches: Vec<FileSlice>,
+    pub(crate) batches: Vec<Batches>,
 }
 
 impl Delivered {
     pub(crate) fn bytes(&self) -> usize {
-        self.batches.iter().map(|slice| slice.len).sum()
+        self.batches.iter().map(Batches::len).sum()
     }
 
     pub(super) fn records(&self) -> i64 {
@@ -58,7 +57,7 @@ pub(super) struct Seen {
 #[derive(Debug)]
 pub(super) struct Candidates {
     offsets: Range<i64>,
-    slice: FileSlice,
+    slice: Batches,
     aborted: Vec<AbortedTxn>,
     /// Whether more records are readable after the slice.
     is_partial: bool,
@@ -66,32 +65,12 @@ pub(super) struct Candidates {
 
 impl Candidates {
     /// Returns the number of bytes to count towards a fetch's minimum.
-    pub(super) const fn readable_bytes(&self) -> usize {
-        if self.is_partial { usize::MAX } else { self.slice.len }
+    pub(super) fn readable_bytes(&self) -> usize {
+        if self.is_partial { usize::MAX } else { self.slice.len() }
     }
 }
 
 impl LiveSharePartition {
-    /// Returns the range of the log from `offset` on.
-    pub(super) fn read_log(
-        &self,
-        offset: i64,
-        max_bytes: usize,
-        at_least_one: bool,
-        isolation: Isolation,
-    ) -> Result<ReadResult, ErrorCode> {
-        self.partition.read_uncounted(&ReadRequest {
-            offset: Offset(offset),
-            max_bytes,
-            at_least_one,
-            isolation,
-            current_epoch: self.leader_epoch,
-            last_fetched_epoch: LeaderEpoch::NONE,
-            leader_only: true,
-            follower: None,
-        })
-    }
-
     /// Looks for records to acquire. Starts loading the state if needed.
     pub(super) fn find(
         self: &Arc<Self>,
@@ -120,12 +99,15 @@ impl LiveSharePartition {
         drop(inner);
         let Some(offsets) = offsets else { return Ok((None, seen)) };
         match self.read_log(offsets.start, max_bytes, at_least_one, config.isolation()) {
-            Ok(ReadResult { records: Some(_), .. }) if !self.holds_lease(&mut self.inner.lock()) => Ok((None, seen)),
-            Ok(ReadResult { records, aborted, readable_end, .. }) => {
-                let candidates = records.map(|slice| {
-                    let is_partial = slice.upper_bound < readable_end;
-                    Candidates { offsets, slice, aborted: aborted.unwrap_or_default(), is_partial }
-                });
+            Ok(LogRead { batches: Some(_), .. }) if !self.holds_lease(&mut self.inner.lock()) => Ok((None, seen)),
+            Ok(LogRead { loading: Some(loading), .. }) => {
+                let share = Arc::clone(self);
+                loading.then(move || share.wake_fetches());
+                Ok((None, seen))
+            }
+            Ok(LogRead { batches, aborted, readable_end, .. }) => {
+                let candidates =
+                    batches.map(|(slice, end)| Candidates { offsets, slice, aborted, is_partial: end < readable_end });
                 Ok((candidates, Seen { readable_end: Some(readable_end), ..seen }))
             }
             Err(ErrorCode::OffsetOutOfRange) => {
@@ -140,21 +122,9 @@ impl LiveSharePartition {
                     Seen { readable_end: Some(if has_grown { Offset(offsets.start) } else { readable_end }), ..seen },
                 ))
             }
-            Err(code) => Err(self.read_failed(code)),
+            Err(ErrorCode::FencedLeaderEpoch) => Err(ErrorCode::NotLeaderOrFollower.into()),
+            Err(code) => Err(code.into()),
         }
-    }
-
-    fn read_failed(&self, code: ErrorCode) -> ShareError {
-        let Some(broker) = self.broker.upgrade() else { return code.into() };
-        match code {
-            ErrorCode::FencedLeaderEpoch => ErrorCode::NotLeaderOrFollower,
-            // Another replica, which has an intact copy, will become the leader.
-            ErrorCode::CorruptMessage if broker.handle_corrupt_replica(&self.partition) => {
-                ErrorCode::NotLeaderOrFollower
-            }
-            _ => code,
-        }
-        .into()
     }
 
     /// Wakes `waiter` when there may be more to acquire than the fetch has seen.
@@ -206,12 +176,8 @@ impl LiveSharePartition {
     }
 }
 
-fn part(slice: &FileSlice, bytes: Range<usize>) -> FileSlice {
-    FileSlice { position: slice.position + bytes.start as u64, len: bytes.len(), ..slice.clone() }
-}
-
 /// Returns the parts of `slice` with the batches that contain acquired records. `ends` has the end position of each batch.
-fn slices_of(acquired: &[AcquiredRecords], batches: &[LogBatch], ends: &[usize], slice: &FileSlice) -> Vec<FileSlice> {
+fn slices_of(acquired: &[AcquiredRecords], batches: &[LogBatch], ends: &[usize], slice: &Batches) -> Vec<Batches> {
     let mut ranges: Vec<Range<usize>> = Vec::new();
     for acquired in acquired {
         let index_of = |offset| batches.partition_point(|batch| batch.offsets.end <= offset);
@@ -222,7 +188,7 @@ fn slices_of(acquired: &[AcquiredRecords], batches: &[LogBatch], ends: &[usize],
             _ => ranges.push(start..end),
         }
     }
-    ranges.into_iter().map(|bytes| part(slice, bytes)).collect()
+    ranges.into_iter().map(|bytes| slice.part(bytes)).collect()
 }
 
 /// Returns the batches that cover the candidates' offsets, in ascending order, and their end positions in the slice.
@@ -230,13 +196,13 @@ fn scan(Candidates { offsets, slice, aborted, .. }: &Candidates) -> io::Result<(
     let (mut batches, mut ends) = (Vec::new(), Vec::new());
     let (mut buffer, mut buffered_from) = (Vec::new(), 0);
     let (mut position, mut next_offset, mut read_size) = (0, offsets.start, HEADER_LEN);
-    while position < slice.len && next_offset < offsets.end {
-        if (position + HEADER_LEN).min(slice.len) > buffered_from + buffer.len() {
-            (buffer, buffered_from) = (read_at(slice, position, read_size)?, position);
+    while position < slice.len() && next_offset < offsets.end {
+        if (position + HEADER_LEN).min(slice.len()) > buffered_from + buffer.len() {
+            (buffer, buffered_from) = (slice.read_at(position, read_size)?, position);
         }
         let parsed = parse_batch(&buffer[position - buffered_from..], next_offset, aborted);
         let (batch, size) = parsed
-            .filter(|(batch, size)| batch.offsets.end > next_offset && *size <= slice.len - position)
+            .filter(|(batch, size)| batch.offsets.end > next_offset && *size <= slice.len() - position)
             .ok_or_else(|| {
                 io::Error::new(io::ErrorKind::InvalidData, format!("no valid batch at offset {next_offset}"))
             })?;
@@ -246,20 +212,6 @@ fn scan(Candidates { offsets, slice, aborted, .. }: &Candidates) -> io::Result<(
         ends.push(position);
     }
     Ok((batches, ends))
-}
-
-/// Reads up to `len` bytes of the slice, without blocking a runtime worker on the disk.
-fn read_at(slice: &FileSlice, position: usize, len: usize) -> io::Result<Vec<u8>> {
-    let rest = part(slice, position..slice.len);
-    let wanted = rest.first(len);
-    if let Some(bytes) = wanted.read_if_resident()? {
-        return Ok(bytes);
-    }
-    run_blocking(|| {
-        rest.first(COLD_READ).warm(&mut vec![0; COLD_READ.min(rest.len)])?;
-        let mut bytes = vec![0; wanted.len];
-        wanted.read_exact_at(&mut bytes, 0).map(|()| bytes)
-    })
 }
 
 /// Returns the batch whose header starts `bytes`, and its size.
@@ -285,7 +237,8 @@ mod tests {
     use std::io::Write as _;
 
     use super::*;
-    use logbus_model::{ProducerEpoch, ProducerId};
+    use logbus_log::FileSlice;
+    use logbus_model::{LeaderEpoch, ProducerEpoch, ProducerId};
     use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
 
     /// Returns a batch of two records, which is transactional if it has a producer.
@@ -307,7 +260,7 @@ mod tests {
         let (first_offset, last_offset) = (Offset(2), Offset(6));
         let aborted =
             vec![AbortedTxn { producer_id: ProducerId(1), first_offset, last_offset, last_stable_offset: last_offset }];
-        Candidates { offsets, slice, aborted, is_partial: false }
+        Candidates { offsets, slice: Batches::File(slice), aborted, is_partial: false }
     }
 
     #[test]
@@ -326,7 +279,7 @@ mod tests {
             delivery_count: 1,
         });
         let slices = slices_of(&acquired, &batches, &ends, &candidates.slice);
-        let sent: Vec<_> = slices.iter().map(|slice| read_at(slice, 0, slice.len).unwrap()).collect();
+        let sent: Vec<_> = slices.iter().map(|slice| slice.read_at(0, slice.len()).unwrap()).collect();
         assert_eq!(sent, [0, 2, 4].map(|index| log[index].clone()));
     }
 

@@ -31,7 +31,7 @@ pub enum Want {
     Records(Position),
     /// ListOffsets for the log end offset (-1), in this leader epoch.
     LeaderEnd(LeaderEpoch),
-    /// ListOffsets for the local log start offset (-4), in this leader epoch.
+    /// ListOffsets for the log start offset (-2), in this leader epoch.
     LeaderStart(LeaderEpoch),
 }
 

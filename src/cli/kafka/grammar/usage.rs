@@ -140,7 +140,7 @@ pub fn name_in_use_old_first(options: &Options, old: &'static str, new: &'static
 
 /// Writes a log line in the log4j layout of Kafka's tools.
 pub fn log4j(level: &str, text: impl std::fmt::Display, err: &mut dyn Write) -> io::Result<()> {
-    let now = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
+    let now = jiff::ZonedDateTime::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
     writeln!(err, "[{now}] {level} {text}")
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 
 /// A parsed pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,10 +64,10 @@ impl DateFormat {
     /// Formats a Unix timestamp in milliseconds, in the system time zone.
     pub fn format(&self, millis: i64) -> String {
         let at = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
-        self.format_zoned(&at.to_zoned(jiff::tz::TimeZone::system()))
+        self.format_zoned(&at.to_zoned_datetime(jiff::tz::TimeZone::system()))
     }
 
-    fn format_zoned(&self, at: &Zoned) -> String {
+    fn format_zoned(&self, at: &ZonedDateTime) -> String {
         let mut out = String::new();
         for part in &self.0 {
             match part {
@@ -97,7 +97,7 @@ fn quoted(text: &str) -> Option<(String, &str)> {
     }
 }
 
-fn field(out: &mut String, letter: char, count: usize, at: &Zoned) {
+fn field(out: &mut String, letter: char, count: usize, at: &ZonedDateTime) {
     let date = at.date();
     let (year, month, day) = (i64::from(at.year()), i64::from(at.month()), i64::from(at.day()));
     let day_of_year = i64::from(date.day_of_year());
@@ -149,7 +149,7 @@ fn week_of_year(year: i64, day: i64, weekday: i64, days: i64) -> (i64, i64) {
     if day + (6 - weekday) > days { (year + 1, 1) } else { (year, week_in_period(day, weekday)) }
 }
 
-fn zone(out: &mut String, letter: char, count: usize, at: &Zoned) {
+fn zone(out: &mut String, letter: char, count: usize, at: &ZonedDateTime) {
     let seconds = at.offset().seconds();
     let sign = if seconds < 0 { '-' } else { '+' };
     let (hours, minutes) = (seconds.abs() / 3600, seconds.abs() / 60 % 60);
@@ -168,7 +168,7 @@ mod tests {
 
     fn formatted(pattern: &str) -> String {
         let at = jiff::Timestamp::from_millisecond(1_767_323_045_678).unwrap();
-        DateFormat::new(pattern).unwrap().format_zoned(&at.to_zoned(jiff::tz::TimeZone::UTC))
+        DateFormat::new(pattern).unwrap().format_zoned(&at.to_zoned_datetime(jiff::tz::TimeZone::UTC))
     }
 
     #[test]

@@ -144,7 +144,7 @@ fn offset(time: i64, partitions: &[At]) -> Result<OffsetAt, Stop> {
 }
 
 fn print_line(streams: &mut Streams<'_>, text: &str) -> Result<(), Stop> {
-    let now = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
+    let now = jiff::ZonedDateTime::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
     report::flush();
     if report::is_output_closed() {
         return Err(Stop::Io(std::io::ErrorKind::BrokenPipe.into()));

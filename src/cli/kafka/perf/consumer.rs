@@ -181,7 +181,7 @@ impl Plan {
         last_received: i64,
         streams: &mut Streams<'_>,
     ) -> Result<bool, Stop> {
-        let now = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
+        let now = jiff::ZonedDateTime::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
         writeln!(streams.err, "[{now}] WARN {} {error} (org.apache.kafka.clients.NetworkClient)", self.log_prefix)?;
         tokio::time::sleep(self.client.retry_backoff_max).await;
         Ok(millis() - last_received <= self.timeout)

@@ -308,7 +308,7 @@ impl Reader {
             let polled = match polled {
                 Ok(polled) => polled,
                 Err(error) if error.is_outage() => {
-                    let time = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
+                    let time = jiff::ZonedDateTime::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
                     let log_prefix = format!("[ShareConsumer clientId={}]", self.client_id);
                     let line = format!("[{time}] WARN {log_prefix} {error} (org.apache.kafka.clients.NetworkClient)");
                     let _ = self.output.send(OutputLine::Err(line));

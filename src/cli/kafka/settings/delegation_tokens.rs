@@ -176,7 +176,7 @@ async fn run_action(cluster: &Cluster, options: &Options, out: &mut dyn Write) -
 /// Formats a timestamp as `yyyy-MM-dd'T'HH:mm` in `zone`.
 fn date(ms: i64, zone: &TimeZone) -> String {
     match jiff::Timestamp::from_millisecond(ms) {
-        Ok(at) => at.to_zoned(zone.clone()).strftime("%Y-%m-%dT%H:%M").to_string(),
+        Ok(at) => at.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%dT%H:%M").to_string(),
         Err(_) => ms.to_string(),
     }
 }

@@ -34,26 +34,26 @@ impl AwsAuthenticator {
 
     /// Builds the `AWS_MSK_IAM` message for the broker with this host name. Waits at most `timeout` for credentials.
     pub async fn payload(&self, host: &str, timeout: Duration) -> Result<Vec<u8>, String> {
-        let (config, region) = self.select(Some(host))?;
+        let (config, region) = self.select(Some(host), None)?;
         Ok(payload(&key(config, timeout).await?, &region, host, USER_AGENT, TimestampMs::now()))
     }
 
     /// Builds a token as `IAMOAuthBearerLoginCallbackHandler` does.
     pub async fn token(&self, timeout: Duration) -> Result<String, String> {
-        let (config, region) = self.select(None)?;
+        let (config, region) = self.select(None, None)?;
         Ok(bearer_token(&key(config, timeout).await?, &region, USER_AGENT, TimestampMs::now()))
     }
 
     /// Returns the identity and the cluster's region. The files in `~/.aws` are read each time, so that a daemon
     /// follows rotated keys.
-    fn select(&self, host: Option<&str>) -> Result<(Config, String), String> {
+    fn select(&self, host: Option<&str>, default_region: Option<&str>) -> Result<(Config, String), String> {
         let profiles = profiles()?;
         let sources = Sources { variable: &variable, property: &system_property, profiles: &profiles };
         let option = |name: &str| self.options.get(name).cloned();
         let identity = sources.identity(&option)?;
         let named = self.options.get("awsProfileName").map(String::as_str);
         let region = host.map_or_else(|| sources.region(named), |host| sources.region_for(host, named));
-        let region = region.ok_or_else(|| {
+        let region = region.or(default_region.map(str::to_owned)).ok_or_else(|| {
             let host = host.map_or_else(String::new, |host| format!("the host name {host} contains no region: "));
             format!("{host}set AWS_REGION to the cluster's region")
         })?;
@@ -67,6 +67,19 @@ impl AwsAuthenticator {
         };
         Ok((config, region))
     }
+}
+
+/// Returns the key of the default credential chain. `region` selects the STS endpoint if no region is configured.
+pub async fn aws_default_key(region: &str, timeout: Duration) -> Result<AwsKey, String> {
+    let (config, _) = AwsAuthenticator { options: BTreeMap::new() }.select(None, Some(region))?;
+    key(config, timeout).await
+}
+
+/// Returns the region and the endpoint that the environment or the default profile sets for a service, such as `S3`.
+pub fn aws_service_defaults(service: &str) -> Result<(Option<String>, Option<String>), String> {
+    let profiles = profiles()?;
+    let sources = Sources { variable: &variable, property: &system_property, profiles: &profiles };
+    Ok((sources.region(None), sources.endpoint(service, &sources.default_profile())))
 }
 
 async fn key(config: Config, timeout: Duration) -> Result<AwsKey, String> {
@@ -120,7 +133,7 @@ fn variable(name: &str) -> Option<String> {
 fn profiles() -> Result<Profiles, String> {
     let read = |name: &str, file: &str| {
         let home = || variable("HOME").map(|home| format!("{home}/.aws/{file}"));
-        let Some(path) = variable(name).or_else(home) else { return Ok(String::new()) };
+        let Some(path) = variable(name).filter(|path| !path.is_empty()).or_else(home) else { return Ok(String::new()) };
         match read_text(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),
             read => read.map_err(|error| format!("cannot read {path}: {error}")),

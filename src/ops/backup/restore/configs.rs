@@ -7,6 +7,7 @@ use crate::transfer::preflight::{Configs, DEFAULT_MAX_MESSAGE_BYTES};
 /// A config that marks a topic as being loaded. The value means "unlimited", and no operator would choose it by hand.
 pub(super) const LOADING_MARKER: (&str, &str) = ("retention.bytes", "9223372036854775806");
 
+pub(super) const TIERED: &str = "remote.storage.enable";
 const AFTER_MAX: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_LIMITS: [&str; 3] =
     [AFTER_MAX, "message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"];
@@ -36,6 +37,10 @@ pub(super) fn while_loading(topic: &Topic, options: &RestoreOptions, defaults: &
     let mut configs = after_loading(topic, options, defaults);
     let is_chosen = |name: &str| options.configs.iter().any(|(chosen, _)| chosen == name);
     configs.retain(|name, _| !TIMESTAMP_LIMITS.contains(&name.as_str()) || is_chosen(name));
+    // While copying is disabled, the local retention must equal the whole retention.
+    if configs.get("remote.log.copy.disable").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        configs.retain(|name, _| !name.starts_with("local.retention."));
+    }
     let mut set = |name: &str, value: &str| configs.insert(name.to_owned(), value.to_owned());
     set(LOADING_MARKER.0, LOADING_MARKER.1);
     set("retention.ms", "-1");

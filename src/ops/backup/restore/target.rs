@@ -117,9 +117,27 @@ async fn validate_creation(cluster: &Cluster, topic: &NewTopic, configs: &Config
         replication_factor: "choose another one with --replication-factor",
         config: "replace a config with --config NAME=VALUE, or remove it with --config NAME=",
     };
-    let reported =
-        preflight::validate(cluster, topic, configs).await?.map_err(|refusal| hints.error(&topic.name, refusal))?;
+    let reported = match preflight::validate(cluster, topic, configs).await? {
+        Ok(reported) => reported,
+        Err(refusal) => return Err(creation_error(cluster, topic, configs, hints.error(&topic.name, refusal)).await),
+    };
     Ok(configs.clone().into_iter().chain(reported).collect())
+}
+
+/// Returns `error`, with a better hint if tiered storage is the only obstacle. The config is not dropped silently,
+/// because a tiered topic may be much larger than the brokers' disks.
+async fn creation_error(cluster: &Cluster, topic: &NewTopic, configs: &Configs, error: OpsError) -> OpsError {
+    let mut untiered = configs.clone();
+    if untiered.remove(configs::TIERED).is_none()
+        || !matches!(preflight::validate(cluster, topic, &untiered).await, Ok(Ok(_)))
+    {
+        return error;
+    }
+    let hint = format!(
+        "enable tiered storage in the cluster, or add --config {}= to keep all records on the brokers' disks",
+        configs::TIERED
+    );
+    OpsError::blocked(error.to_string(), hint)
 }
 
 impl TargetTopic {
@@ -269,6 +287,10 @@ impl TargetTopic {
             warnings.push(format!(
                 "the timestamps of {name} are out of order: --before also leaves out at least {records}"
             ));
+        }
+        if stored.pruned_records() > 0 {
+            let records = plural(format::grouped(stored.pruned_records()), "older record");
+            warnings.push(format!("the backup of {name} lacks {records} that `backup prune` removed"));
         }
         if stored.missed_offsets() > 0 {
             let offsets = plural(format::grouped(stored.missed_offsets()), "offset");

@@ -3,6 +3,7 @@
 use super::{Copier, Result};
 use crate::configs::{self, Resource};
 use crate::copy::job::{Job, Options};
+use crate::tiering::protection;
 use crate::transfer::preflight::{self, Configs};
 use crate::transfer::{Ack, Position, QueueId, Writer, WriterOptions};
 use crate::{OpsError, fetch};
@@ -51,6 +52,7 @@ pub(super) fn too_few_partitions(from: &str, partition: i32, to: &str, count: us
 impl Copier {
     /// Adds a destination topic, or its new partitions. Notes their end offsets before anything is sent there.
     pub(super) async fn add_destination(&mut self, topic: &str) -> Result<()> {
+        protection::check_destination(topic)?;
         let cluster = &self.job.destination;
         let known = self.destinations.get(topic).map(|found| found.queues.clone()).unwrap_or_default();
         let count = cluster.topic(topic, true).await?.partitions.len();

@@ -60,7 +60,7 @@ async fn a_local_log_has_an_exact_size() {
 #[tokio::test]
 async fn the_remote_tier_is_estimated_from_the_local_records() {
     let size = size_of(950, Some(5_000)).await;
-    assert_eq!(size.remote, Some(RemoteTier { records: Some(950), estimated_bytes: Some(95_000) }));
+    assert_eq!(size.remote, Some(RemoteTier { records: Some(950), estimated_bytes: Some(95_000), is_exact: false }));
     assert_eq!((size.bytes(), size.is_estimate()), (Some(100_000), true));
 }
 
@@ -79,7 +79,8 @@ async fn a_size_that_is_not_reported_is_unknown() {
 #[test]
 fn a_sum_with_an_unknown_part_is_unknown() {
     let known = LogSize { local_bytes: Some(1), remote: None };
-    let unknown_tier = LogSize { remote: Some(RemoteTier { records: Some(5), estimated_bytes: None }), ..known };
+    let unknown_tier =
+        LogSize { remote: Some(RemoteTier { records: Some(5), estimated_bytes: None, is_exact: false }), ..known };
     assert_eq!(LogSize::sum([known, known]).bytes(), Some(2));
     assert_eq!(LogSize::sum([known, LogSize::default()]).bytes(), None);
     assert_eq!(LogSize::sum([unknown_tier, known]).bytes(), None);

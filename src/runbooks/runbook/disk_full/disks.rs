@@ -12,6 +12,7 @@ use logbus_findings::cluster::{Storage, evaluate};
 use logbus_model::{SortRows as _, format};
 use logbus_ops::cluster::{listed_brokers, unlisted_brokers};
 use logbus_ops::log_dirs::{self, LogDirDescription};
+use logbus_ops::tiering::METADATA_TOPIC;
 
 /// Number of topics that are named for a full disk.
 const LARGEST_TOPICS: usize = 3;
@@ -104,12 +105,18 @@ impl Dir {
         }
     }
 
-    /// Returns a clause to append to the state.
-    pub fn largest_topics(&self) -> String {
+    /// Returns the topics whose records may be removed to free space, largest first.
+    pub fn topics_by_size(&self) -> Vec<(&str, i64)> {
         let mut sizes: BTreeMap<&str, i64> = BTreeMap::new();
         self.log_dir.replicas.iter().for_each(|replica| *sizes.entry(&replica.topic).or_default() += replica.size);
-        let mut sizes = Vec::from_iter(sizes.into_iter().filter(|(_, size)| *size > 0));
+        let mut sizes = Vec::from_iter(sizes.into_iter().filter(|(topic, size)| *size > 0 && *topic != METADATA_TOPIC));
         sizes.sort_rows_by_key(|(_, size)| Reverse(*size));
+        sizes
+    }
+
+    /// Returns a clause to append to the state.
+    pub fn largest_topics(&self) -> String {
+        let sizes = self.topics_by_size();
         let named = sizes.iter().map(|(topic, size)| format!("{topic} ({})", format::size(*size)));
         if sizes.is_empty() { String::new() } else { format!("; largest topics: {}", list(named.take(LARGEST_TOPICS))) }
     }

@@ -22,7 +22,7 @@ pub(super) fn committed(operator: &Operator) -> i64 {
 #[test]
 fn the_command_lists_one_runbook_for_each_script() {
     let listed = Operator::new("").program("logbus", &["runbook", "-o", "name"]);
-    assert_eq!((listed.code, listed.out.lines().count()), (0, 9), "{}", listed.err);
+    assert_eq!((listed.code, listed.out.lines().count()), (0, 10), "{}", listed.err);
     assert!(listed.out.lines().all(|name| repository().join(format!("docs/runbooks/{name}.sh")).is_file()));
 }
 

@@ -207,9 +207,11 @@ fn a_missing_acl_is_reported_with_the_command_that_adds_it() {
     ] {
         let found = setup.doctor(setup.sasl, &alice, words);
         assert_reported(&found, expected, "logbus acls add ");
-        // Run the command exactly as the hint prints it.
+        // An administrator runs the command as the hint prints it, but with their own connection options.
         let command = found.err.split('`').find_map(|text| text.strip_prefix("logbus acls add ")).unwrap();
         assert!(command.contains("--allow User:alice "), "{command}");
+        let (command, options) = command.split_once(" -b ").unwrap();
+        assert!(options.starts_with(&format!("localhost:{} ", setup.sasl)), "{options}");
         admin(&format!("acls add {command}"));
         let run_doctor = || setup.doctor(setup.sasl, &alice, words);
         assert!(wait_until(|| run_doctor().code == 0), "{words}: {:?}", run_doctor());

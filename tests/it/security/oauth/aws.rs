@@ -118,6 +118,7 @@ fn tools_authenticate_to_amazon_msk_with_the_available_credentials() {
     for (options, environment, expected_error) in [
         ("", &[("AWS_REGION", "us-east-1")][..], "AWS_EC2_METADATA_DISABLED is true"),
         ("awsProfileName=\"gone\"", &environment[..], "cannot use awsProfileName=gone: there is no profile gone"),
+        ("awsProfileName=\"gone\"", &[("AWS_CONFIG_FILE", "/dev/null")], "gone in /dev/null or ~/.aws/credentials"),
         ("", &environment[..3], "the host name localhost contains no region: set AWS_REGION"),
     ] {
         let done = listener.run(&iam(options), environment, home.path());

@@ -7,7 +7,7 @@ use super::mock_http::MockHttp;
 use super::provider::{Provider, token};
 use super::tools::file;
 use crate::security::secured_node::SecuredNode;
-use crate::support::harness::{CommandResult, command_result, logbus};
+use crate::support::harness::{CommandResult, command_result, logbus, signal_term, wait_until};
 
 const OAUTH: &str = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n";
 const MODULE: &str = "sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
@@ -74,6 +74,32 @@ fn a_token_command_runs_once_and_replaces_a_java_handler() {
     assert!(messages.len() > 1, "{messages:?}");
     assert!(messages.iter().all(|sent| sent == "n,,\u{1}auth=Bearer s3cret\u{1}cluster=c\u{1}pool=new\u{1}\u{1}"));
     assert_eq!(std::fs::read_to_string(runs.path()).unwrap(), "run\n");
+}
+
+#[test]
+fn a_background_process_that_holds_the_output_does_not_delay_the_token() {
+    let (broker, pid) = (MockBroker::start(""), file(""));
+    let properties = format!("{OAUTH}logbus.oauth.token.command=sleep 60 & echo $! > {}; echo t", pid.path().display());
+    let result = run(&format!("brokers api-versions -b {}", broker.address), &properties, "");
+    signal_term(std::fs::read_to_string(pid.path()).unwrap().trim().parse().unwrap());
+    assert!(result.out.contains("SaslHandshake"), "{result:?}");
+}
+
+#[test]
+fn a_token_command_and_its_children_end_when_logbus_is_killed() {
+    let (broker, pid) = (MockBroker::start(""), file(""));
+    let command = format!("logbus.oauth.token.command=sleep 600 & echo $! > {}; wait", pid.path().display());
+    let properties = file(&format!("{OAUTH}{command}"));
+    let mut list = logbus(["topics", "list", "-b", &broker.address, "--command-config"]);
+    let mut child = list.arg(properties.path()).spawn().unwrap();
+    let sleeper = || std::fs::read_to_string(pid.path()).unwrap().trim().to_owned();
+    assert!(wait_until(|| !sleeper().is_empty()));
+    // A zombie has no command line.
+    let is_running = || std::fs::read(format!("/proc/{}/cmdline", sleeper())).is_ok_and(|line| !line.is_empty());
+    assert!(wait_until(is_running));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(wait_until(|| !is_running()));
 }
 
 #[test]

@@ -12,10 +12,10 @@ BY_REASON = {
         broker, bench null-broker, cluster kill, cluster pause, cluster resume, cluster start, cluster status,
         cluster stop, kafka-server-start, kafka-server-stop""",
     "works on local files": """
-        admin explain, backup list, backup verify, bench floor, cluster history, completions, kafka-metadata,
-        kafka-metadata-shell, kafka-storage, links install, links list, links remove, man, metadata shell,
-        profiles create, profiles delete, profiles import, profiles list, profiles show, profiles use, storage format,
-        storage info, storage random-uuid""",
+        admin explain, backup list, backup prune, backup verify, bench floor, cluster history, completions,
+        kafka-metadata, kafka-metadata-shell, kafka-storage, links install, links list, links remove, man,
+        metadata shell, profiles create, profiles delete, profiles import, profiles list, profiles show, profiles use,
+        storage format, storage info, storage random-uuid""",
     "only lists its subcommands": "runbook",
     "runs on simulated time": "sim, sim check, sim scale",
     "only explains that it needs a JVM": """

@@ -86,6 +86,12 @@ def skewed_partitions_runbook(c: Check) -> None:
         c.equal("unbalanced" in c.run("runbook skewed-partitions", exit=5 if moves else (0, 5)).out, bool(moves))
 
 
+@row("runbook stalled-uploads")
+def stalled_uploads_runbook(c: Check) -> None:
+    """These clusters have no tiered topic. tests/versions/storage has one that does."""
+    expect(c, "stalled-uploads", "unknown" if c.limited else "healthy")
+
+
 @row("runbook migrate")
 def migrate_runbook(c: Check) -> None:
     is_possible = c.run("migrate plan", exit=(0, 5)).code == 0

@@ -176,6 +176,14 @@ export interface Quorum {
   missing: string[];
 }
 
+/** The size of a tiered topic or partition. The total counts records that are in both tiers once. */
+export interface TierSize {
+  local_bytes: number | null;
+  remote_bytes: number | null;
+  total_bytes: number | null;
+  is_estimate: boolean;
+}
+
 export interface Topic {
   name: string;
   is_internal: boolean;
@@ -185,6 +193,7 @@ export interface Topic {
   replication_factor: number;
   min_isr: number | null;
   bytes: number | null;
+  tiers: TierSize | null;
   records: number | null;
   records_in: number | null;
   bytes_in: number | null;
@@ -202,6 +211,7 @@ export interface Partition {
   start: number | null;
   end: number | null;
   bytes: number | null;
+  tiers: TierSize | null;
 }
 
 export interface TopicDetails {

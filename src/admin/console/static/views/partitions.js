@@ -9,7 +9,7 @@ import { numbers, table } from "../ui/table.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Child, Level, Partition } from "../lib/types" */
+/** @import { Child, Level, Partition, TierSize } from "../lib/types" */
 
 /** @type {Record<string, string>} */
 const STATES = {
@@ -33,6 +33,29 @@ export function replicationState({ level, state }) {
 /** @param {Partition} partition */
 export function recordCount({ start, end }) {
   return start === null || end === null ? null : end - start;
+}
+
+/**
+ * Formats the remote or the total size of a tiered log. `~` marks an estimate.
+ * @param {TierSize | null} tiers
+ * @param {"remote_bytes" | "total_bytes"} field
+ */
+export function tierBytes(tiers, field) {
+  const value = tiers?.[field] ?? null;
+  return `${value !== null && tiers?.is_estimate ? "~" : ""}${bytes(value)}`;
+}
+
+/**
+ * Returns the column of sizes, or one for each tier if a row is tiered.
+ * @template {{bytes: number | null, tiers: TierSize | null}} T
+ * @param {T[]} rows
+ */
+export function sizeColumns(rows) {
+  const local = (/** @type {T} */ row) => row.bytes;
+  if (!rows.some((row) => row.tiers)) return [numbers("Size", local, bytes)];
+  const remote = numbers("Remote", (/** @type {T} */ row) => row.tiers?.remote_bytes ?? null, bytes);
+  const cell = (/** @type {T} */ row) => tierBytes(row.tiers, "remote_bytes");
+  return [numbers("Local", local, bytes), { ...remote, cell }];
 }
 
 /**
@@ -95,7 +118,7 @@ export function partitionTable(context, rows, { isOneTopic = false, controls, no
       numbers("Start offset", (row) => row.start, exact, true),
       numbers("End offset", (row) => row.end, exact, true),
       { title: "Records", cell: records, sort: recordCount, kind: "number" },
-      numbers("Size", (row) => row.bytes, bytes),
+      ...sizeColumns(rows),
       context.canChange && { title: "Actions", cell: actions, kind: "actions" },
     ],
     sort: isOneTopic ? "Partition" : "State",

@@ -10,7 +10,7 @@ import { card, empty, name, notice, pageHeader, SEVERITY, segments, stats, tabs,
 import { numbers, table } from "../ui/table.js";
 import { configTable } from "./configs.js";
 import { verdictOf } from "./groups.js";
-import { partitionTable, recordCount, replicationState } from "./partitions.js";
+import { partitionTable, recordCount, replicationState, sizeColumns, tierBytes } from "./partitions.js";
 import { recordBrowser } from "./records.js";
 import { aclsTab, producersTab } from "./topic-access.js";
 
@@ -41,7 +41,7 @@ export function topicsView(context) {
         numbers("Partitions", (topic) => topic.partitions, exact),
         numbers("Replicas", (topic) => topic.replication_factor, exact, true),
         numbers("Records", (topic) => topic.records, count, true),
-        numbers("Size", (topic) => topic.bytes, bytes),
+        ...sizeColumns(rows),
         numbers("Records/s", (topic) => topic.records_in, rate),
         numbers("Growth", (topic) => topic.bytes_in, byteRate, true),
       ],
@@ -103,7 +103,13 @@ function overviewTab(context, { topic, partitions }) {
         note: topic.min_isr !== null && `min ISR ${topic.min_isr}`,
       },
       { label: "Records", value: count(topic.records), note: "by offsets" },
-      { label: "Size", value: bytes(topic.bytes), note: "of one replica" },
+      {
+        label: "Size",
+        value: topic.tiers ? tierBytes(topic.tiers, "total_bytes") : bytes(topic.bytes),
+        note: topic.tiers
+          ? [`${bytes(topic.bytes)} local`, h("br", null), `${tierBytes(topic.tiers, "remote_bytes")} remote`]
+          : "of one replica",
+      },
       { label: "Produced", value: rate(topic.records_in), note: "records/s" },
       {
         label: "Skew",
@@ -114,7 +120,12 @@ function overviewTab(context, { topic, partitions }) {
     ]),
     charts(context, { topic: topic.name }, [
       { title: "Records per second", lines: [["records_in", "Produced"]], format: compact },
-      { title: "Size", lines: [["bytes", "Leader replicas"]], format: bytes, ceiling: BYTES_CEILING },
+      {
+        title: topic.tiers ? "Local size" : "Size",
+        lines: [["bytes", "Leader replicas"]],
+        format: bytes,
+        ceiling: BYTES_CEILING,
+      },
     ]),
     h("div.slot", null, advice && notice("warn", advice)),
     card("Partitions", partitionTable(context, partitions, { isOneTopic: true })),

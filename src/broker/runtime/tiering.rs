@@ -1,0 +1,268 @@
+//! Tiered storage (KIP-405): executes the plans of `logbus_tiering`, and serves reads from the bucket.
+//!
+//! - `metadata` follows `__remote_log_metadata` into the catalog, and writes events to it.
+//! - `rounds` plans each tiered partition and applies the local steps, which need no bucket.
+//! - `copier` and `deleter` make a leader's requests to the bucket. `deleter` also removes deleted topics.
+//! - `follower` starts a replica after the remote part, and `reads` serves consumers from it.
+//!
+//! All of it runs on a runtime of its own with a lower priority, so that signing and verifying objects does not delay
+//! requests.
+
+mod copier;
+mod deleter;
+mod follower;
+mod metadata;
+mod publisher;
+mod reads;
+mod rounds;
+mod snapshots;
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::sync::{Notify, Semaphore};
+
+use self::metadata::RemoteMetadata;
+pub(crate) use self::reads::RemoteRead;
+use self::rounds::Progress;
+use super::broker::Broker;
+use super::partition::Partition;
+use super::pending_maintenance::PartitionKey;
+use logbus_bucket::Bucket;
+use logbus_config::{BrokerConfig, Value, effective_topic_value};
+use logbus_model::{ErrorCode, TimestampMs, TopicName, Uuid};
+use logbus_remote_reader::RemoteReader;
+use logbus_segment_objects::{ObjectError, SegmentStore, StorageConfig};
+use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage, MetadataUpdate};
+use logbus_state::replication::Throttle;
+use logbus_tiering::{METADATA_TOPIC, RemotePartition, Rules};
+
+const WORKER_THREADS: usize = 2;
+/// Each upload holds a few parts in memory.
+const MAX_UPLOADS: i64 = 4;
+/// Number of partitions whose objects are deleted at once.
+const MAX_DELETIONS: usize = 4;
+
+/// The reason why a step failed. It is retried in a later round.
+#[derive(Debug, thiserror::Error)]
+enum StepError {
+    #[error(transparent)]
+    Object(#[from] ObjectError),
+    #[error(transparent)]
+    Log(#[from] logbus_log::LogError),
+    #[error(transparent)]
+    Client(#[from] logbus_client::ClientError),
+    #[error("{0}")]
+    Code(ErrorCode),
+    #[error("{0}")]
+    Other(String),
+    /// The replica has another role or log by now. This is not a failure.
+    #[error("the partition changed")]
+    Superseded,
+}
+
+/// Returns an error for any code but NONE.
+fn check(code: i16) -> Result<(), StepError> {
+    match ErrorCode::from_code(code) {
+        ErrorCode::None => Ok(()),
+        code => Err(StepError::Code(code)),
+    }
+}
+
+#[derive(Debug, Default)]
+struct Counters {
+    copied_bytes: AtomicU64,
+    fetched_bytes: AtomicU64,
+    copy_errors: AtomicU64,
+    fetch_errors: AtomicU64,
+    delete_errors: AtomicU64,
+}
+
+/// The metrics of tiered storage. Sizes and lags cover the partitions that this broker leads.
+#[derive(Clone, Copy, Debug, Default)]
+#[allow(missing_docs)]
+pub struct TieringMetrics {
+    pub copied_bytes: u64,
+    pub fetched_bytes: u64,
+    pub copy_errors: u64,
+    pub fetch_errors: u64,
+    pub delete_errors: u64,
+    pub copy_lag_bytes: u64,
+    pub copy_lag_segments: u64,
+    pub delete_lag_segments: u64,
+    pub remote_bytes: u64,
+    pub remote_segments: u64,
+    pub cached_bytes: u64,
+}
+
+/// The tiered storage of a broker.
+#[derive(Debug)]
+pub struct Tiering {
+    broker: OnceLock<Weak<Broker>>,
+    runtime: Mutex<Option<Runtime>>,
+    handle: Handle,
+    store: SegmentStore,
+    reader: RemoteReader,
+    request_timeout: Duration,
+    /// Whether the bucket is known to be the one that the metadata describes.
+    is_bucket_verified: AtomicBool,
+    metadata: RemoteMetadata,
+    progress: Mutex<HashMap<PartitionKey, Progress>>,
+    /// The topics whose deletion this broker has seen, and when.
+    deleted_topics: Mutex<HashMap<Uuid, Instant>>,
+    next_round: Notify,
+    uploads: Semaphore,
+    deletions: Semaphore,
+    copy_quota: Mutex<Throttle>,
+    fetch_quota: Mutex<Throttle>,
+    counters: Counters,
+}
+
+impl Tiering {
+    /// Returns `None` if the broker has no bucket. Nothing is read or written until [`Tiering::start`].
+    pub(crate) fn open(config: &BrokerConfig) -> Result<Option<Arc<Tiering>>, String> {
+        let Some(storage) = StorageConfig::of_broker(config)? else { return Ok(None) };
+        let bucket = Bucket::open(&storage.url, &storage.options).map_err(|error| error.to_string())?;
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(WORKER_THREADS)
+            .thread_name("tiering")
+            .on_thread_start(logbus_platform::process::lower_thread_priority)
+            .enable_all()
+            .build();
+        let runtime = runtime.map_err(|error| format!("cannot start the threads of tiered storage: {error}"))?;
+        let store = SegmentStore::new(bucket, &storage.name_prefix).with_other_prefixes(&storage.options);
+        let store = store.map_err(|error| error.to_string())?;
+        let size = |name| usize::try_from(number(config, name)).unwrap_or(usize::MAX);
+        let (memory, requests) = (size("logbus.remote.storage.cache.bytes"), size("remote.log.reader.threads"));
+        let uploads = number(config, "remote.log.manager.copier.thread.pool.size").clamp(1, MAX_UPLOADS);
+        Ok(Some(Arc::new(Tiering {
+            broker: OnceLock::new(),
+            handle: runtime.handle().clone(),
+            reader: RemoteReader::new(store.clone(), runtime.handle().clone(), memory, requests),
+            runtime: Mutex::new(Some(runtime)),
+            store,
+            request_timeout: storage.options.request_timeout,
+            is_bucket_verified: AtomicBool::new(false),
+            metadata: RemoteMetadata::default(),
+            progress: Mutex::default(),
+            deleted_topics: Mutex::default(),
+            next_round: Notify::new(),
+            uploads: Semaphore::new(uploads as usize),
+            deletions: Semaphore::new(MAX_DELETIONS),
+            copy_quota: Mutex::default(),
+            fetch_quota: Mutex::default(),
+            counters: Counters::default(),
+        })))
+    }
+
+    /// Starts the tasks, once the broker has joined the cluster.
+    pub(crate) fn start(self: &Arc<Self>, broker: &Arc<Broker>) {
+        let _ = self.broker.set(Arc::downgrade(broker));
+        self.set_quotas(&broker.in_force.load());
+        self.handle.spawn(Arc::clone(self).follow_metadata());
+        self.handle.spawn(Arc::clone(self).run_rounds());
+        self.handle.spawn(Arc::clone(self).remove_deleted_topics());
+    }
+
+    /// Stops the tasks and saves the catalog. No task uses a log afterwards. This blocks.
+    pub(crate) fn stop(&self) {
+        drop(self.runtime.lock().take());
+        if let Some(broker) = self.broker() {
+            self.save_snapshot(&broker);
+        }
+    }
+
+    fn broker(&self) -> Option<Arc<Broker>> {
+        self.broker.get()?.upgrade()
+    }
+
+    /// Applies the topic configs of a metadata update. Call it before its partitions are placed, because a log that is
+    /// opened without tiered storage gives up its remote part.
+    pub(super) fn on_metadata(&self, broker: &Broker, update: &MetadataUpdate) {
+        let deleted = update.changes.deleted_topics(&update.old, &update.new);
+        for (name, id) in &deleted {
+            if let Some(topic) = update.old.topic_by_id(*id).filter(|_| broker.replicas.is_tiered(*id)) {
+                // The catalog may have no segment of these partitions, and then nothing else cleans up after them.
+                for (partition, _) in topic.iter().filter(|(_, state)| state.has_replica(broker.id)) {
+                    self.sweep_later(RemotePartition { topic: name.as_str().into(), topic_id: *id, partition });
+                }
+            }
+            broker.replicas.forget_tiered(*id);
+            self.deleted_topics.lock().insert(*id, Instant::now());
+        }
+        let configured = update.changes.configs.iter().filter(|resource| resource.kind == ConfigKind::Topic);
+        let configured = configured.filter_map(|resource| update.new.topic(&resource.name));
+        let created = update.changes.topics().filter(|id| update.old.topic_by_id(*id).is_none());
+        for topic in configured.chain(created.filter_map(|id| update.new.topic_by_id(id))) {
+            broker.replicas.set_tiered(topic.id, rules_of(broker, &update.new, topic.name.as_str()).is_enabled);
+        }
+        if !update.changes.configs.is_empty() {
+            self.set_quotas(&broker.in_force.load());
+            self.next_round.notify_one();
+        }
+    }
+
+    fn set_quotas(&self, config: &BrokerConfig) {
+        let now = TimestampMs::steady();
+        self.copy_quota.lock().set_rate(number(config, "remote.log.manager.copy.max.bytes.per.second"), now);
+        self.fetch_quota.lock().set_rate(number(config, "remote.log.manager.fetch.max.bytes.per.second"), now);
+    }
+
+    /// Returns the current metrics.
+    pub fn metrics(&self) -> TieringMetrics {
+        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        let mut metrics = TieringMetrics {
+            copied_bytes: read(&self.counters.copied_bytes),
+            fetched_bytes: read(&self.counters.fetched_bytes),
+            copy_errors: read(&self.counters.copy_errors),
+            fetch_errors: read(&self.counters.fetch_errors),
+            delete_errors: read(&self.counters.delete_errors),
+            cached_bytes: self.reader.cached_bytes() as u64,
+            ..TieringMetrics::default()
+        };
+        self.progress.lock().values().for_each(|progress| progress.add_to(&mut metrics));
+        metrics
+    }
+}
+
+impl Drop for Tiering {
+    fn drop(&mut self) {
+        // A plain drop blocks, which panics in async code.
+        if let Some(runtime) = self.runtime.get_mut().take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+/// Returns a numeric broker config that has a default.
+fn number(config: &BrokerConfig, name: &str) -> i64 {
+    match config.value(name) {
+        Some(Value::Int(value)) => i64::from(*value),
+        Some(Value::Long(value)) => *value,
+        _ => unreachable!("{name} is a number with a default in the config table"),
+    }
+}
+
+fn duration(config: &BrokerConfig, name: &str) -> Duration {
+    Duration::from_millis(number(config, name).unsigned_abs())
+}
+
+fn rules_of(broker: &Broker, image: &MetadataImage, topic: &str) -> Rules {
+    let overrides = image.config(&ConfigResource::topic(topic));
+    let overrides: Vec<_> =
+        overrides.iter().flat_map(|all| all.iter().map(|(k, v)| (k.as_str(), v.as_str()))).collect();
+    let config = broker.in_force.load();
+    let rules = Rules::from_configs(|name| effective_topic_value(&config, &overrides, name));
+    // Kafka accepts the config for these topics, to no effect.
+    let is_internal = topic == METADATA_TOPIC || TopicName::new(topic).is_ok_and(|name| name.is_internal());
+    Rules { is_enabled: rules.is_enabled && !is_internal, ..rules }
+}
+
+fn remote_name(partition: &Partition) -> RemotePartition {
+    let name = partition.name();
+    RemotePartition { topic: name.topic.as_str().into(), topic_id: partition.topic_id(), partition: name.partition }
+}

@@ -1,0 +1,205 @@
+//! Copies a leader's closed segments to the bucket.
+
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::task::spawn_blocking;
+use tracing::info;
+
+use super::{StepError, Tiering, remote_name};
+use crate::runtime::broker::Broker;
+use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
+use logbus_bucket::BucketErrorKind;
+use logbus_log::LogError;
+use logbus_log::files::{FileKind, render_leader_epochs};
+use logbus_log::tiered::SegmentToCopy;
+use logbus_model::{Offset, TimestampMs, Uuid};
+use logbus_segment_objects::{Indexes, ObjectError};
+use logbus_tiering::{Event, LocalSegment, RemotePartition, RemoteSegment, SegmentState};
+
+/// How much is read from disk at once, and counted against the quota.
+const CHUNK_BYTES: u64 = 1 << 20;
+/// The longest sleep for the quota, which may be raised meanwhile.
+const MAX_QUOTA_WAIT_MS: i64 = 200;
+/// Number of segments to look for in the bucket before the first upload.
+const BUCKET_SAMPLES: usize = 5;
+
+/// One attempt to copy a segment.
+struct Attempt<'a> {
+    tiering: &'a Tiering,
+    broker: &'a Broker,
+    partition: &'a Arc<Partition>,
+    log: &'a PlannedLog,
+    name: RemotePartition,
+    segment: RemoteSegment,
+    files: Arc<SegmentToCopy>,
+}
+
+impl Tiering {
+    /// Copies segments until none is due. Partitions take turns, one segment at a time.
+    pub(super) async fn copy_segments(&self, broker: &Broker, partition: &Arc<Partition>) -> Result<(), StepError> {
+        loop {
+            let _permit = self.uploads.acquire().await;
+            let Some(planned) = self.plan(broker, partition) else { return Ok(()) };
+            let Some(local) = planned.plan.copy.first() else { return Ok(()) };
+            let attempt = Attempt::new(self, broker, partition, &planned.log, local)?;
+            match attempt.run().await {
+                // A truncation or retention may have taken the files away.
+                Err(_) if !partition.still_leads(&planned.log, local.end) => return Err(StepError::Superseded),
+                Err(StepError::Log(error @ LogError::Corrupt { .. })) => {
+                    partition.mark_corrupt(local.base, &error);
+                    broker.handle_corrupt_replica(partition);
+                    return Err(error.into());
+                }
+                result => result?,
+            }
+        }
+    }
+
+    /// Fails if the bucket has none of the cluster's latest segments. The other brokers could not read a copy there,
+    /// but would delete their local segments.
+    async fn verify_bucket(&self, broker: &Broker) -> Result<(), StepError> {
+        if self.is_bucket_verified.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let samples = {
+            let (state, image) = (self.metadata.read(), broker.metadata.image());
+            let live = state.catalog.partitions().filter(|(name, _)| image.topic_by_id(name.topic_id).is_some());
+            let mut all: Vec<_> =
+                live.flat_map(|(name, log)| log.finished_after(Offset::ZERO).map(move |s| (name, s))).collect();
+            all.sort_unstable_by_key(|(_, segment)| std::cmp::Reverse(segment.changed));
+            all.into_iter()
+                .take(BUCKET_SAMPLES)
+                .map(|(name, segment)| (name.clone(), segment.clone()))
+                .collect::<Vec<_>>()
+        };
+        let mut missing = None;
+        for (name, segment) in samples {
+            match self.store.open(&name, &segment).await {
+                Err(ObjectError::Bucket(error)) if error.kind() == BucketErrorKind::NotFound => {
+                    missing = missing.or(Some(error))
+                }
+                Err(ObjectError::Bucket(error)) => return Err(ObjectError::Bucket(error).into()),
+                // The manifest exists, even if it is unusable.
+                _ => {
+                    self.is_bucket_verified.store(true, Ordering::Relaxed);
+                    return Ok(());
+                }
+            }
+        }
+        let Some(error) = missing else { return Ok(()) };
+        Err(StepError::Other(format!(
+            "the bucket has none of this cluster's latest segments ({error}); correct logbus.remote.storage.url, or restore the objects"
+        )))
+    }
+}
+
+impl<'a> Attempt<'a> {
+    fn new(
+        tiering: &'a Tiering,
+        broker: &'a Broker,
+        partition: &'a Arc<Partition>,
+        log: &'a PlannedLog,
+        local: &LocalSegment,
+    ) -> Result<Attempt<'a>, StepError> {
+        let files = run_blocking(|| partition.segment_to_copy(local.base, local.end))?.ok_or(StepError::Superseded)?;
+        let epochs = log.local.history().within(local.base..local.end);
+        if epochs.is_empty() {
+            return Err(StepError::Other(format!("the segment at offset {} has no leader epoch", local.base)));
+        }
+        let segment = RemoteSegment {
+            id: Uuid::random(),
+            start: local.base,
+            end: local.end,
+            max_timestamp: local.timestamp,
+            size: files.size,
+            epochs: epochs.into(),
+            has_txn_index: files.has_txn_index,
+            custom: None,
+            state: SegmentState::CopyStarted,
+            broker: broker.id,
+            changed: TimestampMs::now(),
+        };
+        Ok(Attempt { tiering, broker, partition, log, name: remote_name(partition), segment, files: Arc::new(files) })
+    }
+
+    async fn run(&self) -> Result<(), StepError> {
+        let Attempt { tiering, broker, name, segment, .. } = self;
+        tiering.publish(broker, &Event::Added { partition: name.clone(), segment: segment.clone() }).await?;
+        self.upload().await?;
+        if self.check_current().is_ok() {
+            let finished = Event::update(name, segment, SegmentState::CopyFinished, broker.id, TimestampMs::now());
+            tiering.publish(broker, &finished).await?;
+        }
+        let state = tiering.metadata.read().catalog.log(name.key()).get(segment.id).map(|stored| stored.state);
+        if state != Some(SegmentState::CopyFinished) {
+            // Another broker may have deleted this attempt before its objects arrived.
+            tiering.store.delete(name, segment).await?;
+            return Err(StepError::Superseded);
+        }
+        info!(partition = %name, base_offset = %segment.start, bytes = segment.size, url = tiering.store.url_of(name, segment), "copied segment to tiered storage");
+        Ok(())
+    }
+
+    fn check_current(&self) -> Result<(), StepError> {
+        if self.partition.still_leads(self.log, self.segment.end) { Ok(()) } else { Err(StepError::Superseded) }
+    }
+
+    async fn upload(&self) -> Result<(), StepError> {
+        self.tiering.verify_bucket(self.broker).await?;
+        let mut upload = self.tiering.store.upload(&self.name, &self.segment);
+        let indexes = self.indexes().await?;
+        self.on_disk(SegmentToCopy::verify).await?;
+        for position in (0..self.segment.size).step_by(CHUNK_BYTES as usize) {
+            let len = CHUNK_BYTES.min(self.segment.size - position);
+            self.wait_for_quota(len).await?;
+            let read = move |files: &SegmentToCopy| {
+                let mut chunk = vec![0; len as usize];
+                let failed = |source| LogError::Io { action: "read", path: files.path(FileKind::Log), source };
+                files.file.read_exact_at(&mut chunk, position).map(|()| chunk).map_err(failed)
+            };
+            upload.write(self.on_disk(read).await?.into()).await?;
+            self.tiering.counters.copied_bytes.fetch_add(len, Ordering::Relaxed);
+        }
+        Ok(upload.finish(indexes).await?)
+    }
+
+    async fn indexes(&self) -> Result<Indexes, StepError> {
+        let (files, end) = (self.on_disk(SegmentToCopy::read_indexes).await?, self.segment.end);
+        let producer_snapshot = match files.producer_snapshot {
+            Some(snapshot) => snapshot,
+            None => run_blocking(|| self.partition.rebuild_snapshot(self.log, end))?.ok_or(StepError::Superseded)?,
+        };
+        let epochs: Vec<_> = self.log.local.epochs.iter().copied().filter(|(_, start)| *start < end).collect();
+        Ok(Indexes {
+            offset: files.offset.into(),
+            timestamp: files.timestamp.into(),
+            producer_snapshot: producer_snapshot.into(),
+            leader_epochs: render_leader_epochs(&epochs).into(),
+            transaction: files.transaction.map(Into::into),
+        })
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&SegmentToCopy) -> Result<T, LogError> + Send + 'static,
+    ) -> Result<T, StepError> {
+        let files = Arc::clone(&self.files);
+        Ok(spawn_blocking(move || read(&files)).await.map_err(|_| StepError::Superseded)??)
+    }
+
+    async fn wait_for_quota(&self, bytes: u64) -> Result<(), StepError> {
+        loop {
+            self.check_current()?;
+            let now = TimestampMs::steady();
+            let wait_ms = self.tiering.copy_quota.lock().wait_ms(now).min(MAX_QUOTA_WAIT_MS);
+            if wait_ms == 0 {
+                self.tiering.copy_quota.lock().record(bytes, now);
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_millis(wait_ms.unsigned_abs())).await;
+        }
+    }
+}

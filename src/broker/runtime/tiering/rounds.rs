@@ -1,0 +1,198 @@
+//! Plans every tiered partition at an interval, applies the local steps, and starts a task for the remote ones.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use tracing::info;
+
+use super::{StepError, Tiering, TieringMetrics, duration, rules_of, snapshots};
+use crate::runtime::broker::Broker;
+use crate::runtime::log_limit::limited;
+use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
+use logbus_model::{Offset, TimestampMs, Uuid};
+use logbus_tiering::{Plan, Rules, plan};
+
+/// The least time between two rounds, however often one is requested.
+const MIN_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause after a failure doubles up to this. Each failed copy leaves a record in the metadata topic.
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
+
+/// The two kinds of requests to the bucket. They have separate tasks, so that a slow copy does not delay retention.
+#[derive(Clone, Copy, Debug)]
+enum Work {
+    Copy,
+    Delete,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct TaskState {
+    is_running: bool,
+    failures: u32,
+    retry_at: Option<Instant>,
+}
+
+/// What a leader has left to do for a partition.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    tasks: [TaskState; 2],
+    metrics: TieringMetrics,
+    /// The unfinished copies that are due for deletion, and since when.
+    pub(super) obsolete_attempts: HashMap<Uuid, Instant>,
+}
+
+impl Progress {
+    pub(super) const fn add_to(&self, total: &mut TieringMetrics) {
+        total.copy_lag_bytes += self.metrics.copy_lag_bytes;
+        total.copy_lag_segments += self.metrics.copy_lag_segments;
+        total.delete_lag_segments += self.metrics.delete_lag_segments;
+        total.remote_bytes += self.metrics.remote_bytes;
+        total.remote_segments += self.metrics.remote_segments;
+    }
+}
+
+/// A plan whose local steps are done.
+pub(super) struct Planned {
+    pub(super) rules: Rules,
+    pub(super) log: PlannedLog,
+    pub(super) plan: Plan,
+}
+
+impl Tiering {
+    pub(super) async fn run_rounds(self: Arc<Self>) {
+        while let Some(broker) = self.broker() {
+            let interval = duration(&broker.config, "remote.log.manager.task.interval.ms");
+            run_blocking(|| self.run_round(&broker));
+            drop(broker);
+            tokio::time::sleep(MIN_INTERVAL).await;
+            let _ = tokio::time::timeout(interval.saturating_sub(MIN_INTERVAL), self.next_round.notified()).await;
+        }
+    }
+
+    fn run_round(self: &Arc<Self>, broker: &Arc<Broker>) {
+        self.reader.release_idle();
+        let with_segments: HashSet<Uuid> =
+            self.metadata.read().catalog.partitions().map(|(name, _)| name.topic_id).collect();
+        let (image, mut rules, mut leaders) = (broker.metadata.image(), HashMap::new(), HashSet::new());
+        for partition in broker.replicas.all() {
+            let topic_id = partition.topic_id();
+            if !broker.replicas.is_tiered(topic_id) && !with_segments.contains(&topic_id) {
+                continue;
+            }
+            let rules =
+                *rules.entry(topic_id).or_insert_with(|| rules_of(broker, &image, partition.name().topic.as_str()));
+            let is_current = image.topic_by_id(topic_id).is_some();
+            let Some(planned) = is_current.then(|| self.plan_with(broker, &partition, rules)).flatten() else {
+                continue;
+            };
+            if planned.log.local.leads.is_some() {
+                leaders.insert(partition.key());
+                for (work, is_due) in
+                    [(Work::Copy, !planned.plan.copy.is_empty()), (Work::Delete, !planned.plan.delete.is_empty())]
+                {
+                    if is_due {
+                        self.start_task(broker, &partition, work);
+                    }
+                }
+            }
+        }
+        self.progress
+            .lock()
+            .retain(|key, progress| leaders.contains(key) || progress.tasks.iter().any(|task| task.is_running));
+    }
+
+    /// Plans a partition and applies the local steps. `None` if its log is unusable, or changed meanwhile.
+    pub(super) fn plan(&self, broker: &Broker, partition: &Arc<Partition>) -> Option<Planned> {
+        let image = broker.metadata.image();
+        let rules = rules_of(broker, &image, image.topic_by_id(partition.topic_id())?.name.as_str());
+        run_blocking(|| self.plan_with(broker, partition, rules))
+    }
+
+    fn plan_with(&self, broker: &Broker, partition: &Arc<Partition>, rules: Rules) -> Option<Planned> {
+        let attempt = || {
+            let now = TimestampMs::now();
+            let Some(log) = partition.planned_log(rules.is_enabled, now)? else { return Ok(None) };
+            let state = self.metadata.read();
+            let remote = state.log(partition.key());
+            let mut plan = plan(&rules, &log.local, remote, now);
+            if log.local.leads.is_some() {
+                // Without the metadata, no closed segment is known to have a copy.
+                let waiting = if remote.is_some() || !rules.is_enabled { &plan.copy } else { log.local.closed() };
+                self.progress.lock().entry(partition.key()).or_default().metrics = TieringMetrics {
+                    copy_lag_bytes: waiting.iter().map(|segment| segment.size).sum(),
+                    copy_lag_segments: waiting.len() as u64,
+                    delete_lag_segments: plan.delete.len() as u64,
+                    remote_bytes: remote.map_or(0, |remote| remote.size()),
+                    remote_segments: remote.map_or(0, |remote| remote.segments().count() as u64),
+                    ..TieringMetrics::default()
+                };
+            }
+            drop(state);
+            let start = log.local.start;
+            if plan.deletable_end > Offset::ZERO
+                && let Err(error) = snapshots::mark(&partition.log_dir())
+            {
+                // Retention of the whole log must go on, because it frees a full disk.
+                limited!(warn, partition = %partition.name(), %error, "copied segments stay on disk");
+                (plan.local_start, plan.deletable_end) = (Offset::ZERO, Offset::ZERO);
+            }
+            let Some(deleted) = partition.apply_plan(&log, &plan, now)? else { return Ok(None) };
+            if plan.log_start > start {
+                broker.replicas.note_log_starts([&**partition]);
+                info!(partition = %partition.name(), from = %start, to = %plan.log_start, "advanced the log start offset");
+            }
+            for (base, bytes) in deleted {
+                info!(partition = %partition.name(), base_offset = %base, bytes, reason = "local retention", "deleted segment");
+            }
+            if rules.is_enabled {
+                crate::runtime::housekeeping::retain(partition, now)?;
+            }
+            Ok(Some(Planned { rules, log, plan }))
+        };
+        attempt().unwrap_or_else(|error| {
+            broker.replicas.handle_log_error(partition, &error);
+            None
+        })
+    }
+
+    fn start_task(self: &Arc<Self>, broker: &Arc<Broker>, partition: &Arc<Partition>, work: Work) {
+        let mut progress = self.progress.lock();
+        let task = &mut progress.entry(partition.key()).or_default().tasks[work as usize];
+        if task.is_running || task.retry_at.is_some_and(|at| Instant::now() < at) {
+            return;
+        }
+        task.is_running = true;
+        let (tiering, broker, partition) = (Arc::clone(self), Arc::clone(broker), Arc::clone(partition));
+        self.handle.spawn(async move {
+            let result = match work {
+                Work::Copy => tiering.copy_segments(&broker, &partition).await,
+                Work::Delete => tiering.delete_segments(&broker, &partition).await,
+            };
+            tiering.end_task(&partition, work, result);
+        });
+    }
+
+    fn end_task(&self, partition: &Partition, work: Work, result: Result<(), StepError>) {
+        let mut progress = self.progress.lock();
+        let task = &mut progress.entry(partition.key()).or_default().tasks[work as usize];
+        let (error, failures) = match result {
+            Ok(()) | Err(StepError::Superseded) => return *task = TaskState::default(),
+            Err(error) => (error, task.failures.saturating_add(1)),
+        };
+        let backoff = (INITIAL_BACKOFF * (1 << task.failures.min(8))).min(MAX_BACKOFF);
+        *task = TaskState { is_running: false, failures, retry_at: Some(Instant::now() + backoff) };
+        let partition = partition.name();
+        match work {
+            Work::Copy => {
+                self.counters.copy_errors.fetch_add(1, Ordering::Relaxed);
+                limited!(warn, %partition, failures, %error, "cannot copy a segment to tiered storage; it stays on disk, and the copy is retried");
+            }
+            Work::Delete => {
+                self.counters.delete_errors.fetch_add(1, Ordering::Relaxed);
+                limited!(warn, %partition, failures, %error, "cannot delete a remote segment; retrying");
+            }
+        }
+    }
+}

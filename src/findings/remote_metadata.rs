@@ -1,0 +1,72 @@
+//! The finding about remote records that `__remote_log_metadata` does not locate.
+
+use serde::Serialize;
+
+use crate::cluster::count;
+use crate::{Evidence, Finding, Kind, Severity, Subject};
+use logbus_model::{SuggestedCommand, format};
+use logbus_ops::health::{Check, CheckId, Unit};
+use logbus_ops::tiering::{Gap, METADATA_TOPIC, Tiers};
+
+/// The partitions that have remote offsets without a finished segment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MissingMetadata {
+    /// The topic of the worst partition.
+    pub topic: String,
+    /// Its index.
+    pub partition: i32,
+    /// The first offset of its first gap.
+    pub first_offset: i64,
+    /// The last offset of that gap.
+    pub last_offset: i64,
+    /// Whether the metadata topic was trimmed.
+    pub trimmed: bool,
+    /// The number of partitions with a gap.
+    pub partitions: usize,
+}
+
+fn gaps(tiers: &Tiers) -> impl Iterator<Item = (&str, i32, Gap)> {
+    tiers.partitions().filter_map(|(topic, index, partition)| Some((topic, index, partition.gap?)))
+}
+
+/// Returns the finding, if any partition has a gap.
+pub fn evaluate(tiers: &Tiers) -> Option<Finding> {
+    let (topic, partition, gap) = gaps(tiers).min_by_key(|(.., gap)| !gap.is_confirmed)?;
+    let (first_offset, last_offset, partitions) = (gap.from, gap.to - 1, gaps(tiers).count());
+    let cause = match gap.is_trimmed {
+        true => format!("{METADATA_TOPIC} was trimmed, and lacks remote segments"),
+        false => format!("{METADATA_TOPIC} lacks remote segments"),
+    };
+    let (severity, consequence) = match gap.is_confirmed {
+        true => (Severity::Fail, "consumers cannot read them"),
+        false => (Severity::Warn, "only brokers that read the metadata earlier can serve them"),
+    };
+    let (first, last) = (format::grouped(first_offset), format::grouped(last_offset));
+    let effects = vec![
+        format!("offsets {first} to {last} of {topic}-{partition} have no segment, so {consequence}"),
+        format!("{} affected", count(partitions, "partition")),
+        "the bucket may still have the records, so keep its objects and do not trim the topics".to_owned(),
+    ];
+    let next = SuggestedCommand::new("topics describe").arg(topic);
+    let (topic, trimmed) = (topic.to_owned(), gap.is_trimmed);
+    let missing = MissingMetadata { topic, partition, first_offset, last_offset, trimmed, partitions };
+    Some(Finding {
+        effects,
+        evidence: Evidence::RemoteMetadata(missing),
+        ..Finding::new(Kind::RemoteMetadataMissing, Subject::Cluster, severity, cause, next)
+    })
+}
+
+/// Returns the health check, if there is a finding. The check of the uploads reports metadata that cannot be read.
+pub fn check(tiers: &Tiers) -> Option<Check> {
+    let Finding { severity, effects, next, .. } = evaluate(tiers)?;
+    Some(Check {
+        check: CheckId::RemoteMetadata.title(),
+        level: severity.level(),
+        value: Some(gaps(tiers).count() as f64),
+        limit: 0.0,
+        unit: Unit::Count,
+        detail: effects.into_iter().next().unwrap_or_default(),
+        next: Some(next),
+    })
+}

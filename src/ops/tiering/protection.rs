@@ -1,0 +1,117 @@
+//! Refuses the changes that would damage `__remote_log_metadata`. Brokers accept them, as Kafka's do, so every native
+//! frontend checks here first. The Kafka-named tools do not.
+
+use super::{METADATA_TOPIC, discover};
+use crate::configs::ResourceType;
+use crate::configs::impact::{Proposal, shortens_retention_of};
+use crate::{OpsError, Result};
+use logbus_client::{Cluster, Topics};
+use logbus_model::{SuggestedCommand, plural};
+
+/// A change that makes brokers lose the records of a topic, or look for them in another partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Damage {
+    /// The topic is deleted.
+    Delete,
+    /// Its oldest records are deleted.
+    Trim,
+    /// It gets more partitions.
+    AddPartitions,
+    /// It gets a stricter retention or cleanup policy.
+    ShortenRetention,
+}
+
+/// Checks a change to a topic. Sends no request unless it is the metadata topic.
+///
+/// # Errors
+/// [`OpsError::Blocked`] if it is, and the cluster has tiered topics or may have.
+pub async fn check_topic(cluster: &Cluster, topic: &str, damage: Damage) -> Result<()> {
+    if topic != METADATA_TOPIC {
+        return Ok(());
+    }
+    Box::pin(dependents(cluster)).await?.map_or(Ok(()), |dependents| Err(refusal(damage, &dependents)))
+}
+
+/// Checks config changes, including those of the broker defaults that the metadata topic inherits.
+///
+/// # Errors
+/// As for [`check_topic`].
+pub async fn check_configs(cluster: &Cluster, proposed: &[Proposal]) -> Result<()> {
+    if !Box::pin(shortens_retention_of(cluster, proposed, METADATA_TOPIC)).await? {
+        return Ok(());
+    }
+    let is_direct = |(resource, _): &Proposal| resource.kind == ResourceType::Topic && resource.name == METADATA_TOPIC;
+    match check_topic(cluster, METADATA_TOPIC, Damage::ShortenRetention).await {
+        Err(OpsError::Blocked { message, .. }) if !proposed.iter().any(is_direct) => {
+            let exempt = SuggestedCommand::new("configs set").option("--topic", METADATA_TOPIC);
+            let exempt = exempt.arg("cleanup.policy=delete").arg("retention.ms=-1").arg("retention.bytes=-1");
+            Err(OpsError::blocked(message, format!("it inherits this broker default; exempt it first with `{exempt}`")))
+        }
+        checked => checked,
+    }
+}
+
+/// Checks the topic that a copy writes to.
+///
+/// # Errors
+/// [`OpsError::Blocked`] for the metadata topic, even if its cluster has no tiered topic yet.
+pub(crate) fn check_destination(topic: &str) -> Result<()> {
+    if topic != METADATA_TOPIC {
+        return Ok(());
+    }
+    Err(OpsError::blocked(
+        format!(
+            "cannot copy records into {METADATA_TOPIC}: brokers would take them for their own remote segments, and \
+             could delete those of the source"
+        ),
+        "copy the tiered topics themselves; to inspect the metadata, give the destination topic another name",
+    ))
+}
+
+/// Describes the topics that depend on the metadata topic. Returns `None` if it is certain that none does.
+async fn dependents(cluster: &Cluster) -> Result<Option<String>> {
+    let metadata = cluster.metadata(Topics::All).await?;
+    let sees_all = cluster.visibility().await?.all_topics;
+    if sees_all && !metadata.topics.contains_key(METADATA_TOPIC) {
+        return Ok(None);
+    }
+    let found = discover(cluster, &Vec::from_iter(metadata.topics.keys().map(String::as_str))).await?;
+    Ok(describe_dependents(found.topics.len(), sees_all && !found.is_incomplete))
+}
+
+fn describe_dependents(tiered_topics: usize, is_complete: bool) -> Option<String> {
+    match (tiered_topics, is_complete) {
+        (0, true) => None,
+        (0, false) => Some("tiered topics, and this principal cannot verify that there are none".to_owned()),
+        (count, _) => Some(plural(count, "tiered topic")),
+    }
+}
+
+fn refusal(damage: Damage, dependents: &str) -> OpsError {
+    let verb = match damage {
+        Damage::Delete => "delete",
+        Damage::Trim => "trim",
+        Damage::AddPartitions => "add partitions to",
+        Damage::ShortenRetention => "shorten the retention of",
+    };
+    let consequence = match damage {
+        Damage::AddPartitions => "brokers would look for a segment's records in another partition",
+        _ => "a remote segment is unreachable without its records",
+    };
+    OpsError::blocked(
+        format!("cannot {verb} {METADATA_TOPIC}: it locates the remote segments of {dependents}"),
+        format!("{consequence}; leave this topic as it is while any topic is tiered"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_complete_view_without_tiered_topics_lifts_the_protection() {
+        assert_eq!(describe_dependents(0, true), None);
+        assert!(describe_dependents(0, false).unwrap().contains("cannot verify"));
+        assert_eq!(describe_dependents(2, true).as_deref(), Some("2 tiered topics"));
+    }
+}

@@ -1,0 +1,29 @@
+//! The rules of tiered storage (KIP-405), without I/O, clocks or randomness.
+//!
+//! Leaders write an [`Event`] to `__remote_log_metadata` before and after each copy and deletion. A [`Catalog`] replays
+//! them into one [`RemoteLog`] per partition. [`plan`] compares that with a replica's [`LocalLog`] and returns what the
+//! replica does next. The broker and the simulator both execute these plans.
+//!
+//! Three rules keep records safe:
+//! - A local segment is deleted only if finished copies cover it, and agree with the replica's leader epochs.
+//! - A finished copy is deleted only below the log start offset, or after tiered storage was switched off.
+//! - Nothing that depends on remote segments is decided before the catalog has loaded.
+
+mod catalog;
+mod event;
+mod plan;
+mod remote_log;
+mod rules;
+mod segment;
+mod snapshot;
+
+#[cfg(test)]
+mod tests;
+
+pub use catalog::Catalog;
+pub use event::{Event, EventError, METADATA_TOPIC, metadata_partition};
+pub use plan::{LocalLog, LocalSegment, Plan, plan};
+pub use remote_log::{History, Piece, RemoteLog};
+pub use rules::{Limits, Rules};
+pub use segment::{RemotePartition, RemoteSegment, SegmentState};
+pub use snapshot::{SNAPSHOT_FILE, Snapshot};

@@ -1,0 +1,95 @@
+//! Followers and changes of leader.
+
+use super::*;
+
+fn assign(tiered: &Tiered, replicas: &[i32]) {
+    tiered.reassign(&serde_json::json!({"topic": "t", "partition": 0, "replicas": replicas}));
+    let mut isr = replicas.to_vec();
+    isr.sort_unstable();
+    tiered.cluster.wait_for_isr("t", &isr);
+}
+
+#[test]
+fn followers_delete_too_and_a_new_leader_counts_every_byte_once() {
+    let mut tiered = Tiered::start(3, "");
+    tiered.create("t", &format!("--assignment 1:2 {ONLY_REMOTE} -c retention.bytes={}", 29 * BATCH_BYTES));
+    produce(&tiered.cluster.client(1), 0, 0..23);
+    assert!(wait_until(|| tiered.local_segments(1) == [20] && tiered.local_segments(2) == [20]));
+    tiered.restart_with(1, "");
+    let leader = tiered.cluster.client(2);
+    produce(&leader, 0, 23..33);
+    assert!(wait_until(|| tiered.local_segments(1) == [30] && tiered.local_segments(2) == [30]));
+    assert_reads(&leader, 0..33);
+    produce(&leader, 0, 33..34);
+    tiered.wait_for_objects(&[5, 10, 15, 20, 25]);
+    assert_reads(&leader, 5..34);
+}
+
+#[test]
+fn a_new_replica_copies_only_the_local_part_and_can_then_serve_the_whole_log() {
+    let tiered = Tiered::start(2, "");
+    tiered.create("t", &format!("--assignment 0 -c local.retention.bytes={}", 6 * BATCH_BYTES));
+    produce(&tiered.cluster.client(0), 0, 0..23);
+    wait_for_offset(&tiered.cluster.client(0), EARLIEST_LOCAL, 15);
+    let as_follower = FetchRequest { replica_id: 1, ..fetch_request(&[(0, 3)]) };
+    let moved = fetch(&tiered.cluster.client(0), &as_follower).remove(0);
+    assert_eq!((moved.error_code, moved.log_start_offset), (ErrorCode::OffsetMovedToTieredStorage.code(), 0));
+
+    assign(&tiered, &[1]);
+    tiered.cluster.nodes[1].wait_for_log("starting the log at offset 15");
+    assert_eq!(tiered.local_segments(1), [15, 20]);
+    let leader = tiered.cluster.client(1);
+    produce(&leader, 0, 23..24);
+    assert_eq!(list_offset(&leader, EARLIEST), Ok((0, 0)));
+    assert_reads(&leader, 0..24);
+
+    tiered.cluster.tool("configs set --broker 0 follower.fetch.last.tiered.offset.enable=true --yes");
+    assign(&tiered, &[1, 0]);
+    tiered.cluster.nodes[0].wait_for_log("starting the log at offset 20");
+}
+
+#[test]
+fn after_an_unclean_election_the_old_leaders_later_copies_are_not_read() {
+    let mut tiered = Tiered::start(3, "broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=300\n");
+    tiered.create("t", &format!("--assignment 1:2 {ONLY_REMOTE} -c unclean.leader.election.enable=true"));
+    produce(&tiered.cluster.client(1), 0, 0..7);
+    tiered.cluster.nodes[2].stop();
+    let old_leader = tiered.cluster.client(1);
+    (0..14).for_each(|_| assert_eq!(code(&old_leader.produce("t", 0, record(999))), ErrorCode::None));
+    wait_for_offset(&old_leader, EARLIEST_LOCAL, 20);
+    tiered.cluster.nodes[1].kill();
+    tiered.cluster.nodes[2].restart();
+    tiered.cluster.nodes[2].wait_for_status("ready");
+    let leader = tiered.cluster.client(2);
+    produce(&leader, 0, 7..18);
+    wait_for_offset(&leader, EARLIEST_LOCAL, 15);
+    assert_reads(&leader, 0..18);
+
+    tiered.cluster.nodes[1].restart();
+    tiered.cluster.wait_for_isr("t", &[1, 2]);
+    tiered.cluster.nodes[2].stop();
+    produce(&tiered.cluster.client(1), 0, 18..19);
+    assert_reads(&tiered.cluster.client(1), 0..19);
+}
+
+#[test]
+fn a_follower_rejoins_a_leader_whose_log_ends_inside_a_remote_segment() {
+    let mut tiered = Tiered::start(2, "");
+    tiered.create("t", &format!("--assignment 0 {ONLY_REMOTE}"));
+    produce(&tiered.cluster.client(0), 0, 0..11);
+    wait_for_offset(&tiered.cluster.client(0), EARLIEST_LOCAL, 10);
+    // This is the state of a replica that rolled at offset 8, and lost its tail before it was elected.
+    let node = &mut tiered.cluster.nodes[0];
+    node.stop();
+    let dir = node.path("data/t-0");
+    let is_segment_file = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with('0');
+    files(&dir).into_iter().filter(is_segment_file).for_each(|path| fs::remove_file(path).unwrap());
+    fs::write(dir.join("00000000000000000008.log"), "").unwrap();
+    node.restart();
+    node.wait_for_status("ready");
+
+    assign(&tiered, &[1]);
+    let leader = tiered.cluster.client(1);
+    produce(&leader, 0, 8..14);
+    assert_reads(&leader, 0..14);
+}

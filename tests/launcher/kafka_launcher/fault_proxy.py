@@ -1,0 +1,137 @@
+"""A TCP proxy in front of a loopback server, which can refuse, reset and hang connections."""
+
+import enum
+import select
+import socket
+import struct
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Self
+
+from .processes import free_port
+
+POLL_S = 0.05
+BUFFER_BYTES = 1 << 18
+
+
+class Failure(enum.Enum):
+    # Closes the port, and resets the open connections.
+    REFUSE = "refuse"
+    # Resets a connection as soon as it carries data.
+    RESET = "reset"
+    # Accepts connections and forwards nothing. What was sent meanwhile arrives when the failure ends.
+    HANG = "hang"
+    # Forwards requests, and resets the connection when the response begins. The server has then done the work.
+    LOSE_RESPONSES = "lose-responses"
+
+
+class FaultProxy:
+    """Forwards connections from `address` to a loopback port. `failure` may be set at any time.
+
+    `affected` counts the connections that each failure has hit, except those that the kernel refused. `host` is for a
+    test that has a network namespace of its own.
+    """
+
+    def __init__(self, target_port: int, host: str = "127.0.0.1") -> None:
+        self.port = free_port()
+        self.address = f"{host}:{self.port}"
+        self.affected: Counter[Failure] = Counter()
+        self.bytes_up = self.bytes_down = 0
+        self._bind, self._target = (host, self.port), ("127.0.0.1", target_port)
+        self._failure: Failure | None = None
+        self._listener: socket.socket | None = None
+        self._lock = threading.Lock()
+        self._closed = False
+
+    def __enter__(self) -> Self:
+        self.failure = None
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._closed = True
+        self.failure = Failure.REFUSE
+
+    @property
+    def failure(self) -> Failure | None:
+        return self._failure
+
+    @failure.setter
+    def failure(self, failure: Failure | None) -> None:
+        with self._lock:
+            self._failure = Failure.REFUSE if self._closed else failure
+            if self._failure is not Failure.REFUSE and self._listener is None:
+                self._listener = socket.create_server(self._bind, backlog=512)
+                threading.Thread(target=self._accept, args=[self._listener], daemon=True).start()
+            elif self._failure is Failure.REFUSE and self._listener is not None:
+                # Unlike `close`, this wakes the thread in `accept`.
+                with suppress(OSError):
+                    self._listener.shutdown(socket.SHUT_RDWR)
+                self._listener.close()
+                self._listener = None
+
+    @contextmanager
+    def failing(self, failure: Failure) -> Iterator[None]:
+        self.failure = failure
+        try:
+            yield
+        finally:
+            self.failure = None
+
+    def _accept(self, listener: socket.socket) -> None:
+        with suppress(OSError):
+            while True:
+                threading.Thread(target=self._serve, args=[listener.accept()[0]], daemon=True).start()
+
+    def _serve(self, client: socket.socket) -> None:
+        with client:
+            try:
+                with socket.create_connection(self._target) as server:
+                    self._relay(client, server)
+            except OSError:
+                # With a linger time of zero, `close` sends a reset.
+                client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+
+    def _relay(self, client: socket.socket, server: socket.socket) -> None:
+        """Returns when both sides have closed. Raises `OSError` to reset the connection."""
+        peers = {client: server, server: client}
+        poller = select.poll()
+        for side in peers:
+            side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            poller.register(side, select.POLLIN)
+        while peers:
+            ready = [descriptor for descriptor, _ in poller.poll(POLL_S * 1000)]
+            if self._failure is Failure.REFUSE:
+                self._hit(Failure.REFUSE)
+                raise ConnectionResetError
+            for source in [side for side in peers if side.fileno() in ready]:
+                if data := source.recv(BUFFER_BYTES):
+                    self._admit(len(data), is_response=source is server)
+                    peers[source].sendall(data)
+                else:
+                    poller.unregister(source)
+                    peers.pop(source).shutdown(socket.SHUT_WR)
+
+    def _admit(self, size: int, is_response: bool) -> None:
+        """Applies the current failure to data that is about to be forwarded."""
+        if self._failure is Failure.HANG:
+            self._hit(Failure.HANG)
+        while (failure := self._failure) is Failure.HANG:
+            time.sleep(POLL_S)
+        if failure is not None and (is_response or failure is not Failure.LOSE_RESPONSES):
+            self._hit(failure)
+            raise ConnectionResetError
+        with self._lock:
+            if is_response:
+                self.bytes_down += size
+            else:
+                self.bytes_up += size
+
+    def _hit(self, failure: Failure) -> None:
+        with self._lock:
+            self.affected[failure] += 1
