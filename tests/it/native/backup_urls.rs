@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::{Value, json};
 
-use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, repository, run_with_stdin};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -44,6 +44,17 @@ fn values(broker: &Broker, topic: &str) -> Vec<String> {
 
 fn file_url(directory: &Path) -> String {
     format!("file://{}/new/backup", directory.display())
+}
+
+/// Commit 2db60cb7 stored it (format 7). Its manifest has format 2, like that of a backup in a bucket.
+#[test]
+fn a_stored_pruned_backup_is_restored() {
+    let (broker, temp) = (Broker::start(), tempfile::tempdir().unwrap());
+    let archive = repository().join("tests/fixtures/transfers/format-7.tar.gz");
+    assert!(Command::new("tar").arg("-C").arg(temp.path()).arg("-xzf").arg(archive).status().unwrap().success());
+    let restored = done(&broker, &format!("backup restore {}/pruned --execute", temp.path().display()));
+    assert!(restored.err.contains("lacks 1 older record"), "{}", restored.err);
+    assert_eq!(values(&broker, "clicks"), ["first", "second"]);
 }
 
 #[test]

@@ -20,7 +20,8 @@
 //!
 //! Formats 5 and 6 changed no file of the broker.
 //!
-//! Format 7: a data directory and its bucket. The tiered topic `clicks` has 40 records, and only the last ten are on disk.
+//! Format 7 (2db60cb7): a data directory and its bucket. The tiered topic `clicks` has 40 records, and only the last ten
+//! are on disk.
 
 use std::process::Command;
 
