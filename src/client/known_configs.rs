@@ -125,7 +125,7 @@ impl Properties {
         let remark = |(name, value): (&str, &str)| match nearest_config(name) {
             Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
             None if may_be_part_of_value(name, value) => {
-                "a line is not a known setting, and is not shown because it may be a part of a password: write each \
+                "unknown setting that is not shown because it may be a part of a password: write each \
                  value on the line of its key"
                     .to_owned()
             }

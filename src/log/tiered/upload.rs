@@ -103,6 +103,7 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError::Io`].
+    #[doc(hidden)]
     pub fn sync_snapshot(dir: &Path, offset: Offset) -> Result<bool, LogError> {
         valid_snapshot(dir, offset).map(|bytes| bytes.is_some())
     }
@@ -111,6 +112,7 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if its file cannot be opened.
+    #[doc(hidden)]
     pub fn segment_to_copy(&self, base: Offset, end: Offset) -> Result<Option<SegmentToCopy>, LogError> {
         let found = self.segments.windows(2).find(|pair| (pair[0].base, pair[1].base) == (base, end));
         let Some([segment, _]) = found.filter(|_| !self.has_pending_indexes) else { return Ok(None) };
@@ -122,6 +124,7 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the batches cannot be read or the file cannot be written.
+    #[doc(hidden)]
     pub fn rebuild_snapshot(&self, offset: Offset) -> Result<Vec<u8>, LogError> {
         self.check_fence()?;
         let bytes = self.producers_at(offset)?.snapshot();

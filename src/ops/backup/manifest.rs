@@ -93,6 +93,7 @@ pub struct Partition {
     pub missed: Vec<(i64, i64)>,
     /// Number of records that `backup prune` has removed from the start.
     #[serde(default)]
+    #[doc(hidden)]
     pub pruned_records: i64,
     /// The end of the last batch that was read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -252,6 +253,7 @@ impl Topic {
     }
 
     /// Returns the number of records that `backup prune` has removed.
+    #[doc(hidden)]
     pub fn pruned_records(&self) -> i64 {
         self.partitions.iter().map(|partition| partition.pruned_records).sum()
     }
