@@ -184,6 +184,21 @@ test("an edit shows a diff, and keeps a secret that cannot be moved", async () =
   assert.doesNotMatch((await Promise.all(responses)).join(), /not-for-display|typed-secret/);
 });
 
+test("a closed dialog does not take the user back from the next page", async () => {
+  await follow("Edit");
+  await value("topics").fill("orders,returns");
+  await press("Save…");
+  await press("Confirm", dialog());
+  const done = dialog().getByRole("button", { name: "Done" });
+  const hash = await done.evaluate((button) => {
+    const closed = new Promise((resolve) => button.closest("dialog").addEventListener("close", resolve));
+    button.click();
+    location.hash = "#/c/shop/topics";
+    return closed.then(() => location.hash);
+  });
+  assert.equal(hash, "#/c/shop/topics");
+});
+
 test("a failure shows its class, its trace only on request, and a command that works", async () => {
   etl.connectors.get("orders").tasks.fill("FAILED", -1);
   await go("/connectors");

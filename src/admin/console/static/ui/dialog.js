@@ -45,13 +45,18 @@ class ActionDialog {
   constructor(context, afterwards = "") {
     this.context = context;
     this.afterwards = afterwards;
-    this.element.addEventListener("cancel", (event) => this.isRunning && event.preventDefault());
-    this.element.addEventListener("close", () => {
-      this.element.remove();
-      if (this.leaveTo) location.hash = this.leaveTo;
-    });
+    this.element.addEventListener("cancel", (event) => (this.isRunning ? event.preventDefault() : this.close()));
+    this.element.addEventListener("close", () => this.close());
     document.body.append(this.element);
     this.element.showModal();
+  }
+
+  /** Leaves at once: the `close` event comes with a later frame, when the user may have gone to another page. */
+  close() {
+    if (!this.element.isConnected) return;
+    this.element.close();
+    this.element.remove();
+    if (this.leaveTo) location.hash = this.leaveTo;
   }
 
   /**
@@ -63,7 +68,7 @@ class ActionDialog {
       type: "button",
       "aria-label": "Close",
       disabled: this.isRunning,
-      onclick: () => this.element.close(),
+      onclick: () => this.close(),
     };
     const heading = h("h2", { id: "dialog-title", tabindex: -1 }, title);
     const isNew = this.element.firstElementChild?.getAttribute("data-key") !== step;
@@ -82,7 +87,7 @@ class ActionDialog {
   }
 
   cancelButton(label = "Cancel") {
-    return button(label, () => this.element.close());
+    return button(label, () => this.close());
   }
 
   /**
@@ -186,7 +191,7 @@ class ActionDialog {
       ];
       const buttons = [
         undo && button("Undo…", () => this.preview(undo, "Undo")),
-        button("Done", () => this.element.close(), "primary"),
+        button("Done", () => this.close(), "primary"),
       ];
       this.show("result", { title, body, buttons });
     } catch (error) {
