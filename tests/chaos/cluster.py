@@ -30,6 +30,8 @@ class Cluster:
             "bootstrap.servers": self.bootstrap,
             "enable.idempotence": True,
             "acks": "all",
+            # A deleted topic would return with one replica, and stay offline once that node's disks are wiped.
+            "allow.auto.create.topics": False,
             "retry.backoff.max.ms": 100,
             "reconnect.backoff.max.ms": 500,
             "topic.metadata.refresh.interval.ms": 250,
