@@ -1,11 +1,19 @@
 //! The parts of the `.indexes` object.
+//!
+//! An index that nothing else can verify is stored after its CRC-32C. Aiven's plug-in writes no checksums, and skips
+//! ours, because it reads only the ranges that the manifest lists.
 
 use std::fmt;
+use std::ops::Range;
 
 use bytes::Bytes;
 
 /// The largest index that is written or read. Kafka's default for `segment.index.bytes` is 10 MiB.
 pub(crate) const MAX_INDEX_BYTES: u64 = 128 << 20;
+pub(crate) const CHECKSUM_BYTES: u64 = 4;
+
+/// The range of each [`IndexKind`] in the object, without its checksum.
+pub(crate) type IndexRanges = [Option<Range<usize>>; 5];
 
 /// The indexes of a segment, each in the format of Kafka's file.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +40,24 @@ impl Indexes {
             IndexKind::Transaction => self.transaction.as_ref(),
         }
     }
+
+    /// Returns the `.indexes` object, and the ranges for its manifest.
+    pub(crate) fn join(&self) -> (Bytes, IndexRanges) {
+        let mut object = Vec::new();
+        let ranges = IndexKind::ALL.map(|kind| {
+            let index = self.get(kind)?;
+            if kind.needs_checksum() && !index.is_empty() {
+                object.extend_from_slice(&checksum(index));
+            }
+            object.extend_from_slice(index);
+            Some(object.len() - index.len()..object.len())
+        });
+        (object.into(), ranges)
+    }
+}
+
+pub(crate) fn checksum(index: &[u8]) -> [u8; CHECKSUM_BYTES as usize] {
+    crc_fast::crc32_iscsi(index).to_be_bytes()
 }
 
 /// One of a segment's [`Indexes`].
@@ -58,6 +84,11 @@ impl IndexKind {
         IndexKind::LeaderEpochs,
         IndexKind::Transaction,
     ];
+
+    /// A reader verifies the offset index against the batches, and a producer snapshot has its own checksum.
+    const fn needs_checksum(self) -> bool {
+        !matches!(self, IndexKind::Offset | IndexKind::ProducerSnapshot)
+    }
 
     /// Returns its name in the manifest.
     pub const fn field(self) -> &'static str {

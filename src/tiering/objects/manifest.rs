@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::chunks::Chunks;
 use crate::error::{Invalid, damaged, unsupported};
-use crate::indexes::{IndexKind, Indexes, MAX_INDEX_BYTES};
+use crate::indexes::{CHECKSUM_BYTES, IndexKind, IndexRanges, MAX_INDEX_BYTES};
 use crate::keys::SegmentName;
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicName, Uuid};
 use logbus_tiering::{RemotePartition, RemoteSegment};
@@ -51,13 +51,11 @@ pub struct Description {
 }
 
 /// Returns the manifest of an uncompressed segment.
-pub(crate) fn render(partition: &RemotePartition, segment: &RemoteSegment, indexes: &Indexes) -> String {
+pub(crate) fn render(partition: &RemotePartition, segment: &RemoteSegment, indexes: IndexRanges) -> String {
     let mut ranges = Map::new();
-    let mut position = 0;
-    for kind in IndexKind::ALL {
-        let size = indexes.get(kind).map(|bytes| bytes.len());
-        ranges.insert(kind.field().to_owned(), size.map(|size| json!({"position": position, "size": size})).into());
-        position += size.unwrap_or(0);
+    for (kind, range) in IndexKind::ALL.into_iter().zip(indexes) {
+        let range = range.map(|range| json!({"position": range.start, "size": range.len()}));
+        ranges.insert(kind.field().to_owned(), range.into());
     }
     let epochs: Map<String, Value> =
         segment.epochs.iter().map(|(epoch, offset)| (epoch.0.to_string(), offset.0.into())).collect();
@@ -131,6 +129,11 @@ impl Manifest {
 
     pub(crate) fn index(&self, kind: IndexKind) -> Range<u64> {
         self.indexes[kind as usize].clone()
+    }
+
+    /// Returns the size of the checksum before an index, which is 0 if it has none.
+    pub(crate) fn checksum_size(&self, kind: IndexKind) -> u64 {
+        gap_before(&self.indexes, kind)
     }
 
     /// Checks that the manifest belongs to the segment with this name. Topic names are not compared, because a name
@@ -215,7 +218,16 @@ fn parse_indexes(all: &Value) -> Result<[Range<u64>; 5], Invalid> {
         }
         ranges[kind as usize] = range;
     }
-    Ok(ranges)
+    match IndexKind::ALL.into_iter().find(|kind| !matches!(gap_before(&ranges, *kind), 0 | CHECKSUM_BYTES)) {
+        Some(kind) => damaged(format!("segmentIndexes.{} does not follow the previous index", kind.field())),
+        None => Ok(ranges),
+    }
+}
+
+/// Returns the number of bytes between an index and the previous one. An empty index has no gap.
+fn gap_before(ranges: &[Range<u64>; 5], kind: IndexKind) -> u64 {
+    let start = ranges[kind as usize].start;
+    start - ranges.iter().map(|range| range.end).filter(|end| *end <= start).max().unwrap_or(0)
 }
 
 fn parse_description(json: &Value) -> Option<Description> {

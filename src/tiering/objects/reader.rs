@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use crate::error::{Invalid, ObjectError};
-use crate::indexes::IndexKind;
+use crate::indexes::{IndexKind, checksum};
 use crate::keys::{ObjectKind, SegmentName};
 use crate::manifest::{self, Description, MAX_MANIFEST_BYTES, Manifest};
 use logbus_bucket::Bucket;
@@ -80,8 +80,8 @@ impl SegmentObjects {
         self.bucket.url_of(&ObjectKind::Manifest.key(&self.stem))
     }
 
-    /// Returns exactly this range of the original `.log` file, with one request. The objects have no checksums of
-    /// their own, so the caller verifies those of the batches.
+    /// Returns exactly this range of the original `.log` file, with one request. The object has no checksum of
+    /// its own, so the caller verifies those of the batches.
     ///
     /// # Errors
     /// If the object is missing, short or cannot be decompressed, or the range ends after [`SegmentObjects::size`].
@@ -107,12 +107,19 @@ impl SegmentObjects {
     /// Returns an index in the format of Kafka's file. It is empty if the segment has no transaction index.
     ///
     /// # Errors
-    /// If the object is missing or short.
+    /// If the object is missing or short, or the index does not match its checksum.
     pub async fn index(&self, kind: IndexKind) -> Result<Bytes, ObjectError> {
         let range = self.manifest.index(kind);
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        Ok(self.bucket.get_range(&ObjectKind::Indexes.key(&self.stem), range).await?)
+        let (key, checksum_size) = (ObjectKind::Indexes.key(&self.stem), self.manifest.checksum_size(kind));
+        let mut index = self.bucket.get_range(&key, range.start - checksum_size..range.end).await?;
+        let stored = index.split_to(checksum_size as usize);
+        if !stored.is_empty() && *stored != checksum(&index) {
+            let reason = format!("its {kind} does not match its checksum");
+            return Err(ObjectError::Damaged { url: self.indexes_url(), reason });
+        }
+        Ok(index)
     }
 }

@@ -122,18 +122,45 @@ async fn reads_plain_and_compressed_objects_of_the_plug_in() {
 }
 
 #[tokio::test]
-async fn writes_the_same_objects_as_the_plug_in() {
+async fn writes_the_same_objects_as_the_plug_in_except_for_checksums_between_the_indexes() {
     let directory = TempDir::new().unwrap();
     upload(&store(directory.path()), &segment(), source("log"), indexes()).await.unwrap();
-    for kind in [ObjectKind::Log, ObjectKind::Indexes] {
-        assert_eq!(fs::read(file(directory.path(), kind)).unwrap(), fs::read(file(&fixture("plain"), kind)).unwrap());
+    let both = |kind| [directory.path(), &fixture("plain")].map(|root| fs::read(file(root, kind)).unwrap());
+    let [ours, theirs] = both(ObjectKind::Log);
+    assert_eq!(ours, theirs);
+    let [ours, theirs] = both(ObjectKind::Indexes);
+    let mut expected = manifest(&fixture("plain"));
+    for (kind, shift) in IndexKind::ALL.into_iter().zip([0, 4, 4, 8, 12]) {
+        let range = &mut expected["segmentIndexes"][kind.field()];
+        let [position, size] = ["position", "size"].map(|field| range[field].as_u64().unwrap() as usize);
+        assert_eq!(ours[position + shift..][..size], theirs[position..][..size], "{kind}");
+        range["position"] = json!(position + shift);
     }
     // The fixture has chunks of 1 KiB.
-    let mut expected = manifest(&fixture("plain"));
     expected["chunkIndex"]["originalChunkSize"] = json!(4 << 20);
     expected["chunkIndex"]["transformedChunkSize"] = json!(4 << 20);
     expected["chunkIndex"]["finalTransformedChunkSize"] = json!(segment().size);
     assert_eq!(manifest(directory.path()), expected);
+}
+
+#[tokio::test]
+async fn a_flipped_bit_in_an_index_that_nothing_else_verifies_is_an_error() {
+    let directory = TempDir::new().unwrap();
+    upload(&store(directory.path()), &segment(), source("log"), indexes()).await.unwrap();
+    let objects = store(directory.path()).open(&partition(), &segment()).await.unwrap();
+    assert_equals_source(&objects).await;
+    let path = file(directory.path(), ObjectKind::Indexes);
+    let intact = fs::read(&path).unwrap();
+    for kind in [IndexKind::Timestamp, IndexKind::LeaderEpochs, IndexKind::Transaction] {
+        let range = objects.manifest.index(kind);
+        for position in range.start - 4..range.end {
+            let mut bytes = intact.clone();
+            bytes[position as usize] ^= 1;
+            fs::write(&path, bytes).unwrap();
+            let error = objects.index(kind).await.unwrap_err().to_string();
+            assert!(error.contains(&format!(".indexes is damaged: its {kind} does not match")), "{error}");
+        }
+    }
 }
 
 #[tokio::test]
@@ -263,6 +290,7 @@ async fn an_invalid_manifest_is_an_error_that_names_it() {
         ("plain", "/remoteLogSegmentMetadata/endOffset", json!(144), "ends before offset 145"),
         ("plain", "/remoteLogSegmentMetadata/endOffset", json!(i64::MAX), "incomplete or invalid"),
         ("compressed", "/chunkIndex/originalFileSize", json!(i32::MAX), "compressed chunks; the limit"),
+        ("plain", "/segmentIndexes/timestamp/size", json!(1), "producerSnapshot does not follow the previous index"),
         ("compressed", chunks, json!("?"), "not a list of 6 sizes"),
         ("compressed", chunks, sizes(&[0; 1 << 20]), "not a list of 6 sizes"),
         ("compressed", chunks, sizes(b"\0\0\0\x06\0\0\0\x01\x09"), "not a list of 6 sizes"),

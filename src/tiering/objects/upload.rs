@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::error::{Invalid, ObjectError};
-use crate::indexes::{IndexKind, Indexes};
+use crate::indexes::Indexes;
 use crate::keys::ObjectKind;
 use crate::manifest::{self, Manifest};
 use logbus_bucket::{Bucket, Upload};
@@ -47,17 +47,14 @@ impl SegmentUpload {
     pub async fn finish(self, indexes: Indexes) -> Result<(), ObjectError> {
         let SegmentUpload { bucket, stem, partition, segment, log, written } = self;
         let manifest_key = ObjectKind::Manifest.key(&stem);
-        let manifest = manifest::render(&partition, &segment, &indexes);
+        let (indexes, ranges) = indexes.join();
+        let manifest = manifest::render(&partition, &segment, ranges);
         if let Err(invalid) = check(&manifest, &partition, &segment, written) {
             log.abort().await;
             return Err(invalid.at(bucket.url_of(&ObjectKind::Log.key(&stem))));
         }
         log.finish().await?;
-        let mut joined = Vec::new();
-        for bytes in IndexKind::ALL.into_iter().filter_map(|kind| indexes.get(kind)) {
-            joined.extend_from_slice(bytes);
-        }
-        bucket.put(&ObjectKind::Indexes.key(&stem), joined.into()).await?;
+        bucket.put(&ObjectKind::Indexes.key(&stem), indexes).await?;
         Ok(bucket.put(&manifest_key, manifest.into()).await?)
     }
 }

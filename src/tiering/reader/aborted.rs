@@ -30,7 +30,7 @@ impl Transactions {
         let objects = &segment.objects;
         let damaged = |reason: String| ObjectError::Damaged { url: objects.indexes_url(), reason };
         let index = objects.index(IndexKind::Transaction).await?;
-        // The index has no checksum.
+        // An index of Aiven's plug-in has no checksum.
         let offsets = segment.boundary_at(0).offset..segment.end;
         let is_plausible = |txn: &AbortedTxn| txn.first_offset < txn.last_offset && offsets.contains(&txn.last_offset);
         let aborted = index.chunks(ABORTED_TXN_LEN).map(|entry| AbortedTxn::decode(entry).filter(is_plausible));
