@@ -2,12 +2,14 @@
 //!
 //! - `metadata` follows `__remote_log_metadata` into the catalog, and writes events to it.
 //! - `rounds` plans each tiered partition and applies the local steps, which need no bucket.
-//! - `copier` and `deleter` make a leader's requests to the bucket. `deleter` also removes deleted topics.
+//! - `copier` and `deleter` make a leader's requests to the bucket, after `bucket_check`. `deleter` also removes
+//!   deleted topics.
 //! - `follower` starts a replica after the remote part, and `reads` serves consumers from it.
 //!
 //! All of it runs on a runtime of its own with a lower priority, so that signing and verifying objects does not delay
 //! requests.
 
+mod bucket_check;
 mod copier;
 mod deleter;
 mod follower;

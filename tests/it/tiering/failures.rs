@@ -115,6 +115,40 @@ fn a_broker_with_another_bucket_uploads_nothing_and_keeps_its_segments() {
 }
 
 #[test]
+fn a_broker_with_another_bucket_leaves_its_deletions_unfinished() {
+    let (mut tiered, client) = Tiered::filled();
+    tiered.create("gone", &format!("-p 1 {ONLY_REMOTE}"));
+    for offset in 0..6 {
+        assert!(wait_until(|| code(&client.produce("gone", 0, record(offset))) == ErrorCode::None));
+    }
+    tiered.cluster.nodes[0].wait_for_log("copied segment to tiered storage partition=gone-0");
+    tiered.set_bucket_down(true);
+    fs::create_dir(tiered.bucket()).unwrap();
+    let client = tiered.restart_with(0, "");
+    tiered.cluster.tool(&format!("configs set --topic t retention.bytes={} --yes", 13 * BATCH_BYTES));
+    tiered.cluster.nodes[0].wait_for_log("cannot delete a remote segment");
+    tiered.cluster.tool("topics delete gone --yes");
+    tiered.cluster.nodes[0].wait_for_log("cannot delete the remote segments of a deleted topic");
+    tiered.set_bucket_down(false);
+    tiered.wait_for_objects(&[10, 15]);
+    assert_reads(&client, 10..23);
+}
+
+#[test]
+fn uploads_to_a_new_bucket_start_once_the_lost_records_are_trimmed() {
+    let (mut tiered, _client) = Tiered::filled();
+    fs::remove_dir_all(tiered.bucket()).unwrap();
+    fs::create_dir(tiered.bucket()).unwrap();
+    let client = tiered.restart_with(0, "logbus.remote.storage.request.timeout.ms=1000\n");
+    produce(&client, 0, 23..28);
+    tiered.cluster.nodes[0].wait_for_log("the bucket has none of this cluster's latest segments");
+    tiered.cluster.tool(&format!("configs set --topic t retention.bytes={} --yes", 8 * BATCH_BYTES));
+    wait_for_offset(&client, EARLIEST_LOCAL, 25);
+    tiered.wait_for_objects(&[20]);
+    assert_reads(&client, 20..28);
+}
+
+#[test]
 fn records_whose_metadata_is_lost_are_an_error_and_not_skipped() {
     let (mut tiered, client) = Tiered::filled();
     let topics = vec![DeleteTopicState { name: Some("__remote_log_metadata".to_owned()), ..Default::default() }];

@@ -11,20 +11,17 @@ use tracing::info;
 use super::{StepError, Tiering, remote_name};
 use crate::runtime::broker::Broker;
 use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
-use logbus_bucket::BucketErrorKind;
 use logbus_log::LogError;
 use logbus_log::files::{FileKind, render_leader_epochs};
 use logbus_log::tiered::SegmentToCopy;
-use logbus_model::{Offset, TimestampMs, Uuid};
-use logbus_segment_objects::{Indexes, ObjectError};
+use logbus_model::{TimestampMs, Uuid};
+use logbus_segment_objects::Indexes;
 use logbus_tiering::{Event, LocalSegment, RemotePartition, RemoteSegment, SegmentState};
 
 /// How much is read from disk at once, and counted against the quota.
 const CHUNK_BYTES: u64 = 1 << 20;
 /// The longest sleep for the quota, which may be raised meanwhile.
 const MAX_QUOTA_WAIT_MS: i64 = 200;
-/// Number of segments to look for in the bucket before the first upload.
-const BUCKET_SAMPLES: usize = 5;
 
 /// One attempt to copy a segment.
 struct Attempt<'a> {
@@ -56,43 +53,6 @@ impl Tiering {
                 result => result?,
             }
         }
-    }
-
-    /// Fails if the bucket has none of the cluster's latest segments. The other brokers could not read a copy there,
-    /// but would delete their local segments.
-    async fn verify_bucket(&self, broker: &Broker) -> Result<(), StepError> {
-        if self.is_bucket_verified.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        let samples = {
-            let (state, image) = (self.metadata.read(), broker.metadata.image());
-            let live = state.catalog.partitions().filter(|(name, _)| image.topic_by_id(name.topic_id).is_some());
-            let mut all: Vec<_> =
-                live.flat_map(|(name, log)| log.finished_after(Offset::ZERO).map(move |s| (name, s))).collect();
-            all.sort_unstable_by_key(|(_, segment)| std::cmp::Reverse(segment.changed));
-            all.into_iter()
-                .take(BUCKET_SAMPLES)
-                .map(|(name, segment)| (name.clone(), segment.clone()))
-                .collect::<Vec<_>>()
-        };
-        let mut missing = None;
-        for (name, segment) in samples {
-            match self.store.open(&name, &segment).await {
-                Err(ObjectError::Bucket(error)) if error.kind() == BucketErrorKind::NotFound => {
-                    missing = missing.or(Some(error))
-                }
-                Err(ObjectError::Bucket(error)) => return Err(ObjectError::Bucket(error).into()),
-                // The manifest exists, even if it is unusable.
-                _ => {
-                    self.is_bucket_verified.store(true, Ordering::Relaxed);
-                    return Ok(());
-                }
-            }
-        }
-        let Some(error) = missing else { return Ok(()) };
-        Err(StepError::Other(format!(
-            "the bucket has none of this cluster's latest segments ({error}); correct logbus.remote.storage.url, or restore the objects"
-        )))
     }
 }
 

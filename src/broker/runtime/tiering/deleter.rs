@@ -32,6 +32,7 @@ impl Tiering {
         let name = remote_name(partition);
         loop {
             let _permit = self.deletions.acquire().await;
+            let verified = self.verify_bucket(broker).await;
             let is_switched_off = !broker.replicas.is_tiered(name.topic_id);
             if is_switched_off {
                 // It may be on again.
@@ -44,12 +45,20 @@ impl Tiering {
             }
             // DeleteRecords may have raised the log start offset only a moment ago.
             run_blocking(|| broker.replicas.note_log_starts([&**partition]));
-            for id in due.iter().take(SEGMENTS_PER_PLAN) {
+            // In a wrong bucket, deletions start but do not finish. A started one is not looked for any more, so a
+            // cluster whose bucket is lost passes the check once its topics are trimmed.
+            let count = if verified.is_ok() { SEGMENTS_PER_PLAN } else { due.len() };
+            for id in due.iter().take(count) {
                 if partition.is_offline() || broker.replicas.is_tiered(name.topic_id) == is_switched_off {
                     return Ok(());
                 }
-                self.delete_segment(broker, &name, *id, false).await?;
+                if let Some(segment) = self.start_deletion(broker, &name, *id).await?
+                    && verified.is_ok()
+                {
+                    self.finish_deletion(broker, &name, &segment, false).await?;
+                }
             }
+            verified?;
         }
     }
 
@@ -87,26 +96,36 @@ impl Tiering {
         });
     }
 
-    /// Deletes one segment. With `is_last`, also deletes whatever else is in the partition's directory, while the
-    /// catalog still shows that there is work left.
-    async fn delete_segment(
+    /// Records that a segment is being deleted, and returns it unless its deletion has finished.
+    async fn start_deletion(
         &self,
         broker: &Broker,
         name: &RemotePartition,
         id: Uuid,
+    ) -> Result<Option<RemoteSegment>, StepError> {
+        let stored = self.metadata.read().catalog.log(name.key()).get(id).cloned();
+        if let Some(segment) = stored.as_ref().filter(|segment| segment.state < SegmentState::DeleteStarted) {
+            let started = Event::update(name, segment, SegmentState::DeleteStarted, broker.id, TimestampMs::now());
+            self.publish(broker, &started).await?;
+        }
+        Ok(stored)
+    }
+
+    /// Deletes a segment's objects. With `is_last`, also deletes whatever else is in the partition's directory, while
+    /// the catalog still shows that there is work left.
+    async fn finish_deletion(
+        &self,
+        broker: &Broker,
+        name: &RemotePartition,
+        segment: &RemoteSegment,
         is_last: bool,
     ) -> Result<(), StepError> {
-        let stored: Option<RemoteSegment> = self.metadata.read().catalog.log(name.key()).get(id).cloned();
-        let Some(segment) = stored else { return Ok(()) };
-        let update = |state| Event::update(name, &segment, state, broker.id, TimestampMs::now());
-        if segment.state < SegmentState::DeleteStarted {
-            self.publish(broker, &update(SegmentState::DeleteStarted)).await?;
-        }
-        self.store.delete(name, &segment).await?;
+        self.store.delete(name, segment).await?;
         if is_last {
             self.store.delete_partition(name).await?;
         }
-        self.publish(broker, &update(SegmentState::DeleteFinished)).await?;
+        let finished = Event::update(name, segment, SegmentState::DeleteFinished, broker.id, TimestampMs::now());
+        self.publish(broker, &finished).await?;
         info!(partition = %name, base_offset = %segment.start, bytes = segment.size, "deleted remote segment");
         Ok(())
     }
@@ -161,10 +180,13 @@ impl Tiering {
                 return Ok(());
             }
         }
+        self.verify_bucket(broker).await?;
         let ids: Vec<Uuid> =
             self.metadata.read().catalog.log(name.key()).segments().map(|segment| segment.id).collect();
         for (i, id) in ids.iter().enumerate() {
-            self.delete_segment(broker, name, *id, i + 1 == ids.len()).await?;
+            if let Some(segment) = self.start_deletion(broker, name, *id).await? {
+                self.finish_deletion(broker, name, &segment, i + 1 == ids.len()).await?;
+            }
         }
         self.sweep_later(name.clone());
         Ok(())
