@@ -10,6 +10,7 @@ use futures_util::{FutureExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{GetOptions, GetResult, MultipartUpload, ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 
+use crate::buffers::BUFFERS;
 use crate::diagnosis::{diagnose, is_unexplained_404};
 use crate::error::Failure;
 use crate::url::check_key;
@@ -133,7 +134,7 @@ async fn read_body(response: GetResult) -> Result<(Bytes, Version)> {
     const MAX_RESERVED: u64 = 64 << 20;
     let version = UpdateVersion { e_tag: response.meta.e_tag.clone(), version: response.meta.version.clone() };
     let expected = response.range.end - response.range.start;
-    let (mut body, mut bytes) = (response.into_stream(), Vec::with_capacity(expected.min(MAX_RESERVED) as usize));
+    let (mut body, mut bytes) = (response.into_stream(), BUFFERS.take(expected.min(MAX_RESERVED) as usize));
     while bytes.len() as u64 <= expected
         && let Some(chunk) = body.try_next().await.map_err(|error| diagnose(&error))?
     {
@@ -142,5 +143,5 @@ async fn read_body(response: GetResult) -> Result<(Bytes, Version)> {
     if bytes.len() as u64 != expected {
         return Err(Failure::unavailable(format!("the store sent {} bytes instead of {expected}", bytes.len())));
     }
-    Ok((bytes.into(), Version(version)))
+    Ok((BUFFERS.share(bytes), Version(version)))
 }

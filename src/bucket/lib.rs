@@ -4,6 +4,7 @@
 //! (`directory`). `settings` chooses the endpoint and the credentials, `transport` sends the requests, and `diagnosis`
 //! turns a failure into one line. A missing bucket is never reported as a missing object or as an empty listing.
 
+mod buffers;
 mod cloud;
 mod diagnosis;
 mod directory;

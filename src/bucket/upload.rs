@@ -5,6 +5,7 @@ use object_store::MultipartUpload;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
+use crate::buffers::BUFFERS;
 use crate::cloud::Cloud;
 use crate::directory::Staged;
 use crate::error::{BucketError, Failure};
@@ -65,7 +66,9 @@ impl Upload {
             if self.buffer.len() + now.len() > self.buffer.capacity() {
                 // A small object that is written at once needs no buffer of a part's size.
                 let is_first = self.buffer.is_empty() && self.started.is_none();
-                self.buffer.reserve_exact(if is_first { now.len() } else { PART_BYTES - self.buffer.len() });
+                let mut larger = BUFFERS.take(if is_first { now.len() } else { PART_BYTES });
+                larger.extend_from_slice(&self.buffer);
+                self.buffer = larger;
             }
             self.buffer.extend_from_slice(now);
             bytes = later;
@@ -78,7 +81,7 @@ impl Upload {
     pub async fn finish(mut self) -> Result<(), BucketError> {
         self.check_intact()?;
         if self.started.is_none() {
-            let bytes = Bytes::from(std::mem::take(&mut self.buffer));
+            let bytes = BUFFERS.share(std::mem::take(&mut self.buffer));
             return self.bucket.put(&self.key, bytes).await;
         }
         self.complete().await.map_err(|failure| self.error(failure))
@@ -100,7 +103,7 @@ impl Upload {
     }
 
     async fn send_part(&mut self) -> Result<(), Failure> {
-        let part = Bytes::from(std::mem::take(&mut self.buffer));
+        let part = BUFFERS.share(std::mem::take(&mut self.buffer));
         match (&self.bucket.store, &mut self.started) {
             (_, Some(Started::Multipart(multipart))) => multipart.send(part).await?,
             (Store::Cloud(cloud), started) => {
