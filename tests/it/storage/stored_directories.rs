@@ -22,6 +22,8 @@
 //!
 //! Format 7 (2db60cb7): a data directory and its bucket. The tiered topic `clicks` has 40 records, and only the last ten
 //! are on disk.
+//!
+//! Format 8 (f22e2889): the same records in transactions, and an aborted one. The remote indexes have checksums.
 
 use std::process::Command;
 
@@ -113,13 +115,18 @@ fn format_4_directory_keeps_groups_of_every_type() {
 }
 
 #[test]
-fn format_7_directory_serves_its_remote_records_from_the_snapshot_of_their_metadata() {
-    let directory = unpack("format-7.tar.gz");
-    let url = format!("logbus.remote.storage.url=file://{}/bucket", directory.path().display());
-    let broker = Broker::in_directory(directory, &["remote.log.storage.system.enable=true", &url]);
-    let expected: String = (0..40).map(|n| format!("click {n}\n")).collect();
-    assert_eq!(tool(&broker.bootstrap(), "consume clicks --from-beginning --until end").out, expected);
-    assert!(!broker.log().contains("ignoring the snapshot"), "{}", broker.log());
+fn directories_of_formats_7_and_8_serve_their_remote_records_from_the_snapshot_of_their_metadata() {
+    for archive in ["format-7.tar.gz", "format-8.tar.gz"] {
+        let directory = unpack(archive);
+        let url = format!("logbus.remote.storage.url=file://{}/bucket", directory.path().display());
+        let broker = Broker::in_directory(directory, &["remote.log.storage.system.enable=true", &url]);
+        let expected: String = (0..40).map(|n| format!("click {n}\n")).collect();
+        assert_eq!(
+            tool(&broker.bootstrap(), "consume clicks --from-beginning --until end --read-committed").out,
+            expected
+        );
+        assert!(!broker.log().contains("ignoring the snapshot"), "{}", broker.log());
+    }
 }
 
 /// Stops the broker and starts Apache Kafka on a copy of its directory.
