@@ -2,7 +2,10 @@
 //! made one, which can be several times the memory in use.
 
 use std::collections::VecDeque;
-use std::ops::RangeInclusive;
+use std::fs::File;
+use std::io;
+use std::ops::{Range, RangeInclusive};
+use std::os::unix::fs::FileExt;
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -12,10 +15,12 @@ const REUSED_SIZES: RangeInclusive<usize> = 1 << 20..=8 << 20;
 const STEP_BYTES: usize = 256 << 10;
 const MAX_IDLE_BYTES: usize = 24 << 20;
 
-pub(crate) static BUFFERS: BufferPool = BufferPool::new();
+/// The pool of this process.
+pub static BUFFERS: BufferPool = BufferPool::new();
 
 /// The idle buffers, oldest first.
-pub(crate) struct BufferPool(Mutex<VecDeque<Vec<u8>>>);
+#[derive(Debug)]
+pub struct BufferPool(Mutex<VecDeque<Vec<u8>>>);
 
 struct Shared {
     buffer: Vec<u8>,
@@ -43,6 +48,22 @@ impl BufferPool {
             true => Bytes::from_owner(Shared { buffer, pool: self }),
             false => buffer.into(),
         }
+    }
+
+    /// Reads exactly this range of a file. This blocks.
+    pub fn read(&'static self, file: &File, range: Range<u64>) -> io::Result<Bytes> {
+        let size = (range.end - range.start) as usize;
+        let mut buffer = self.take(size);
+        buffer.resize(size, 0);
+        file.read_exact_at(&mut buffer, range.start)?;
+        Ok(self.share(buffer))
+    }
+
+    /// Returns a copy of `bytes`.
+    pub fn copy(&'static self, bytes: &[u8]) -> Bytes {
+        let mut buffer = self.take(bytes.len());
+        buffer.extend_from_slice(bytes);
+        self.share(buffer)
     }
 }
 

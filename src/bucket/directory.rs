@@ -6,7 +6,6 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher as _, DefaultHasher, Hasher as _, RandomState};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +14,7 @@ use bytes::Bytes;
 use object_store::UpdateVersion;
 use tokio::sync::Semaphore;
 
+use crate::buffers::BUFFERS;
 use crate::error::{BucketErrorKind, Failure};
 use crate::url::check_key;
 use crate::{Condition, Object, Version};
@@ -96,9 +96,7 @@ impl Directory {
             if size < range.end {
                 return Err(Failure::too_short(size, range.end));
             }
-            let mut bytes = vec![0; (range.end - range.start) as usize];
-            file.read_exact_at(&mut bytes, range.start)?;
-            Ok(bytes.into())
+            Ok(BUFFERS.read(&file, range)?)
         })
         .await
     }

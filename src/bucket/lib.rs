@@ -24,6 +24,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use object_store::UpdateVersion;
 
+pub use buffers::{BUFFERS, BufferPool};
 use cloud::Cloud;
 use directory::Directory;
 use error::Failure;

@@ -28,6 +28,7 @@ use self::cache::{Cache, Key, Priority};
 pub use self::loading::{Loading, Stall, until_ready};
 use self::segment::OpenSegment;
 use self::window::{WINDOW_BYTES, Window};
+use logbus_bucket::BUFFERS;
 use logbus_log::AbortedTxn;
 use logbus_model::Offset;
 use logbus_segment_objects::{ObjectError, SegmentStore};
@@ -221,7 +222,7 @@ impl RemoteReader {
 
     fn copy(&self, bytes: &[u8]) -> Result<Bytes, Stall> {
         struct Counted {
-            bytes: Vec<u8>,
+            bytes: Bytes,
             _permit: tokio::sync::OwnedSemaphorePermit,
         }
         impl AsRef<[u8]> for Counted {
@@ -231,7 +232,7 @@ impl RemoteReader {
         }
         let permits = bytes.len().min(self.max_response_bytes()) as u32;
         match Arc::clone(&self.responses).try_acquire_many_owned(permits) {
-            Ok(permit) => Ok(Bytes::from_owner(Counted { bytes: bytes.to_vec(), _permit: permit })),
+            Ok(permit) => Ok(Bytes::from_owner(Counted { bytes: BUFFERS.copy(bytes), _permit: permit })),
             Err(_) => Err(Stall::Loading(self.pause(RESPONSE_RETRY))),
         }
     }

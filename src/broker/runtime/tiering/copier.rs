@@ -1,6 +1,5 @@
 //! Copies a leader's closed segments to the bucket.
 
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use tracing::info;
 use super::{StepError, Tiering, remote_name};
 use crate::runtime::broker::Broker;
 use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
+use logbus_bucket::BUFFERS;
 use logbus_log::LogError;
 use logbus_log::files::{FileKind, render_leader_epochs};
 use logbus_log::tiered::SegmentToCopy;
@@ -116,11 +116,10 @@ impl<'a> Attempt<'a> {
             let len = CHUNK_BYTES.min(self.segment.size - position);
             self.wait_for_quota(len).await?;
             let read = move |files: &SegmentToCopy| {
-                let mut chunk = vec![0; len as usize];
                 let failed = |source| LogError::Io { action: "read", path: files.path(FileKind::Log), source };
-                files.file.read_exact_at(&mut chunk, position).map(|()| chunk).map_err(failed)
+                BUFFERS.read(&files.file, position..position + len).map_err(failed)
             };
-            upload.write(self.on_disk(read).await?.into()).await?;
+            upload.write(self.on_disk(read).await?).await?;
             self.tiering.counters.copied_bytes.fetch_add(len, Ordering::Relaxed);
         }
         Ok(upload.finish(indexes).await?)
