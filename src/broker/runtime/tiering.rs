@@ -18,6 +18,7 @@ mod publisher;
 mod reads;
 mod rounds;
 mod snapshots;
+mod tasks;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,12 +26,12 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{Notify, Semaphore};
 
 use self::metadata::RemoteMetadata;
 pub(crate) use self::reads::RemoteRead;
 use self::rounds::Progress;
+use self::tasks::Tasks;
 use super::broker::Broker;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
@@ -43,7 +44,6 @@ use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage, Metadata
 use logbus_state::replication::Throttle;
 use logbus_tiering::{METADATA_TOPIC, RemotePartition, Rules};
 
-const WORKER_THREADS: usize = 2;
 /// Each upload holds a few parts in memory.
 const MAX_UPLOADS: i64 = 4;
 /// Number of partitions whose objects are deleted at once.
@@ -105,8 +105,7 @@ pub struct TieringMetrics {
 #[derive(Debug)]
 pub struct Tiering {
     broker: OnceLock<Weak<Broker>>,
-    runtime: Mutex<Option<Runtime>>,
-    handle: Handle,
+    tasks: Tasks,
     store: SegmentStore,
     reader: RemoteReader,
     request_timeout: Duration,
@@ -129,13 +128,7 @@ impl Tiering {
     pub(crate) fn open(config: &BrokerConfig) -> Result<Option<Arc<Tiering>>, String> {
         let Some(storage) = StorageConfig::of_broker(config)? else { return Ok(None) };
         let bucket = Bucket::open(&storage.url, &storage.options).map_err(|error| error.to_string())?;
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(WORKER_THREADS)
-            .thread_name("tiering")
-            .on_thread_start(logbus_platform::process::lower_thread_priority)
-            .enable_all()
-            .build();
-        let runtime = runtime.map_err(|error| format!("cannot start the threads of tiered storage: {error}"))?;
+        let tasks = Tasks::new().map_err(|error| format!("cannot start the threads of tiered storage: {error}"))?;
         let store = SegmentStore::new(bucket, &storage.name_prefix).with_other_prefixes(&storage.options);
         let store = store.map_err(|error| error.to_string())?;
         let size = |name| usize::try_from(number(config, name)).unwrap_or(usize::MAX);
@@ -143,9 +136,8 @@ impl Tiering {
         let uploads = number(config, "remote.log.manager.copier.thread.pool.size").clamp(1, MAX_UPLOADS);
         Ok(Some(Arc::new(Tiering {
             broker: OnceLock::new(),
-            handle: runtime.handle().clone(),
-            reader: RemoteReader::new(store.clone(), runtime.handle().clone(), memory, requests),
-            runtime: Mutex::new(Some(runtime)),
+            reader: RemoteReader::new(store.clone(), tasks.handle(), memory, requests),
+            tasks,
             store,
             request_timeout: storage.options.request_timeout,
             is_bucket_verified: AtomicBool::new(false),
@@ -165,14 +157,14 @@ impl Tiering {
     pub(crate) fn start(self: &Arc<Self>, broker: &Arc<Broker>) {
         let _ = self.broker.set(Arc::downgrade(broker));
         self.set_quotas(&broker.in_force.load());
-        self.handle.spawn(Arc::clone(self).follow_metadata());
-        self.handle.spawn(Arc::clone(self).run_rounds());
-        self.handle.spawn(Arc::clone(self).remove_deleted_topics());
+        self.tasks.spawn(Arc::clone(self).follow_metadata());
+        self.tasks.spawn(Arc::clone(self).run_rounds());
+        self.tasks.spawn(Arc::clone(self).remove_deleted_topics());
     }
 
     /// Stops the tasks and saves the catalog. No task uses a log afterwards. This blocks.
     pub(crate) fn stop(&self) {
-        drop(self.runtime.lock().take());
+        self.tasks.stop();
         if let Some(broker) = self.broker() {
             self.save_snapshot(&broker);
         }
@@ -228,15 +220,6 @@ impl Tiering {
         };
         self.progress.lock().values().for_each(|progress| progress.add_to(&mut metrics));
         metrics
-    }
-}
-
-impl Drop for Tiering {
-    fn drop(&mut self) {
-        // A plain drop blocks, which panics in async code.
-        if let Some(runtime) = self.runtime.get_mut().take() {
-            runtime.shutdown_background();
-        }
     }
 }
 

@@ -83,7 +83,7 @@ impl Tiering {
     /// Deletes the objects that no record names, once no upload for a deleted partition can still arrive.
     pub(super) fn sweep_later(&self, name: RemotePartition) {
         let (store, delay) = (self.store.clone(), self.late_upload_time());
-        self.handle.spawn(async move {
+        self.tasks.spawn(async move {
             for _ in 0..MAX_SWEEPS {
                 tokio::time::sleep(delay).await;
                 match store.delete_partition(&name).await {

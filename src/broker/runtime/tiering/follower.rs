@@ -39,7 +39,7 @@ impl Tiering {
     /// here again.
     pub(crate) fn start_follower(self: &Arc<Self>, partition: Arc<Partition>, leader: BrokerId, epoch: LeaderEpoch) {
         let tiering = Arc::clone(self);
-        self.handle.spawn(async move {
+        self.tasks.spawn(async move {
             // The fetchers start just before the tasks of tiered storage.
             let broker = loop {
                 match tiering.broker() {

@@ -87,7 +87,7 @@ impl RemoteMetadata {
 
 impl Tiering {
     pub(super) async fn follow_metadata(self: Arc<Self>) {
-        let mut readers: HashMap<BrokerId, JoinHandle<()>> = HashMap::new();
+        let mut readers: HashMap<BrokerId, JoinHandle<_>> = HashMap::new();
         let (mut attached, mut requested_at) = (None, None);
         let (mut saved_at, mut saved_positions) = (Instant::now(), Vec::new());
         while let Some(broker) = self.broker() {
@@ -104,7 +104,9 @@ impl Tiering {
                 for leader in
                     topic.partitions.iter().map(|partition| partition.leader).filter(|id| *id != BrokerId::NONE)
                 {
-                    readers.entry(leader).or_insert_with(|| tokio::spawn(Arc::clone(&self).read_from(leader, shape.0)));
+                    readers
+                        .entry(leader)
+                        .or_insert_with(|| self.tasks.spawn(Arc::clone(&self).read_from(leader, shape.0)));
                 }
             } else if broker.replicas.has_tiered_topics()
                 && requested_at.is_none_or(|at: Instant| at.elapsed() >= CREATION_INTERVAL)

@@ -166,10 +166,16 @@ impl Tiering {
         let default = || Some(duration(&self.broker()?.in_force.load(), "remote.list.offsets.request.timeout.ms"));
         let timeout = timeout.or_else(default).unwrap_or(self.request_timeout);
         let (tiering, partition) = (Arc::clone(self), Arc::clone(partition));
-        let search = self
-            .handle
-            .spawn(async move { tokio::time::timeout(timeout, tiering.search(&partition, timestamp)).await });
-        async move { search.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?.map_err(|_| ErrorCode::RequestTimedOut)? }
+        let search =
+            self.tasks.spawn(async move { tokio::time::timeout(timeout, tiering.search(&partition, timestamp)).await });
+        async move {
+            search
+                .await
+                .ok()
+                .flatten()
+                .ok_or(ErrorCode::NotLeaderOrFollower)?
+                .map_err(|_| ErrorCode::RequestTimedOut)?
+        }
     }
 
     async fn search(

@@ -165,7 +165,7 @@ impl Tiering {
         }
         task.is_running = true;
         let (tiering, broker, partition) = (Arc::clone(self), Arc::clone(broker), Arc::clone(partition));
-        self.handle.spawn(async move {
+        self.tasks.spawn(async move {
             let result = match work {
                 Work::Copy => tiering.copy_segments(&broker, &partition).await,
                 Work::Delete => tiering.delete_segments(&broker, &partition).await,
