@@ -49,6 +49,17 @@ fn a_new_replica_copies_only_the_local_part_and_can_then_serve_the_whole_log() {
 }
 
 #[test]
+fn a_follower_that_starts_at_the_leaders_log_start_checkpoints_it_before_it_joins_the_isr() {
+    let tiered = Tiered::start(2, "log.initial.task.delay.ms=3600000\n");
+    tiered.create("t", &format!("--assignment 0 -c retention.bytes={}", 3 * BATCH_BYTES));
+    produce(&tiered.cluster.client(0), 0, 0..13);
+    wait_for_offset(&tiered.cluster.client(0), EARLIEST, 10);
+    assign(&tiered, &[0, 1]);
+    let checkpoint = fs::read_to_string(tiered.cluster.nodes[1].path("data/log-start-offset-checkpoint")).unwrap();
+    assert_eq!(checkpoint, "0\n1\nt 0 10\n");
+}
+
+#[test]
 fn after_an_unclean_election_the_old_leaders_later_copies_are_not_read() {
     let mut tiered = Tiered::start(3, "broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=300\n");
     tiered.create("t", &format!("--assignment 1:2 {ONLY_REMOTE} -c unclean.leader.election.enable=true"));

@@ -25,7 +25,9 @@ impl Batch {
 
     fn write(&self, replicas: &Replicas) {
         self.truncated.values().for_each(|partition| replicas.note_cut(partition));
-        replicas.note_log_starts(self.trimmed.values().map(|(partition, _)| &**partition));
+        // A truncation of the whole log advances its start, which the segments of a tiered log do not show.
+        let trimmed = self.trimmed.values().map(|(partition, _)| partition);
+        replicas.note_log_starts(trimmed.chain(self.truncated.values()).map(Arc::as_ref));
     }
 }
 
