@@ -107,3 +107,16 @@ fn removing_a_throttle_releases_followers_immediately() {
     cluster.tool("brokers throttle --clear");
     cluster.wait_until_in_sync();
 }
+
+#[test]
+fn an_exhausted_throttle_does_not_hold_back_an_in_sync_follower_of_a_new_leader() {
+    let cluster = LocalCluster::start(3, &[]);
+    cluster.tool("topics create held --assignment 1:2:3 -c min.insync.replicas=2");
+    cluster.tool("brokers throttle --rate 1");
+    let load = cluster.load("held", 0);
+    load.wait_for_more(20);
+    cluster.run_ok("stop 1");
+    load.wait_for_more(20);
+    load.stop();
+    assert_eq!(cluster.leader("held", 0), 2);
+}

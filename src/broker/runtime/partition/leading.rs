@@ -85,6 +85,11 @@ impl Partition {
         self.config.load().follower_throttled.has(self.name.partition, broker_id)
     }
 
+    /// Returns whether this replica is in the ISR, according to the broker's latest metadata.
+    pub(crate) fn is_in_isr(&self) -> bool {
+        self.inner.lock().state.is_in_sync()
+    }
+
     pub(super) fn propose(&self, inner: &Inner, proposal: IsrProposal) {
         debug_assert!(inner.state.is_leader());
         self.background.proposals.submit(self.replica_key(), proposal);

@@ -286,7 +286,13 @@ impl Fetcher {
         } else {
             self.out_of_range.remove(&key);
         }
-        let is_paused = || is_throttled && !entry.in_sync && entry.partition.is_follower_throttled(self.settings.me);
+        // A replica in the ISR holds back producers, also before its first response from a new leader.
+        let is_paused = || {
+            is_throttled
+                && !entry.in_sync
+                && entry.partition.is_follower_throttled(self.settings.me)
+                && !entry.partition.is_in_isr()
+        };
         let want = match want {
             Some(Want::Records(position)) if !is_paused() && !self.checkpoints.blocks_appends(&key) => {
                 Some(request::want(&position, self.checkpoints.durable_log_start(&entry.partition), &self.settings))
