@@ -30,6 +30,13 @@ impl GroupListing {
         Ok((listed, failed))
     }
 
+    /// Forgets the groups that no longer exist. They would otherwise return as unreachable when their coordinator fails.
+    pub(super) fn retain(&self, exists: impl Fn(&str) -> bool) {
+        if let Some((_, known)) = &mut *self.0.lock() {
+            known.retain(|listed| exists(&listed.group));
+        }
+    }
+
     /// Discards the listing, because a coordinator may have moved.
     pub(super) fn invalidate(&self) {
         *self.0.lock() = None;

@@ -285,7 +285,9 @@ impl ClusterSource {
             ..GroupSample::default()
         };
         let (mut described, mut samples, mut has_denied) = (Vec::new(), Vec::new(), false);
-        for (name, response) in groups::describe_listed(&self.cluster, &readers).await? {
+        let responses = groups::describe_listed(&self.cluster, &readers).await?;
+        self.group_listing.retain(|group| responses.binary_search_by(|(name, _)| name.as_str().cmp(group)).is_ok());
+        for (name, response) in responses {
             match response {
                 Ok(group) => described.push(group),
                 // Other people's groups are part of what a partial view leaves out.
