@@ -75,11 +75,17 @@ fn collect(command: &clap::Command, name: &str, pages: &mut Vec<(String, String)
     let page = clap_mangen::Man::new(command.clone().name(title)).title(title).manual("logbus");
     page.render(&mut out)?;
     out.flush()?;
-    pages.push((format!("{name}.1"), String::from_utf8_lossy(&out).into_owned()));
+    pages.push((format!("{name}.1"), space_alternatives(&String::from_utf8_lossy(&out))));
     for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
         collect(sub, &format!("{name}-{}", sub.get_name()), pages)?;
     }
     Ok(())
+}
+
+/// Puts spaces around the bars of `<--a|--b>`, because troff cannot fill a line with a part of one word.
+fn space_alternatives(page: &str) -> String {
+    let space = |word: &str| if word.starts_with(r"<\fB") { word.replace('|', " | ") } else { word.to_owned() };
+    Vec::from_iter(page.split(' ').map(space)).join(" ")
 }
 
 /// Returns the path and text of every generated file in the repository: completions and man pages.
