@@ -19,6 +19,8 @@ END_OFFSET = 1_000
 HOST = "127.0.0.1"
 UNKNOWN_TOPIC_OR_PARTITION = 3
 UNSUPPORTED_VERSION = 35
+SECURITY_DISABLED = 54
+ALL_OPERATIONS = 0x1FF8
 NO_TAGS = COMPACT_NULL = b"\0"
 NULL = b"\xff\xff"
 
@@ -99,6 +101,7 @@ class MockCluster:
             3: (4, False, self.metadata),
             16: (0, False, lambda *_: pack("h", 0) + array([])),
             18: (0, False, self.api_versions),
+            29: (1, False, lambda *_: pack("ih", 0, SECURITY_DISABLED) + NULL + array([])),
             32: (1, False, self.describe_configs),
             35: (4, True, self.describe_log_dirs),
             46: (0, True, lambda *_: pack("ih", 0, 0) + COMPACT_NULL + compact_structs([])),
@@ -159,7 +162,8 @@ class MockCluster:
             + pack("b", n in self.fenced)
             for n, port in enumerate(self.ports)
         )
-        return pack("ih", 0, 0) + COMPACT_NULL + b"\1" + compact_text("mock") + pack("i", 0) + brokers + pack("i", 0)
+        header = pack("ih", 0, 0) + COMPACT_NULL + b"\1" + compact_text("mock") + pack("i", 0)
+        return header + brokers + pack("i", ALL_OPERATIONS)
 
     async def serve_connection(self, node: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

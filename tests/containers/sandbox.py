@@ -178,7 +178,8 @@ class Container:
 
     def signal(self, number: signal.Signals) -> None:
         if (pid := self.pid()) is not None:
-            os.kill(pid, number)
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
 
     def wait(self) -> int:
         return self.process.wait(timeout=150) if self.process else 0

@@ -10,6 +10,7 @@ Run tests/schemas/setup first. Each client is a program that takes flights as JS
 import argparse
 import itertools
 import json
+import re
 import subprocess
 import sys
 import tempfile
@@ -86,6 +87,9 @@ class Case:
         self.logbus("produce", topic, "--input-format", "json", stdin=original)
         self.expect_client_reads(self.client, topic)
         copy = self.consume(topic, "-f", "json").replace(f'"topic":"{topic}"', f'"topic":"{self.topic}"')
+        if self.client == "franz":
+            # Its Protobuf fields have another order and its JSON has whitespace, which a replay does not keep.
+            copy, original = (re.sub(r',"value_crc":\d+', "", text) for text in (copy, original))
         for actual, expected in itertools.zip_longest(sorted(copy.splitlines()), sorted(original.splitlines())):
             assert actual == expected, f"expected {expected}, but got {actual}"
 

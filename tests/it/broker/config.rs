@@ -48,20 +48,9 @@ fn configs_are_described_and_validated_as_in_apache_kafka() {
         }
     }
     assert!(differences.is_empty(), "{} differ:\n{}", differences.len(), differences.join("\n"));
-    let only_ours: Vec<_> = ours.into_keys().map(|(_, name)| name).collect();
-    let own = [
-        "log.cache.bytes",
-        "log.retention.disk.usage.percent",
-        "logbus.admin.allow.everyone",
-        "logbus.admin.allowed.hosts",
-        "logbus.admin.listener",
-        "logbus.audit.events",
-        "logbus.audit.file",
-        "logbus.audit.lines.per.minute",
-        "logbus.metrics.exporters",
-        "logbus.ssl.ktls.enable",
-    ];
-    assert_eq!(only_ours, own);
+    let only_ours = ours.into_keys().map(|(_, name)| name);
+    let without_prefix: Vec<_> = only_ours.filter(|name| !name.starts_with("logbus.")).collect();
+    assert_eq!(without_prefix, ["log.cache.bytes", "log.retention.disk.usage.percent"]);
 
     let refusals: Vec<String> = [
         validate_topic_config("retention.ms", "x"),

@@ -110,13 +110,10 @@ fn live_brokers_are_throttled_while_one_hangs() {
     assert!(throttled.out.ends_with(&format!(" to 50000000 B/s on brokers {live}\n")), "{}", throttled.out);
     let expected = format!("error: broker {down} was not throttled: no response to ");
     assert!(throttled.err.starts_with(&expected), "{}", throttled.err);
-    assert!(
-        throttled.err.ends_with(&format!("brokers throttle --rate 50000000 --broker {down}\n")),
-        "{}",
-        throttled.err
-    );
+    let target = format!("--broker {down} -b {}\n", cluster.bootstrap());
+    assert!(throttled.err.ends_with(&format!("brokers throttle --rate 50000000 {target}")), "{}", throttled.err);
     let one = throttle("--rate 50MB --topic clicks");
-    assert!(one.err.ends_with(&format!(" --rate 50000000 --topic clicks --broker {down}\n")), "{}", one.err);
+    assert!(one.err.ends_with(&format!(" --rate 50000000 --topic clicks {target}")), "{}", one.err);
 
     let shown = throttle("");
     assert_eq!((shown.code, shown.out.matches("50,000,000").count()), (4, 2), "{}{}", shown.out, shown.err);

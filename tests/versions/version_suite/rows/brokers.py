@@ -148,7 +148,8 @@ def describe_features(c: Check) -> None:
 def upgrade_features_to_own_release(c: Check) -> None:
     before, release = c.oracle.feature_levels(), c.cluster.release.version.rpartition(".")[0]
     upgrade = f"features upgrade --release {'3.9' if c.cluster.zookeeper else release}"
-    output = c.run(upgrade, needs=KRAFT, cluster_acl=True, exit=(0, 1) if c.down else 0)
+    # The quorum is static, and its conversion cannot be undone.
+    output = c.run(upgrade, needs=KRAFT, cluster_acl=True, warns=True, exit=(0, 1) if c.down else 0)
     # The controller refuses to raise kraft.version while a voter is down.
     c.matches(output.text, r"kraft\.version" if output.code else r"metadata\.version")
     c.equal(c.oracle.feature_levels(), before)

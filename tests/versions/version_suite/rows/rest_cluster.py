@@ -57,7 +57,8 @@ def get_picture(c: Check) -> None:
     c.retry(lambda: check_snapshot(c, c.http("GET ~/picture")))
 
 
-@row("GET ~/events", access=Access.WRITE)
+# Many topics that are created at once share one event, which names only a few of them.
+@row("GET ~/events", access=Access.EXCLUSIVE)
 def get_events(c: Check) -> None:
     c.http("GET ~/picture")
     with c.world.daemon.send("GET", c.url_path("~/events"), None, c.user) as stream:
