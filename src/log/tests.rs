@@ -5,6 +5,7 @@ mod corruption;
 mod emptied;
 mod java;
 mod lookup;
+mod lost_tail;
 mod model;
 mod recovery;
 mod reindex;

@@ -8,6 +8,7 @@ use crate::epochs::LeaderEpochs;
 use crate::error::{LogError, ignore_disk_full};
 use crate::files::{FileKind, segment_file_name, sync_dir};
 use crate::handle::Log;
+use crate::producers::parse_snapshot;
 use crate::scan::{LOOKUP_CHUNK, LogEntry, SCAN_CHUNK, Scanner, Step};
 use crate::segment::Segment;
 use crate::txn_index::truncate_txn_index;
@@ -35,6 +36,7 @@ impl Log {
             let (no_offsets, no_times) = (missing(FileKind::OffsetIndex), missing(FileKind::TimeIndex));
             let was_sealed = i + 1 < listing.logs.len();
             if (i < first_unflushed && !no_offsets && !no_times) || segment.size == 0 {
+                self.end_at_lost_tail(i, spec, report)?;
                 i += 1;
                 continue;
             }
@@ -52,14 +54,9 @@ impl Log {
             if i + 1 < self.segments.len()
                 && let Some(reason) = scan.torn
             {
-                let later = self.segments.split_off(i + 1);
-                report.note(format!("deleted {} after an invalid batch ({reason})", plural(later.len(), "segment")));
-                for mut segment in later {
-                    report.truncated_bytes += segment.size;
-                    remove_all(segment.retire()?)?;
-                }
-                sync_dir(&self.dir)?;
+                self.delete_segments_after(i, &format!("an invalid batch ({reason})"), report)?;
             }
+            self.end_at_lost_tail(i, spec, report)?;
             i += 1;
         }
         if let Some((_, sealed)) = self.segments.split_last() {
@@ -69,6 +66,34 @@ impl Log {
             self.epochs.write()?;
         }
         Ok(recovered)
+    }
+
+    /// Ends the log at a closed segment whose last batches never reached the disk. With the later segments, a follower
+    /// would rejoin the ISR without fetching those batches again.
+    fn end_at_lost_tail(&mut self, i: usize, spec: RecoverySpec, report: &mut RecoveryReport) -> Result<(), LogError> {
+        let later = &self.segments[i + 1..];
+        let is_unsynced = |base: &Offset| !spec.clean_shutdown && *base > spec.trusted().max(spec.log_start_offset);
+        let Some(next_base) = later.first().map(|next| next.base).filter(is_unsynced) else { return Ok(()) };
+        let end = self.segments[i].next_offset()?;
+        self.segments[i].release();
+        // Compaction leaves gaps too, so records are deleted only if the snapshot of the same roll was lost as well.
+        let snapshot = self.dir.join(segment_file_name(next_base, FileKind::Snapshot));
+        let is_snapshot_torn = || std::fs::read(&snapshot).is_ok_and(|bytes| parse_snapshot(&bytes).is_err());
+        if end < next_base && (later.iter().all(|segment| segment.size == 0) || is_snapshot_torn()) {
+            self.delete_segments_after(i, &format!("the lost offsets {end} to {}", next_base + -1), report)?;
+        }
+        Ok(())
+    }
+
+    fn delete_segments_after(&mut self, i: usize, cause: &str, report: &mut RecoveryReport) -> Result<(), LogError> {
+        let later = self.segments.split_off(i + 1);
+        report.note(format!("deleted {} after {cause}", plural(later.len(), "segment")));
+        // The newest goes first, so that an interrupted deletion leaves no new gap.
+        for mut segment in later.into_iter().rev() {
+            report.truncated_bytes += segment.size;
+            remove_all(segment.retire()?)?;
+        }
+        sync_dir(&self.dir)
     }
 }
 
