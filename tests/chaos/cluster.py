@@ -183,9 +183,20 @@ class Cluster:
         wait_until(step, seconds, pause=0.05)
         return {key: (positions[key], end) for key, end in open_ends.items()}
 
+    def _ends_after_elections(self, seconds):
+        """Like `ends`, but waits for new leaders, which report no end offset until their followers fetch (KIP-207)."""
+        deadline = time.monotonic() + seconds
+        while True:
+            try:
+                return self.ends()
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError.OFFSET_NOT_AVAILABLE or time.monotonic() > deadline:
+                    raise
+            time.sleep(0.1)
+
     def read_everything(self, seconds):
         """Every record of every partition: (start, [(offset, value)]) by partition, and those that did not come whole."""
-        ends = self.ends()
+        ends = self._ends_after_elections(seconds)
         read = {key: (start, []) for key, (start, _) in ends.items()}
         open_ends = {key: end for key, (start, end) in ends.items() if end > start}
         consumer = Consumer({
