@@ -166,6 +166,10 @@ impl Fetcher {
             } else if !self.checkpoints.is_empty() {
                 request.max_wait_ms = request.max_wait_ms.min(CHECKPOINT_POLL_MS);
             }
+            // Partitions that are in sync must not keep the request waiting once the paused ones may continue.
+            if let Ok(ms @ 1..) = i32::try_from(throttled_ms) {
+                request.max_wait_ms = request.max_wait_ms.min(ms);
+            }
             let (mut deferred, mut interrupt_at) = (Vec::new(), None);
             let outcome = {
                 let mut reply = std::pin::pin!(send_fetch(&connection, &request, self.settings.socket_timeout));
