@@ -386,6 +386,7 @@ impl Log {
             let old = std::mem::replace(self.active_mut(), next).retire()?;
             self.retired.extend(old.into_iter().map(|path| (now + self.config.file_delete_delay_ms, path)));
         } else {
+            self.active().record_closed_end(self.end);
             self.segments.push(next);
         }
         Ok(())
@@ -397,6 +398,7 @@ impl Log {
         if self.active().size == 0 {
             return self.active_mut().create(None);
         }
+        self.active().record_closed_end(self.end);
         let mut next = Segment::new(std::sync::Arc::clone(&self.dir), self.end, 0, now);
         next.create(None)?;
         self.segments.push(next);

@@ -1,5 +1,6 @@
 //! A segment: a `.log` file with its indexes. Only the last segment of a log, the active segment, is written to.
 
+mod closed_end;
 mod lookup;
 mod timestamps;
 

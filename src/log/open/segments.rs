@@ -76,10 +76,16 @@ impl Log {
         let Some(next_base) = later.first().map(|next| next.base).filter(is_unsynced) else { return Ok(()) };
         let end = self.segments[i].next_offset()?;
         self.segments[i].release();
-        // Compaction leaves gaps too, so records are deleted only if the snapshot of the same roll was lost as well.
+        // Compaction leaves gaps too, so later records are deleted only with evidence of a loss.
         let snapshot = self.dir.join(segment_file_name(next_base, FileKind::Snapshot));
-        let is_snapshot_torn = || std::fs::read(&snapshot).is_ok_and(|bytes| parse_snapshot(&bytes).is_err());
-        if end < next_base && (later.iter().all(|segment| segment.size == 0) || is_snapshot_torn()) {
+        let is_lost = || match self.segments[i].closed_end() {
+            Some(closed_end) => end < closed_end,
+            None => {
+                later.iter().all(|segment| segment.size == 0)
+                    || std::fs::read(&snapshot).is_ok_and(|bytes| parse_snapshot(&bytes).is_err())
+            }
+        };
+        if end < next_base && is_lost() {
             self.delete_segments_after(i, &format!("the lost offsets {end} to {}", next_base + -1), report)?;
         }
         Ok(())
