@@ -33,6 +33,7 @@ use crate::statement::{Query, Statement};
 use crate::{Control, Engine, Result, RowSink, SqlError, Summary, Value};
 use logbus_client::ProducerConfig;
 use logbus_model::TimestampMs;
+use logbus_ops::OpsError;
 
 /// Time between polls while no records arrive.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -194,7 +195,7 @@ impl Pipeline<'_, '_> {
             let pause = match self.step() {
                 Ok(ControlFlow::Continue(pause)) => pause,
                 Ok(ControlFlow::Break(())) | Err(SqlError::Cancelled) => return Ok(()),
-                Err(SqlError::Cluster(error)) if error.is_retriable() || job::is_recoverable(&error) => {
+                Err(SqlError::Cluster(error)) if self.can_retry(&error) => {
                     self.poller.reset_idle_times();
                     self.output.job.iter_mut().for_each(Job::rewind);
                     self.warn(Some(format!("{error}; retrying")));
@@ -206,6 +207,12 @@ impl Pipeline<'_, '_> {
                 return Ok(());
             }
         }
+    }
+
+    fn can_retry(&self, error: &OpsError) -> bool {
+        error.is_retriable()
+            || job::is_recoverable(error)
+            || self.output.job.as_ref().is_some_and(|job| job.is_commit_in_doubt(error))
     }
 
     /// Processes the records up to the current end offsets, and returns the time to wait before the next step.

@@ -36,6 +36,8 @@ enum Phase {
     Failed,
     Ready,
     InTransaction,
+    /// The coordinator has not confirmed the commit.
+    Committing,
 }
 
 pub struct Job<'a> {
@@ -156,7 +158,14 @@ impl<'a> Job<'a> {
     }
 
     pub fn is_restored(&self) -> bool {
-        matches!(self.phase, Phase::Ready | Phase::InTransaction)
+        !matches!(self.phase, Phase::New | Phase::Failed)
+    }
+
+    /// Returns whether the coordinator failed during a commit, as Kafka's can after a restart. The stored checkpoint
+    /// then shows the outcome. In a read or a write, the same code is permanent.
+    pub fn is_commit_in_doubt(&self, error: &OpsError) -> bool {
+        self.phase == Phase::Committing
+            && matches!(error, OpsError::Client(error) if error.code() == Some(ErrorCode::UnknownServerError))
     }
 
     /// Gives up the open transaction after an error. The query must continue with [`Job::restore`].
@@ -249,6 +258,7 @@ impl<'a> Job<'a> {
         let committed = self.table.execution.wait(async {
             self.producer.flush().await?;
             self.producer.send_offsets_to_transaction(&self.group.id, topic, &offsets).await?;
+            self.phase = Phase::Committing;
             self.producer.commit_transaction().await
         })?;
         committed.map_err(|error| match error.code() {
@@ -266,7 +276,7 @@ impl<'a> Job<'a> {
 
     /// Aborts the open transaction, so that consumers of the target need not wait for its timeout.
     pub fn abort(&mut self) {
-        if self.phase == Phase::InTransaction {
+        if matches!(self.phase, Phase::InTransaction | Phase::Committing) {
             // If this fails, the coordinator or the next instance aborts the transaction.
             let abort = async { tokio::time::timeout(ABORT_TIMEOUT, self.producer.recover_transactions()).await };
             let _ = self.table.execution.engine.runtime.block_on(abort);

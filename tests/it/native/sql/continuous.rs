@@ -1,9 +1,16 @@
 //! What continuous queries store, refuse and write.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
 use logbus::client::{ClientConfig, Cluster, CommittedOffset, Topics};
+use logbus::model::ErrorCode;
+use logbus::wire::messages::end_txn::EndTxnRequest;
 use serde_json::json;
 
 use super::{Site, shop};
+use crate::support::faults::{proxied_broker, rewrite_responses};
+use crate::support::harness::wait_until;
 
 /// Produces a record, and then so many others that it is not in the sample.
 fn bury(site: &Site, topic: &str, record: &str) {
@@ -35,6 +42,26 @@ fn a_named_query_keeps_its_columns_when_the_sample_changes() {
     let _changed = site.start("errors", &insert.replace("AS half,", "AS half, code,"));
     expected.push(json!([{"half": 3.5, "code": 503, "error": "third"}]));
     site.wait_for_rows("SELECT value FROM out", &json!(expected));
+}
+
+#[test]
+fn a_query_continues_after_its_coordinator_fails_a_commit() {
+    let has_failed = AtomicBool::new(false);
+    let fail_once = rewrite_responses::<EndTxnRequest>(move |response| {
+        if !has_failed.swap(true, Relaxed) {
+            response.error_code = ErrorCode::UnknownServerError.code();
+        }
+    });
+    let settings = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
+    let (_broker, address) = proxied_broker(&settings, vec![fail_once]);
+    let site = Site(address);
+    site.done("topics create events", "");
+    site.done("topics create out", "");
+    site.done("produce events", "first");
+    let running = site.start("copy", "INSERT INTO out SELECT value FROM events");
+    assert!(wait_until(|| running.err.lock().unwrap().contains("retrying")), "{:?}", running.err);
+    site.done("produce events", "second");
+    site.wait_for_rows("SELECT value FROM out", &json!([["first"], ["second"]]));
 }
 
 #[test]
