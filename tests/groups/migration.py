@@ -54,6 +54,18 @@ def group_state(environment: Environment) -> set[str]:
     return set(run(*programs.java("GroupState"), environment.bootstrap).splitlines())
 
 
+def reconciled_state(environment: Environment, group: Workload) -> set[str]:
+    """Returns the state once each member has its group's epoch. After a restart, one may take seconds to reconnect."""
+    states: list[set[str]] = []
+
+    def is_reconciled() -> bool:
+        states.append(group_state(environment))
+        return not any(" state Reconciling" in line for line in states[-1])
+
+    group.wait("all members to reach the epoch of their group", is_reconciled)
+    return states[-1]
+
+
 def settled_state(environment: Environment, groups: list[Workload]) -> set[str]:
     """Lets all groups catch up, and returns their state once it no longer changes."""
     for group in groups:
@@ -110,7 +122,7 @@ def move_directories(given: argparse.Namespace, directory: Path) -> list[str]:
                 group.wait_for_members()
             before = settled_state(environment, groups)
             cluster.restart_as(is_kafka)
-            software, after = "Apache Kafka" if is_kafka else "logbus", group_state(environment)
+            software, after = "Apache Kafka" if is_kafka else "logbus", reconciled_state(environment, groups[0])
             print(f"     comparing {len(before)} lines of group state on {software}", flush=True)
             problems += differences(f"after the start of {software}", before, after)
             unfinished.deliver()

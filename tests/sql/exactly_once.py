@@ -252,7 +252,9 @@ class Job:
         self.wait_until(lambda: "Schema Registry" in self.log()[after:], "warn")
 
     def wait_for_commit(self) -> None:
-        self.wait_until(lambda: bool(self.output()), "commit")
+        """Reads only the first committed row. While the query keeps writing, a consumer may never see the end."""
+        with closing(open_consumer(self.testbed.cluster.address, self.name, "read_committed")) as consumer:
+            self.wait_until(lambda: next_row(consumer, set()) is not None, "commit")
 
     def output(self, isolation: str = "read_committed") -> list[Row]:
         rows, at_end, deadline = [], set[int | None](), time.monotonic() + TIMEOUT_SECONDS
