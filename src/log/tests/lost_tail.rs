@@ -81,7 +81,7 @@ fn a_gap_that_a_follower_fetched_after_a_truncation_is_kept() {
         log.append_as_follower(&[BatchToAppend { header, bytes: &bytes }], NOW).unwrap();
     };
     let dir = with_gap(2);
-    let one_batch_each = LogConfig { segment_bytes: 100, ..LogConfig::default() };
+    let one_batch_each = LogConfig { segment_bytes: 300, ..LogConfig::default() };
     let mut log = open(dir.path(), one_batch_each);
     log.truncate_to(Offset(30), NOW).unwrap();
     fetch(&mut log, 35);
