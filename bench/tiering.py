@@ -41,6 +41,8 @@ import wire
 
 MIN_READ_RATIO, MAX_RSS_MB, MAX_P99_RATIO, MIN_REPLICA_SPEEDUP = 0.7, 150, 2, 10
 RECORD_BYTES = 1000
+# The records of a batch are identical, so a compressed batch has only one. It shrinks to about 60 %.
+COMPRESSED_RECORD_BYTES = 500_000
 TIMEOUT_S = 1800
 BROKER_CONFIGS = {
     "remote.log.manager.task.interval.ms": "200",
@@ -64,8 +66,11 @@ def wait_until(what: str, condition: Callable[[], object], pause: float = 0.2) -
 class Testbed:
     """A broker or a cluster, and its store. Every topic has one partition, on the first node."""
 
-    def __init__(self, broker: brokers.Process, data: str, store: SeaweedFS, segment_megabytes: int) -> None:
-        self.broker, self.data, self.store, self.segment_megabytes = broker, data, store, segment_megabytes
+    def __init__(self, broker: brokers.Process, data: str, store: SeaweedFS, options: argparse.Namespace) -> None:
+        self.broker, self.data, self.store = broker, data, store
+        self.segment_megabytes: int = options.segment_megabytes
+        self.record_bytes = COMPRESSED_RECORD_BYTES if options.compressed else RECORD_BYTES
+        self.batching = ["--compression", "zstd", "--batch-records", "1"] if options.compressed else []
 
     def tool(self, *words: str) -> str:
         return brokers.run([self.broker.tools.logbus, *words, "--bootstrap-server", self.broker.address], TIMEOUT_S)
@@ -77,7 +82,8 @@ class Testbed:
         configs = ["--config", f"segment.bytes={self.segment_megabytes << 20}", "--config", "file.delete.delay.ms=0"]
         self.tool("kafka-topics", "--create", "--topic", topic, "--replica-assignment", "1", *configs)
         self.broker.wait_for_leaders(topic)
-        self.bench("produce", topic, "-n", str(megabytes * 1_000_000 // RECORD_BYTES), "-s", str(RECORD_BYTES))
+        records = ["-n", str(megabytes * 1_000_000 // self.record_bytes), "-s", str(self.record_bytes)]
+        self.bench("produce", topic, *records, *self.batching)
         os.sync()
 
     def start_tiering(self, topic: str, local_retention: str) -> None:
@@ -122,7 +128,7 @@ class Testbed:
     def consume(self, topic: str, megabytes: int) -> float:
         """Returns the rate of a consumer that reads the whole topic, in MB/s."""
         report = self.bench("consume", topic)
-        if report["records"] != megabytes * 1_000_000 // RECORD_BYTES:
+        if report["records"] != megabytes * 1_000_000 // self.record_bytes:
             raise RuntimeError(f"the consumer read {report['records']} records of {topic}, which has {megabytes} MB")
         return float(report["wire_bytes"] / 1e6 / report["seconds"])
 
@@ -224,7 +230,7 @@ def measure(options: argparse.Namespace, directory: Path, store: SeaweedFS) -> F
     figures: Figures = {}
     if "read" in parts or "latency" in parts:
         with brokers.Logbus(tools, str(directory), configs) as broker:
-            bed = Testbed(broker, broker.data, store, options.segment_megabytes)
+            bed = Testbed(broker, broker.data, store, options)
             broker.create("plain")
             bed.fill("old", options.megabytes)
             bed.tier("old", keep_active=False)
@@ -236,7 +242,7 @@ def measure(options: argparse.Namespace, directory: Path, store: SeaweedFS) -> F
             bed.delete("old")
     if "replica" in parts:
         with clusters.LogbusCluster(tools, str(directory), configs) as cluster:
-            bed = Testbed(cluster, cluster.nodes[0].data, store, options.segment_megabytes)
+            bed = Testbed(cluster, cluster.nodes[0].data, store, options)
             figures |= new_replica(bed, options, directory)
     return figures
 
@@ -248,6 +254,7 @@ def main() -> int:
     parser.add_argument("--megabytes", type=int, default=1000, help="size of the topics that are read and uploaded")
     parser.add_argument("--replica-megabytes", type=int, default=5000, help="size of the partition that gets a replica")
     parser.add_argument("--segment-megabytes", type=int, default=128, help="segment.bytes, in MiB")
+    parser.add_argument("--compressed", action="store_true", help="use zstd batches, which SeaweedFS does not gzip")
     parser.add_argument("--seconds", type=int, default=5, help="duration of each latency measurement")
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
