@@ -235,6 +235,7 @@ mod tests {
                 ("broker", "logbus.audit.file"),
                 ("broker", "logbus.audit.lines.per.minute"),
                 ("broker", "logbus.log.dir.hang.timeout.ms"),
+                ("broker", "logbus.log.set.aside.retention.ms"),
                 ("broker", "logbus.log.writeback.enable"),
                 ("broker", "logbus.metrics.exporters"),
                 ("broker", "logbus.quorum.handover.enable"),

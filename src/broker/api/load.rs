@@ -46,5 +46,6 @@ async fn describe_cluster(broker: Arc<Broker>, call: Call, request: &DescribeLoa
         brokers: response.brokers,
         cluster_authorized_operations: response.cluster_authorized_operations,
         load: None,
+        storage_notices: None,
     }
 }

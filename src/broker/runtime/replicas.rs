@@ -7,6 +7,7 @@ mod checkpoints;
 mod failure;
 mod moving;
 mod removal;
+mod set_aside;
 mod tiered;
 
 use std::collections::{HashMap, HashSet};
@@ -70,6 +71,7 @@ pub struct Replicas {
     /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
     /// until it ends.
     removals: Mutex<HashMap<TopicPartition, JoinHandle<()>>>,
+    set_aside: set_aside::SetAsideDirs,
     tiering: OnceLock<Arc<Tiering>>,
     /// The topics with tiered storage, also those without a replica here.
     tiered_topics: RwLock<HashSet<Uuid>>,
@@ -157,6 +159,7 @@ impl Replicas {
                 has_started: AtomicBool::new(false),
                 deleted_dirs: Mutex::new(deleted_dirs),
                 removals: Mutex::default(),
+                set_aside: set_aside::SetAsideDirs::default(),
                 tiering: OnceLock::new(),
                 tiered_topics: RwLock::default(),
             }

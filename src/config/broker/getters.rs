@@ -132,6 +132,9 @@ getters! {
     /// Whether appended records are written to disk steadily.
     #[doc(hidden)]
     log_writeback_enable: bool = boolean("logbus.log.writeback.enable");
+    /// How long records that were set aside are kept, in milliseconds.
+    #[doc(hidden)]
+    log_set_aside_retention_ms: i64 = long("logbus.log.set.aside.retention.ms");
     /// Disk usage in percent above which the oldest segments are deleted; 100 disables this.
     log_retention_disk_usage_percent: i32 = int("log.retention.disk.usage.percent");
     /// Time in which a failed log directory must be reported to the controller, in milliseconds.

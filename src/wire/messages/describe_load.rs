@@ -1,4 +1,5 @@
-//! DescribeCluster, API key 60, with tagged fields of logbus for a broker's load and its client table.
+//! DescribeCluster, API key 60, with tagged fields of logbus for a broker's load, its client table and
+//! its storage notices.
 //!
 //! Kafka has no API for them. It skips the unknown tag, and its response has none.
 
@@ -14,6 +15,7 @@ message! {
         include_load: bool [0+; tag 10000 0+],
         // Has an effect only together with `include_load`.
         include_clients: bool [0+; tag 10001 0+],
+        include_storage_notices: bool [0+; tag 10002 0+],
     }
 }
 
@@ -29,6 +31,23 @@ message! {
         brokers: Vec<DescribeClusterBroker>,
         cluster_authorized_operations: i32 = i32::MIN,
         load: Option<Load> [0+; null 0+; tag 10000 0+],
+        storage_notices: Option<Vec<StorageNotice>> [0+; null 0+; tag 10001 0+],
+    }
+    // Something about its stored records that only the broker knows, such as a loss. -1 means unknown.
+    StorageNotice {
+        kind: String,
+        // The name by which an operator refers to it, if any.
+        id: String,
+        topic: String,
+        partition: i32 = -1,
+        // The directory or the object.
+        location: String,
+        reason: String,
+        first_offset: i64 = -1,
+        end_offset: i64 = -1,
+        bytes: i64 = -1,
+        since_ms: i64 = -1,
+        expires_ms: i64 = -1,
     }
     Load {
         // The time that the latencies and all counts named `recent` cover.

@@ -1,0 +1,23 @@
+//! The only code that deletes, truncates or sets aside a broker's records.
+//!
+//! Every function takes the reason, and its type decides what can happen:
+//!
+//! - An [`Order`] rests on committed metadata or on a synced copy. The records are deleted.
+//! - A [`Conclusion`] is what the broker infers from its files. The records are only [set aside](set_aside).
+//! - Absence and ambiguity are no reason, so the caller must leave the files alone.
+//!
+//! `tests/it/project/removal.rs` keeps the rest of the broker from removing, renaming or truncating files.
+
+mod error;
+mod files;
+mod reason;
+pub mod set_aside;
+mod space;
+
+pub use error::FileError;
+pub use files::{
+    delete_dir, delete_file, holds_records, remove_derived, rename, replace_derived, resize_derived, retire, sync_dir,
+    truncate,
+};
+pub use reason::{Conclusion, Order};
+pub use space::DiskUsage;

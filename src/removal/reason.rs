@@ -1,0 +1,87 @@
+//! The reasons for removing records. "What can delete records" in `docs/broker.md` lists the evidence for each.
+
+use serde::{Deserialize, Serialize};
+
+/// A reason to delete records for good. Whatever it relies on must be synced first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// The metadata log has the record that deletes the topic.
+    TopicDeleted,
+    /// The records are below the log start offset, which DeleteRecords or the leader has advanced.
+    BelowLogStart,
+    /// `retention.ms` or `retention.bytes`.
+    Retention,
+    /// `log.retention.disk.usage.percent`.
+    DiskUsage,
+    /// The cleaned segment that replaces them is synced.
+    Compacted,
+    /// A follower's records are above its high watermark, and the leader does not have them.
+    Uncommitted,
+    /// The replica's copy in another log directory is complete and synced.
+    Moved,
+    /// The segment has a remote copy, and the record of that copy is synced.
+    Tiered,
+    /// `remote.log.delete.on.disable`.
+    TieringDisabled,
+    /// A synced snapshot of the metadata replaces them.
+    Snapshotted,
+    /// This broker began a write or a copy and abandoned it. Its source, if any, is intact.
+    Abandoned,
+    /// The file has no bytes.
+    Empty,
+    /// An earlier order renamed the file for deletion.
+    Retired,
+    /// The records were set aside, and their time limit has passed.
+    Expired,
+    /// The records are set aside, or were about to be, and the disk needs the space.
+    OutOfSpace,
+    /// An operator, or a program that uses the library, requested it.
+    Requested,
+}
+
+/// A reason to set records aside. It is the broker's own inference, which may be wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Conclusion {
+    /// A crash interrupted a write.
+    TornTail,
+    /// A crash lost earlier records, so the later ones would follow a hole.
+    LostTail,
+    /// A batch is corrupt, and the leader is expected to have it.
+    Corrupt,
+    /// The log diverges from the leader's, and the records were or may have been committed.
+    Diverged,
+    /// The log is compacted, and may have missed a tombstone or a transaction marker.
+    Stale,
+    /// The replica is no longer assigned to this broker.
+    NotAssigned,
+    /// The metadata has neither the topic nor a record of its deletion.
+    UnknownTopic,
+    /// Another log directory has the same partition.
+    Duplicate,
+    /// A copy for a move between log directories cannot be continued.
+    UnfinishedMove,
+    /// An operator restored other records in their place.
+    Replaced,
+    /// The log ends below an offset that was committed. There may be no records to set aside.
+    Missing,
+}
+
+impl Conclusion {
+    /// Returns the name in manifests, findings and metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Conclusion::TornTail => "torn-tail",
+            Conclusion::LostTail => "lost-tail",
+            Conclusion::Corrupt => "corrupt",
+            Conclusion::Diverged => "diverged",
+            Conclusion::Stale => "stale",
+            Conclusion::NotAssigned => "not-assigned",
+            Conclusion::UnknownTopic => "unknown-topic",
+            Conclusion::Duplicate => "duplicate",
+            Conclusion::UnfinishedMove => "unfinished-move",
+            Conclusion::Replaced => "replaced",
+            Conclusion::Missing => "missing",
+        }
+    }
+}
