@@ -12,6 +12,8 @@ pub(crate) mod config_warnings;
 pub mod controller;
 pub mod controller_link;
 pub mod coordinator;
+#[cfg(test)]
+mod crash_tests;
 pub mod directory_reports;
 mod disk_usage;
 pub mod durations;

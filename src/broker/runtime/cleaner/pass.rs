@@ -9,11 +9,11 @@ use logbus_log::{Compactable, Compacted, Compaction, CompactionRules, KeyOffsets
 use logbus_model::{Offset, TimestampMs};
 
 /// The compaction of one partition.
-pub(super) struct Pass<'a> {
-    pub(super) replicas: &'a Replicas,
-    pub(super) partition: &'a Arc<Partition>,
-    pub(super) rules: &'a CompactionRules,
-    pub(super) now: TimestampMs,
+pub(in crate::runtime) struct Pass<'a> {
+    pub(in crate::runtime) replicas: &'a Replicas,
+    pub(in crate::runtime) partition: &'a Arc<Partition>,
+    pub(in crate::runtime) rules: &'a CompactionRules,
+    pub(in crate::runtime) now: TimestampMs,
 }
 
 impl Pass<'_> {
@@ -26,7 +26,7 @@ impl Pass<'_> {
 
     /// Compacts the log. `throttle` is called with the size of each read and write, and ends the pass by returning
     /// `false`. Returns `None` if the pass ended early or made no progress.
-    pub(super) fn run(
+    pub(in crate::runtime) fn run(
         &self,
         keys: &mut KeyOffsets,
         throttle: &mut dyn FnMut(usize) -> bool,
