@@ -2,6 +2,7 @@
 
 mod assignors;
 mod authorizer;
+mod catch_up;
 mod certificates;
 mod components;
 mod control_plane;
@@ -50,7 +51,7 @@ use super::runtime::quorum::{Quorum, QuorumError};
 use super::runtime::replication::isr;
 use crate::runtime::peers::security::PeerKind;
 use logbus_config::{BrokerConfig, Role};
-use logbus_model::address;
+use logbus_model::{Uuid, address};
 #[doc(hidden)]
 pub use logbus_state::node_health::NodeStatus;
 
@@ -129,19 +130,20 @@ impl Server {
         let control_plane = ControlPlane::start()?;
         let controller_sockets = control_plane.adopt(controller_sockets)?;
         let joining = MetadataPlane::start(&config, quorum_settings, &to_controllers, &controller_addresses);
-        let metadata_plane = control_plane.enter_async(joining).await?;
+        let (metadata_plane, history) = control_plane.enter_async(joining).await?;
 
         let to_brokers = certificates.outbound(PeerKind::Brokers);
         let broker = components::assemble(&config, dirs, &metadata_plane, to_brokers, audit).await?;
         let health = Arc::new(NodeHealth::new(&broker));
-        threads::follow_metadata(&broker, &health)?;
+        let is_broker = config.has_role(Role::Broker);
+        let incarnation = is_broker.then(Uuid::random);
+        threads::follow_metadata(&broker, &health, history, incarnation)?;
 
         // Other voters and brokers need the controller listeners before this node can become ready.
         let mut listeners = Listeners::new(&broker, certificates);
         control_plane.enter(|| listeners.serve(controller_sockets));
         metadata_plane.register_controller(&config);
-        let is_broker = config.has_role(Role::Broker);
-        let lifecycle = is_broker.then(|| control_plane.enter(|| start_lifecycle(&broker, &addresses)));
+        let lifecycle = incarnation.map(|id| control_plane.enter(|| start_lifecycle(&broker, &addresses, id)));
         control_plane.enter(|| Supervisor::start(&broker, lifecycle.clone(), &health))?;
         tokio::select! {
             () = join_cluster(&broker, lifecycle.as_deref()) => {}
@@ -262,11 +264,11 @@ fn validate_config(config: &BrokerConfig) -> Result<(), StartError> {
 }
 
 /// Starts the broker's registration and heartbeats.
-fn start_lifecycle(broker: &Broker, addresses: &[Address]) -> Arc<Lifecycle> {
+fn start_lifecycle(broker: &Broker, addresses: &[Address], incarnation: Uuid) -> Arc<Lifecycle> {
     let interval_ms = u64::try_from(broker.config.broker_heartbeat_interval_ms()).unwrap_or(2000);
     let settings = LifecycleSettings {
         heartbeat_interval: Duration::from_millis(interval_ms),
-        registration: broker_registration(broker, addresses),
+        registration: broker_registration(broker, addresses, incarnation),
     };
     let (metadata, replicas) = (Arc::clone(&broker.metadata), Arc::clone(&broker.replicas));
     Lifecycle::start(settings, broker.controller.clone(), metadata, Some(replicas)).0

@@ -4,11 +4,10 @@ use std::io::IoSlice;
 
 use smallvec::SmallVec;
 
-use super::error::{AppendError, LogError, ignore_disk_full};
+use super::error::{AppendError, LogError};
 use super::handle::Log;
 use super::producers::{AppendDecision, AppendOrigin, BatchMeta, ProducerRules, validate_first_sequence};
 use super::scan::LogEntry;
-use super::segment::Segment;
 use super::txn_index::AbortedTxn;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_wire::batch::{BatchHeader, EndTxnMarker, HEADER_LEN, RecordsIter, TimestampType};
@@ -294,12 +293,12 @@ impl Log {
         let config = std::sync::Arc::clone(&self.config);
         let full = self.active().must_roll(bytes, max_timestamp, last_offset, now, &config)?;
         if full {
-            self.roll(first_offset, now)?;
+            self.roll_for(first_offset, last_offset, now)?;
+        }
+        if self.active().size == 0 {
+            self.create_active(config.preallocate.then_some(config.segment_bytes))?;
         }
         let active = self.active_mut();
-        if active.size == 0 {
-            active.create(config.preallocate.then_some(config.segment_bytes))?;
-        }
         active.activate(&config)?;
 
         let stamped: SmallVec<[StampedHeader; 4]> = headers.iter().map(BatchHeader::encode).collect();
@@ -339,7 +338,13 @@ impl Log {
     /// index.
     fn update_producer_state(&mut self, header: &BatchHeader, marker: Option<EndTxnMarker>) -> Result<(), LogError> {
         self.replay(self.segments.len() - 1, header, marker, true);
-        if marker.is_some() { self.active_mut().write_pending_aborted() } else { Ok(()) }
+        if marker.is_none() {
+            return Ok(());
+        }
+        if !self.active().has_aborted && !self.active().pending_aborted.is_empty() {
+            self.entries.add();
+        }
+        self.active_mut().write_pending_aborted()
     }
 
     /// Like [`Log::update_producer_state`], for a batch in any segment. Set `index_abort` if the transaction index does
@@ -367,42 +372,6 @@ impl Log {
             }
             self.producers.complete(&txn);
         }
-    }
-
-    /// Rolls a new segment at `base`, which is at or after the log end offset.
-    pub(super) fn roll(&mut self, base: Offset, now: TimestampMs) -> Result<(), LogError> {
-        let old = self.active_mut();
-        let is_empty = old.size == 0;
-        if is_empty && old.base == base {
-            return Ok(());
-        }
-        old.seal()?;
-        self.take_snapshot(base)?;
-        let mut next = Segment::new(std::sync::Arc::clone(&self.dir), base, 0, now);
-        if is_empty {
-            // The old segment is empty, so the new one replaces it. The new file must exist before the old one is
-            // removed.
-            next.create(None)?;
-            let old = std::mem::replace(self.active_mut(), next).retire()?;
-            self.retired.extend(old.into_iter().map(|path| (now + self.config.file_delete_delay_ms, path)));
-        } else {
-            self.active().record_closed_end(self.end);
-            self.segments.push(next);
-        }
-        Ok(())
-    }
-
-    /// Ensures that a segment file is named after the log end offset before the last non-empty segment is deleted.
-    /// Otherwise the log end offset would be lost on restart (`UnifiedLog.deleteSegments`).
-    pub(super) fn persist_end_offset(&mut self, now: TimestampMs) -> Result<(), LogError> {
-        if self.active().size == 0 {
-            return self.active_mut().create(None);
-        }
-        self.active().record_closed_end(self.end);
-        let mut next = Segment::new(std::sync::Arc::clone(&self.dir), self.end, 0, now);
-        next.create(None)?;
-        self.segments.push(next);
-        ignore_disk_full(self.take_snapshot(self.end))
     }
 }
 

@@ -9,8 +9,8 @@ use std::path::Path;
 use super::error::LogError;
 use super::files::{read_text, replace_unsynced};
 use super::handle::Log;
-use super::open::remove_all;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
+use logbus_removal::{Conclusion, Order};
 
 const DAY_MS: i64 = 24 * 3_600_000;
 
@@ -108,20 +108,20 @@ impl Log {
         let path = self.dir.join(CATCH_UP_FILE);
         match state {
             Some(state) => self.ensure_dir().and_then(|()| replace_unsynced(&path, state.render().as_bytes()))?,
-            None => remove_all(vec![path])?,
+            None => _ = logbus_removal::remove_derived(&path)?,
         }
         self.catch_up = state;
         Ok(())
     }
 
-    /// Removes all records so that the log can be copied again from `start`. A kill leaves a prefix of the old log.
+    /// Sets all records aside so that the log can be copied again from `start`. A crash leaves a prefix of the old log.
     ///
     /// # Errors
     /// [`LogError`]; the log is fenced then.
     pub fn clear_for_copy(&mut self, start: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.set_catch_up(Some(CatchUp::Unverified))?;
-        self.truncate_to(self.segments[0].base, now)?;
-        self.truncate_fully_and_start_at(start, now)
+        self.set_aside_from(self.segments[0].base, Conclusion::Stale, None, now)?;
+        self.start_over(start, Order::Empty, now)
     }
 }
 

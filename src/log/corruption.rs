@@ -4,6 +4,7 @@
 //! missing pages read as zeros. A flipped bit fits neither pattern.
 
 use std::fs::File;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
@@ -29,32 +30,44 @@ pub(crate) enum Tail {
     ValidBatch(u64),
 }
 
-/// Classifies the data between the invalid batch at `from` and `end`. `next` is the offset expected at `from`.
+/// Classifies the data in `range`, which starts with an invalid batch where offset `next` was expected. If that batch
+/// `was_durable`, no crash has torn it, so its zeros are data.
 ///
 /// # Errors
 /// [`LogError`] if the file cannot be read.
-pub(crate) fn classify_tail(file: &File, path: &Path, from: u64, end: u64, next: Offset) -> Result<Tail, LogError> {
+pub(crate) fn classify_tail(
+    file: &File,
+    path: &Path,
+    Range { start: from, end }: Range<u64>,
+    next: Offset,
+    was_durable: bool,
+) -> Result<Tail, LogError> {
     let mut bytes = vec![0; MAX_SEARCH_BYTES.min(end - from) as usize];
     file.read_exact_at(&mut bytes, from).at("read", path)?;
-    for at in 1..bytes.len() {
-        // After a sector that a crash left unwritten, even a valid batch may be unacknowledged.
-        if is_unwritten(&bytes[..at], from) {
-            return Ok(Tail::Torn { whole: false });
-        }
-        if bytes.get(at + MAGIC_OFFSET) != Some(&2) {
-            continue;
-        }
-        let position = from + at as u64;
+    let follows_at = |position: u64| {
         let mut scanner = Scanner::new(file, path, position, end, LOOKUP_CHUNK);
-        if let Step::Entry(entry) = scanner.next()?
-            && can_follow(&entry, next)
-            && scanner.checksum_matches(&entry)?
-        {
-            return Ok(Tail::ValidBatch(position));
+        Ok::<_, LogError>(
+            matches!(scanner.next()?, Step::Entry(entry) if can_follow(&entry, next) && scanner.checksum_matches(&entry)?),
+        )
+    };
+    let invalid_end = match Scanner::new(file, path, from, end, LOOKUP_CHUNK).next()? {
+        Step::Entry(invalid) => Some(invalid.end()),
+        Step::End | Step::Torn(_) => None,
+    };
+    let has_magic = |at: &usize| bytes.get(at + MAGIC_OFFSET) == Some(&2);
+    let mut valid = None;
+    // The invalid batch may be longer than the search.
+    for position in (1..bytes.len()).filter(has_magic).map(|at| from + at as u64).chain(invalid_end) {
+        if follows_at(position)? {
+            valid = Some(position);
+            break;
         }
     }
-    let invalid_batch = Scanner::new(file, path, from, end, LOOKUP_CHUNK).next()?;
-    Ok(Tail::Torn { whole: matches!(invalid_batch, Step::Entry(entry) if entry.end() == end) })
+    // After a sector that a crash left unwritten, even a valid batch may be unacknowledged.
+    if !was_durable && has_unwritten_sector(&bytes, from..valid.unwrap_or(end), next) {
+        return Ok(Tail::Torn { whole: false });
+    }
+    Ok(valid.map_or(Tail::Torn { whole: invalid_end == Some(end) }, Tail::ValidBatch))
 }
 
 /// Returns whether an entry can plausibly follow a batch that starts at offset `next`.
@@ -62,10 +75,13 @@ fn can_follow(entry: &LogEntry, next: Offset) -> bool {
     entry.header.is_some() && entry.base_offset > next && entry.base_offset - next < 1 << 24
 }
 
-/// Returns whether `bytes`, which start at position `from`, end with a whole sector of zeros.
-fn is_unwritten(bytes: &[u8], from: u64) -> bool {
-    let end = from + bytes.len() as u64;
-    end.is_multiple_of(SECTOR as u64)
-        && bytes.len() >= SECTOR
-        && bytes[bytes.len() - SECTOR..].iter().all(|byte| *byte == 0)
+/// Returns whether a sector that overlaps `range` has only zeros. `bytes` start with the range, where the batch with offset
+/// `next` should be; the first sector may have been written before that batch was.
+fn has_unwritten_sector(bytes: &[u8], range: Range<u64>, next: Offset) -> bool {
+    let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
+    let (first, rest) = bytes.split_at(bytes.len().min(SECTOR - range.start as usize % SECTOR));
+    let later = ((range.end - range.start) as usize).saturating_sub(first.len()).div_ceil(SECTOR);
+    // An intact batch also starts with the zeros of its offset.
+    let offset_zeros = next.0.leading_zeros() as usize / 8;
+    (first.len() > offset_zeros && is_zero(first)) || rest.chunks(SECTOR).take(later).any(is_zero)
 }

@@ -37,7 +37,9 @@ pub fn scan_log_dir(path: &Path) -> Result<Vec<FoundLog>, LogError> {
     for entry in fs::read_dir(path).at("list", path)? {
         let entry = entry.at("list", path)?;
         let Ok(name) = entry.file_name().into_string() else { continue };
-        if !entry.file_type().at("stat", path)?.is_dir() {
+        // A link whose target is missing is listed too, because its log must not be taken for a new one.
+        let file_type = entry.file_type().at("stat", path)?;
+        if !file_type.is_dir() && (!file_type.is_symlink() || entry.path().is_file()) {
             continue;
         }
         if let Some((partition, kind)) = parse_dir_name(&name) {

@@ -8,6 +8,7 @@ use super::error::{LogError, ignore_disk_full};
 use super::files::{
     LEADER_EPOCH_FILE, read_leader_epochs, render_leader_epochs, write_atomically, write_leader_epochs,
 };
+use super::unsynced::Changes;
 use logbus_model::{LeaderEpoch, Offset};
 
 /// The leader epochs of one log, ascending in both epoch and start offset (`LeaderEpochFileCache`).
@@ -17,25 +18,25 @@ pub(crate) struct LeaderEpochs {
     entries: Vec<(LeaderEpoch, Offset)>,
     /// Whether the file is out of date.
     is_dirty: bool,
-    /// Number of times the file was replaced. `synced` is the value at the last sync.
-    written: u32,
-    synced: u32,
+    /// The replacements of the file.
+    pub(crate) file: Changes,
+    /// Whether every write is synced, because the epochs of a remote part cannot be rebuilt from the batches.
+    pub(crate) is_durable: bool,
 }
-
-/// A version of the file that needs to be synced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileVersion(u32);
 
 impl LeaderEpochs {
     /// Reads the file. Set `synced` after a clean shutdown.
     pub(crate) fn load(dir: Arc<Path>, synced: bool) -> Result<LeaderEpochs, LogError> {
         let entries = read_leader_epochs(&dir.join(LEADER_EPOCH_FILE))?;
-        let written = u32::from(!synced && !entries.is_empty());
-        Ok(LeaderEpochs { entries, written, ..LeaderEpochs::empty(dir) })
+        let mut epochs = LeaderEpochs { entries, ..LeaderEpochs::empty(dir) };
+        if !synced && !epochs.entries.is_empty() {
+            epochs.file.add();
+        }
+        Ok(epochs)
     }
 
-    pub(crate) const fn empty(dir: Arc<Path>) -> LeaderEpochs {
-        LeaderEpochs { dir, entries: Vec::new(), is_dirty: false, written: 0, synced: 0 }
+    pub(crate) fn empty(dir: Arc<Path>) -> LeaderEpochs {
+        LeaderEpochs { dir, entries: Vec::new(), is_dirty: false, file: Changes::default(), is_durable: false }
     }
 
     /// Updates the path after the directory was renamed.
@@ -110,21 +111,23 @@ impl LeaderEpochs {
 
     fn write_now(&mut self) -> Result<(), LogError> {
         self.is_dirty = true;
+        match self.is_durable.then(|| self.write_durably()) {
+            Some(Err(error)) if error.is_full() => {}
+            Some(written) => return written,
+            None => {}
+        }
         write_leader_epochs(&self.path(), &self.entries)?;
         self.is_dirty = false;
-        self.written = self.written.wrapping_add(1);
+        self.file.add();
         Ok(())
     }
 
-    /// Returns the file version that must be synced before the batches count as durable. Recovery after a system crash
-    /// does not read the epochs of durable batches.
-    pub(crate) fn unsynced(&self) -> Option<FileVersion> {
-        (self.written != self.synced).then_some(FileVersion(self.written))
-    }
-
-    /// Records that a version of the file was synced.
-    pub(crate) const fn synced(&mut self, FileVersion(version): FileVersion) {
-        self.synced = version;
+    /// Writes the file and syncs it.
+    pub(crate) fn write_durably(&mut self) -> Result<(), LogError> {
+        write_atomically(&self.path(), render_leader_epochs(&self.entries).as_bytes())?;
+        self.is_dirty = false;
+        self.file.all_synced();
+        Ok(())
     }
 
     pub(crate) fn latest(&self) -> Option<LeaderEpoch> {
@@ -180,7 +183,8 @@ impl LeaderEpochs {
     /// Replaces all entries, and syncs the file.
     pub(crate) fn replace(&mut self, entries: &[(LeaderEpoch, Offset)]) -> Result<(), LogError> {
         write_atomically(&self.path(), render_leader_epochs(entries).as_bytes())?;
-        (self.entries, self.is_dirty, self.synced) = (entries.to_vec(), false, self.written);
+        (self.entries, self.is_dirty) = (entries.to_vec(), false);
+        self.file.all_synced();
         Ok(())
     }
 

@@ -76,6 +76,13 @@ impl LogError {
     }
 }
 
+#[doc(hidden)]
+impl From<logbus_removal::FileError> for LogError {
+    fn from(logbus_removal::FileError { action, path, source }: logbus_removal::FileError) -> LogError {
+        LogError::Io { action, path, source }
+    }
+}
+
 /// Ignores a disk-full error. Use it for data that can be written later or rebuilt.
 pub(crate) fn ignore_disk_full(result: Result<(), LogError>) -> Result<(), LogError> {
     result.or_else(|error| if error.is_full() { Ok(()) } else { Err(error) })

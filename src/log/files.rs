@@ -39,3 +39,5 @@ pub use reserve::{RESERVE_FILE, Space, free_space_for_startup, keep_reserve, spe
 pub use written::{WRITTEN_CHECKPOINT, read_written, write_written};
 
 pub use crate::compat::files::*;
+#[doc(hidden)]
+pub use crate::markers::distrust_checkpoints;

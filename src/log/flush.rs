@@ -1,15 +1,16 @@
 //! Durability: flushes, checkpoints and clean shutdown.
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::epochs::FileVersion;
 use super::error::{IoContext, LogError};
 use super::files::{FileKind, replace_unsynced, segment_file_name, sync_dir};
 use super::handle::Log;
-use super::open::remove_all;
+use super::markers::Marker;
 use super::open_files::OPEN_FILES;
+use super::retention::RetiredFiles;
+use super::unsynced::Version;
 use logbus_model::{Offset, TimestampMs};
 
 /// The files that a flush must sync, so that the sync can run without the log's lock.
@@ -19,13 +20,11 @@ use logbus_model::{Offset, TimestampMs};
 #[derive(Debug)]
 pub struct FlushTicket {
     files: Vec<(Arc<File>, PathBuf)>,
-    dir: Option<Arc<std::path::Path>>,
-    /// Whether `dir` itself may be new, so that its parent must be synced too.
-    is_new_log: bool,
-    /// Base offsets of the segments whose directory entries become durable when `dir` is synced.
-    new_segments: Vec<Offset>,
-    /// The version of the leader epoch file, if it must be synced too.
-    epochs: Option<FileVersion>,
+    dir: Option<DirectorySync>,
+    /// The segments whose indexes are among the files, by base offset.
+    indexes: Vec<(Offset, Version)>,
+    /// The version of the leader epoch file, if it is among the files.
+    epochs: Option<Version>,
     up_to: Offset,
     /// The log's truncation count when the ticket was created.
     truncations: u64,
@@ -47,9 +46,25 @@ impl FlushTicket {
         for (file, path) in &self.files {
             file.sync_data().at("sync", path)?;
         }
-        let Some(dir) = &self.dir else { return Ok(()) };
-        sync_dir(dir)?;
-        if self.is_new_log { dir.parent().map_or(Ok(()), sync_dir) } else { Ok(()) }
+        self.dir.as_ref().map_or(Ok(()), DirectorySync::sync)
+    }
+}
+
+/// A sync of a log's directory that can run without the log's lock.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct DirectorySync {
+    dir: Arc<Path>,
+    entries: Option<Version>,
+    /// Set if the directory itself may be new, so that its parent must be synced too.
+    own_entry: Option<Version>,
+}
+
+impl DirectorySync {
+    /// Syncs the directory.
+    pub fn sync(&self) -> Result<(), LogError> {
+        sync_dir(&self.dir)?;
+        self.dir.parent().filter(|_| self.own_entry.is_some()).map_or(Ok(()), sync_dir)
     }
 }
 
@@ -64,46 +79,71 @@ impl Log {
         if self.recovery_point >= self.end || self.has_pending_indexes {
             return Ok(None);
         }
-        let first = self.segment_index(self.recovery_point);
-        let (mut files, mut new) = (Vec::new(), Vec::new());
-        let active = self.segments.len() - 1;
-        for (i, segment) in self.segments.iter().enumerate().skip(first) {
-            if segment.is_new {
-                new.push(segment.base);
-            }
+        self.unsynced_files().map(Some)
+    }
+
+    fn unsynced_files(&self) -> Result<FlushTicket, LogError> {
+        let (mut files, mut indexes) = (Vec::new(), Vec::new());
+        // A segment that ends at the recovery point may have been sealed since the last sync.
+        for i in self.segment_index(self.recovery_point + -1)..self.segments.len() {
+            let segment = &self.segments[i];
             if segment.size == 0 {
                 continue;
             }
-            files.push((segment.file()?, segment.path(FileKind::Log)));
-            let mut add_file = |kind| {
-                files.push(open_for_sync(segment.path(kind))?);
-                Ok::<_, LogError>(())
-            };
-            if segment.has_aborted {
-                add_file(FileKind::TxnIndex)?;
+            if self.recovery_point < self.segment_end(i) {
+                files.push((segment.file()?, segment.path(FileKind::Log)));
+                if segment.has_aborted {
+                    files.push(open_for_sync(segment.path(FileKind::TxnIndex))?);
+                }
             }
-            // Recovery trusts indexes below the recovery point: those of sealed segments entirely, and those of the
-            // active segment up to the last checkpoint.
-            if i < active || self.written_offset > self.recovery_point {
-                add_file(FileKind::OffsetIndex)?;
-                add_file(FileKind::TimeIndex)?;
+            // Recovery trusts the indexes below the recovery point.
+            if let Some(version) = segment.indexes.unsynced() {
+                files.push(open_for_sync(segment.path(FileKind::OffsetIndex))?);
+                files.push(open_for_sync(segment.path(FileKind::TimeIndex))?);
+                indexes.push((segment.base, version));
             }
         }
-        let epochs = self.epochs.unsynced();
+        // Recovery after a system crash does not read the epochs of durable batches.
+        let epochs = self.epochs.file.unsynced();
         if epochs.is_some() {
             files.push(open_for_sync(self.epochs.path())?);
         }
-        let dir = (!new.is_empty() || epochs.is_some()).then(|| Arc::clone(&self.dir));
-        let is_new_log = self.segments.first().is_some_and(|segment| segment.is_new);
-        Ok(Some(FlushTicket {
-            files,
-            dir,
-            is_new_log,
-            new_segments: new,
-            epochs,
-            up_to: self.end,
-            truncations: self.truncations,
-        }))
+        let dir = (epochs.is_some() || self.has_unsynced_entries()).then(|| self.directory_sync());
+        Ok(FlushTicket { files, dir, indexes, epochs, up_to: self.end, truncations: self.truncations })
+    }
+
+    /// Returns whether a power cut could bring back a deleted segment, or lose a new one.
+    #[doc(hidden)]
+    pub fn has_unsynced_entries(&self) -> bool {
+        self.has_dir && (self.entries.unsynced().is_some() || self.own_entry.unsynced().is_some())
+    }
+
+    /// Returns whether the log's directory has never been synced, as far as this process knows.
+    #[doc(hidden)]
+    pub fn is_new(&self) -> bool {
+        self.own_entry.unsynced().is_some()
+    }
+
+    /// Returns a sync of the directory's entries.
+    #[doc(hidden)]
+    pub fn directory_sync(&self) -> DirectorySync {
+        let (entries, own_entry) = (self.entries.unsynced(), self.own_entry.unsynced());
+        DirectorySync { dir: Arc::clone(&self.dir), entries, own_entry }
+    }
+
+    /// Records that a sync of the directory has succeeded.
+    #[doc(hidden)]
+    pub fn directory_synced(&mut self, sync: &DirectorySync) {
+        if self.dir == sync.dir {
+            sync.entries.into_iter().for_each(|version| self.entries.synced(version));
+            sync.own_entry.into_iter().for_each(|version| self.own_entry.synced(version));
+        }
+    }
+
+    /// Syncs the directory, so that no later change of it can survive a power cut without the earlier ones.
+    pub(super) fn sync_entries_now(&mut self) -> Result<(), LogError> {
+        let sync = self.directory_sync();
+        sync.sync().map(|()| self.directory_synced(&sync))
     }
 
     /// Records the result of a ticket's sync.
@@ -122,14 +162,20 @@ impl Log {
         self.fence_on_error(result)?;
         self.check_fence()?;
         if let Some(version) = ticket.epochs {
-            self.epochs.synced(version);
+            self.epochs.file.synced(version);
+        }
+        if let Some(sync) = &ticket.dir {
+            self.directory_synced(sync);
         }
         // After a truncation, the synced offsets may hold different records.
         if ticket.truncations != self.truncations {
             return Ok(());
         }
-        if !ticket.new_segments.is_empty() {
-            self.segments.iter_mut().filter(|s| ticket.new_segments.contains(&s.base)).for_each(|s| s.is_new = false);
+        for (base, version) in &ticket.indexes {
+            let i = self.segment_index(*base);
+            if self.segments[i].base == *base {
+                self.segments[i].indexes.synced(*version);
+            }
         }
         self.recovery_point = self.recovery_point.max(ticket.up_to);
         self.last_flush = now;
@@ -213,15 +259,12 @@ impl Log {
         self.take_snapshot(self.end)?;
         self.unlinked = None;
         (self.written_offset, self.uncheckpointed) = (self.end, 0);
-        self.flush(self.end, now)?;
-        if let Some(version) = self.epochs.unsynced() {
-            // A truncation wrote the file, and nothing was appended since.
-            let (file, path) = open_for_sync(self.epochs.path())?;
-            file.sync_data().at("sync", &path)?;
-            sync_dir(&self.dir)?;
-            self.epochs.synced(version);
-        }
-        remove_all(std::mem::take(&mut self.retired).into_iter().map(|(_, path)| path).collect())?;
+        // The indexes may be unsynced although the records are not.
+        let ticket = self.unsynced_files();
+        let ticket = self.fence_on_error(ticket)?;
+        self.flushed(&ticket, ticket.sync(), now)?;
+        self.markers.clear(&self.dir, Marker::CompactedTo)?;
+        RetiredFiles(std::mem::take(&mut self.retired).into_iter().map(|(_, path)| path).collect()).remove()?;
         Ok(self.recovery_point)
     }
 
@@ -240,7 +283,7 @@ impl Log {
         if !self.segments.iter().any(|segment| segment.base == previous) {
             let path = self.dir.join(segment_file_name(previous, FileKind::Snapshot));
             self.unlinked = File::open(&path).ok();
-            remove_all(vec![path])?;
+            logbus_removal::remove_derived(&path)?;
         }
         Ok(())
     }

@@ -9,8 +9,12 @@ use super::catch_up::CatchUp;
 use super::config::LogConfig;
 use super::epochs::LeaderEpochs;
 use super::error::{IoContext, LogError};
+use super::files::{FileKind, parse_file_name};
+use super::markers::Markers;
+use super::open::list_file_names;
 use super::producers::{ProducerEntry, ProducerStates};
 use super::segment::Segment;
+use super::unsynced::Changes;
 use super::verify::Corruption;
 use logbus_model::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 
@@ -61,6 +65,14 @@ pub struct Log {
     pub(super) is_tiered: bool,
     /// The offset up to which the segments of a tiered log are known to have a remote copy.
     pub(super) deletable_end: Offset,
+    /// Whether a cleaner may leave gaps, which recovery must then tell from lost records.
+    pub(super) is_compacted: bool,
+    pub(super) markers: Markers,
+    /// The creations and removals of segments and transaction indexes in the directory.
+    pub(super) entries: Changes,
+    /// The creation of the directory itself.
+    pub(super) own_entry: Changes,
+    pub(super) has_set_aside: bool,
 }
 
 impl Log {
@@ -104,9 +116,27 @@ impl Log {
     pub fn ensure_dir(&mut self) -> Result<(), LogError> {
         if !self.has_dir {
             fs::create_dir_all(&self.dir).at("create", &self.dir)?;
+            self.refuse_foreign_segments()?;
             self.has_dir = true;
+            self.own_entry.add();
         }
         Ok(())
+    }
+
+    /// Fails if a directory with records has appeared in the place of a new log. Appends would overwrite them.
+    fn refuse_foreign_segments(&self) -> Result<(), LogError> {
+        let is_segment = |name: &String| matches!(parse_file_name(name), Some((_, FileKind::Log, _)));
+        if list_file_names(&self.dir)?.iter().any(is_segment) {
+            let reason = "it has segments that were not there when the broker started; restart the broker to load them";
+            return Err(LogError::corrupt(&self.dir, reason));
+        }
+        Ok(())
+    }
+
+    /// Tells the log whether its topic is compacted.
+    #[doc(hidden)]
+    pub const fn set_compacted(&mut self, is_compacted: bool) {
+        self.is_compacted = is_compacted;
     }
 
     /// Returns the number of bytes appended since the last checkpoint, which recovery after a kill would have to scan.

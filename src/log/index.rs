@@ -145,7 +145,7 @@ impl<E: Entry> MemoryIndex<E> {
         let len = at + bytes.len() as u64;
         // A resize may block on the disk even if the size does not change.
         if file.metadata().at("stat", path)?.len() != len {
-            file.set_len(len).at("resize", path)?;
+            logbus_removal::resize_derived(&file, path, len)?;
         }
         self.written = self.entries.len();
         Ok(())

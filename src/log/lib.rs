@@ -22,6 +22,8 @@ mod flush;
 mod handle;
 mod index;
 pub mod inspect;
+mod loss;
+mod markers;
 mod open;
 mod open_files;
 mod page_cache;
@@ -31,6 +33,7 @@ mod read;
 mod reindex;
 mod relocate;
 mod retention;
+mod roll;
 mod scan;
 mod segment;
 mod slice_io;
@@ -41,6 +44,7 @@ pub mod tiered;
 mod time;
 mod truncate;
 mod txn_index;
+mod unsynced;
 mod verify;
 mod writeback;
 
@@ -53,9 +57,13 @@ pub use compaction::{Compactable, Compacted, Compaction, CompactionRules, KeyOff
 pub use config::LogConfig;
 pub use dir::{FoundLog, scan_log_dir};
 pub use error::{AppendError, LogError, ReadError};
+#[doc(hidden)]
+pub use flush::DirectorySync;
 pub use flush::FlushTicket;
 pub use handle::Log;
 pub use index::{OffsetEntry, TimeEntry};
+#[doc(hidden)]
+pub use open::TopicTraits;
 pub use open::{RecoveryReport, RecoverySpec};
 pub use open_files::set_max_open_files;
 pub use page_cache::CachedRange;

@@ -2,25 +2,35 @@
 
 mod listing;
 mod producers;
+mod scan;
 mod segments;
+mod swaps;
+mod trust;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use self::listing::{finish_swaps, list};
-pub(super) use self::listing::{list_file_names, remove_all};
+use self::listing::list;
+pub(super) use self::listing::list_file_names;
+use self::swaps::finish_swaps;
+pub use self::trust::TopicTraits;
+use self::trust::Trust;
 use super::catch_up::{CATCH_UP_FILE, CatchUp};
 use super::config::LogConfig;
 use super::epochs::LeaderEpochs;
 use super::error::{IoContext, LogError, ignore_disk_full};
 use super::files::{FileKind, LEADER_EPOCH_FILE};
 use super::handle::Log;
+use super::markers::{Marker, Markers};
 use super::producers::ProducerStates;
 use super::scan::{LOOKUP_CHUNK, Scanner, Step};
-use super::segment::Segment;
+use super::segment::{Disposal, Segment};
+use super::unsynced::Changes;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
+use logbus_removal::Order;
+use logbus_removal::set_aside::TAIL_PREFIX;
 use logbus_wire::batch::BatchHeader;
 
 /// The inputs to log recovery, mostly from the checkpoint files of the log directory.
@@ -58,7 +68,7 @@ pub struct RecoveryReport {
     pub notes: Vec<String>,
     /// Number of bytes whose checksums were verified.
     pub scanned_bytes: u64,
-    /// Number of bytes truncated or deleted because they held no valid batch.
+    /// Number of bytes removed from the log, from the first invalid or missing batch on.
     pub truncated_bytes: u64,
 }
 
@@ -94,6 +104,21 @@ impl Log {
         is_tiered: bool,
         now: TimestampMs,
     ) -> Result<(Log, RecoveryReport), LogError> {
+        Log::open_of_topic(dir, config, spec, TopicTraits { is_tiered, compacted_to: None }, now)
+    }
+
+    /// Like [`Log::open`], with what is known about the topic.
+    ///
+    /// # Errors
+    /// As for [`Log::open`].
+    #[doc(hidden)]
+    pub fn open_of_topic(
+        dir: &Path,
+        config: Arc<LogConfig>,
+        spec: RecoverySpec,
+        topic: TopicTraits,
+        now: TimestampMs,
+    ) -> Result<(Log, RecoveryReport), LogError> {
         fs::create_dir_all(dir).at("create", dir)?;
         let dir: Arc<Path> = Arc::from(dir);
         let mut report = RecoveryReport::default();
@@ -102,6 +127,10 @@ impl Log {
             found = list_file_names(&dir)?;
         }
         let catch_up = if found.iter().any(|name| name == CATCH_UP_FILE) { CatchUp::read(&dir)? } else { None };
+        let markers = Markers::among(&found);
+        let has_set_aside = found.iter().any(|name| name.starts_with(TAIL_PREFIX));
+        let spec = spec.corrected_by(&markers);
+        let trust = Trust::new(spec, topic, &markers);
         let listing = list(&dir, found, &mut report)?;
 
         let mut segments: Vec<Segment> = Vec::with_capacity(listing.logs.len().max(1));
@@ -127,43 +156,28 @@ impl Log {
             Err(e) => return Err(e),
         };
         let mut log = Log {
-            dir,
-            config,
             segments,
-            start: Offset::ZERO,
-            end: Offset::ZERO,
-            recovery_point: Offset::ZERO,
-            truncations: 0,
-            truncated_to: None,
-            producers: ProducerStates::default(),
-            last_snapshot: Offset::ZERO,
-            unlinked: None,
             epochs,
-            last_flush: now,
-            fence: None,
-            retired: VecDeque::new(),
             has_dir: true,
-            uncheckpointed: 0,
-            unreported: 0,
-            written_offset: Offset::ZERO,
-            corruption: None,
-            has_pending_indexes: false,
-            lost_end: Offset::ZERO,
             catch_up,
-            is_tiered,
-            deletable_end: Offset::ZERO,
+            is_tiered: topic.is_tiered,
+            markers,
+            has_set_aside,
+            ..Log::new_lazy(&dir, config, Offset::ZERO, now)
         };
-        let recovered = log.recover_segments(&listing, spec, &mut report)?;
+        log.epochs.is_durable = topic.is_tiered;
+        let recovered = log.recover_segments(&listing, &trust, now, &mut report)?;
         log.recover_offsets(spec, &listing.snapshots, now, &mut report)?;
         log.verify_epochs(&mut report)?;
-        log.recover_producers(listing.snapshots, recovered, now, &mut report)?;
+        log.recover_producers(listing.snapshots, &recovered, now, &mut report)?;
+        log.finish_recovery(spec, &recovered)?;
         log.segments.iter().for_each(Segment::release);
         if !spec.clean_shutdown && log.end < spec.written && log.lost_end == Offset::ZERO {
             // Some data below the written offset is missing, so the written offset cannot be trusted at all.
             let claimed = spec.written;
             let spec = RecoverySpec { written: Offset::ZERO, ..spec };
             let config = Arc::clone(&log.config);
-            let (log, second) = Log::open_tiered(&log.dir, config, spec, is_tiered, now)?;
+            let (log, second) = Log::open_of_topic(&log.dir, config, spec, topic, now)?;
             report.note(format!("the log ends below its checkpointed written offset {claimed}; scanned it again"));
             report.notes.extend(second.notes);
             report.scanned_bytes += second.scanned_bytes;
@@ -209,12 +223,41 @@ impl Log {
             catch_up: None,
             is_tiered: false,
             deletable_end: Offset::ZERO,
+            is_compacted: false,
+            markers: Markers::default(),
+            entries: Changes::default(),
+            own_entry: Changes::default(),
+            has_set_aside: false,
         }
     }
 
     /// Creates a placeholder for a log that could not be opened. It is empty, and fenced with `cause`.
     pub fn broken(dir: &Path, config: Arc<LogConfig>, cause: &LogError, now: TimestampMs) -> Log {
         Log { fence: Some(cause.to_string().into()), ..Log::new_lazy(dir, config, Offset::ZERO, now) }
+    }
+
+    /// Completes the work that markers stand for, and records what the last run may have left unsynced.
+    fn finish_recovery(&mut self, spec: RecoverySpec, recovered: &segments::Recovered) -> Result<(), LogError> {
+        if !spec.clean_shutdown {
+            self.entries.add();
+            self.own_entry.add();
+            let first = self.segment_index(self.recovery_point + -1);
+            self.segments[first..].iter_mut().for_each(|segment| segment.indexes.add());
+        }
+        self.expect_records_to(spec.high_watermark)?;
+        let is_marked = |marker| self.markers.get(marker).is_some();
+        if (is_marked(Marker::RebuildingFrom) || is_marked(Marker::TruncatingTo)) && !self.has_pending_indexes {
+            let active = self.active().base;
+            let changed = |segment: &&mut Segment| recovered.from.contains_key(&segment.base) || segment.base == active;
+            self.segments.iter_mut().filter(changed).try_for_each(Segment::sync_files)?;
+            self.sync_entries_now()?;
+            if self.markers.get(Marker::CompactedTo).is_some_and(|offset| offset > self.end) {
+                self.lower_markers()?;
+            }
+            self.markers.clear(&self.dir, Marker::RebuildingFrom)?;
+            self.markers.clear(&self.dir, Marker::TruncatingTo)?;
+        }
+        Ok(())
     }
 
     /// Derives the log start offset, log end offset and recovery point from the recovered segments.
@@ -239,14 +282,9 @@ impl Log {
                     "log end offset {end} is below log start offset {}; restarted the log there, without records",
                     spec.log_start_offset
                 ));
-                self.end = spec.log_start_offset;
-                let old_segments = std::mem::take(&mut self.segments);
-                self.create_first_segment(now)?;
-                for mut segment in old_segments {
-                    report.truncated_bytes += segment.size;
-                    remove_all(segment.retire()?)?;
-                }
-                self.clear_producer_state()?;
+                report.truncated_bytes += self.size();
+                self.end = end;
+                self.restart_at(spec.log_start_offset, &Disposal::Delete(Order::BelowLogStart), now)?;
             }
             Some(end) => self.end = end,
         }
@@ -291,7 +329,8 @@ impl Log {
     /// Starts an empty segment at the log end offset. Returns `false` if its file is needed but the disk is full.
     fn create_first_segment(&mut self, now: TimestampMs) -> Result<bool, LogError> {
         let mut first = Segment::new(Arc::clone(&self.dir), self.end, 0, now);
-        let created = if self.end > Offset::ZERO { first.create_empty() } else { Ok(()) };
+        let created = if self.end > Offset::ZERO { first.create(None) } else { Ok(()) };
+        self.entries.add();
         self.segments.push(first);
         let has_file = created.is_ok();
         ignore_disk_full(created).map(|()| has_file)
@@ -331,6 +370,7 @@ impl Log {
         report.note(format!(
             "leader-epoch-checkpoint (epoch {epoch} at offset {start}) does not match the batches; rebuilt it"
         ));
+        epochs.is_durable = self.is_tiered;
         epochs.write()?;
         self.epochs = epochs;
         Ok(())

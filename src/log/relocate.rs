@@ -1,10 +1,9 @@
 //! Replaces a log with its future log, which is the last step of a move between log directories (KIP-113).
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::error::{IoContext, LogError};
+use super::error::LogError;
 use super::handle::Log;
 
 impl Log {
@@ -34,7 +33,8 @@ impl Log {
     /// [`LogError::Io`]. The directory keeps its old name.
     pub fn rename_to(&mut self, to: &Path) -> Result<(), LogError> {
         self.ensure_dir()?;
-        fs::rename(&self.dir, to).at("rename", &self.dir)?;
+        logbus_removal::rename(&self.dir, to)?;
+        self.own_entry.add();
         self.dir = Arc::from(to);
         for segment in &mut self.segments {
             segment.relocate(Arc::clone(&self.dir));

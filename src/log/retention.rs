@@ -1,10 +1,10 @@
 //! Retention: selects segments to delete and removes their files.
 
-use super::error::LogError;
+use super::error::{LogError, ignore_disk_full};
 use super::handle::Log;
-use super::open::remove_all;
 use super::segment::Segment;
 use logbus_model::{Offset, TimestampMs};
+use logbus_removal::{Order, delete_file};
 
 /// The reason why a segment was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -27,6 +27,14 @@ impl DeleteReason {
             DeleteReason::Size => "retention.bytes",
             DeleteReason::Time => "retention.ms",
             DeleteReason::DiskUsage => "disk usage",
+        }
+    }
+
+    const fn order(self) -> Order {
+        match self {
+            DeleteReason::LogStart => Order::BelowLogStart,
+            DeleteReason::Size | DeleteReason::Time => Order::Retention,
+            DeleteReason::DiskUsage => Order::DiskUsage,
         }
     }
 }
@@ -56,12 +64,18 @@ pub struct DeletedSegment {
 /// Files that are no longer part of a log.
 #[derive(Debug)]
 #[must_use]
-pub struct RetiredFiles(Vec<std::path::PathBuf>);
+pub struct RetiredFiles(pub(super) Vec<std::path::PathBuf>);
 
 impl RetiredFiles {
     /// Removes the files that still exist.
     pub fn remove(self) -> Result<(), LogError> {
-        remove_all(self.0)
+        Ok(self.0.iter().try_for_each(|path| delete_file(path, Order::Retired))?)
+    }
+
+    /// Returns the size of the files.
+    #[doc(hidden)]
+    pub fn bytes(&self) -> u64 {
+        self.0.iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum()
     }
 }
 
@@ -78,16 +92,43 @@ impl Log {
         high_watermark: Offset,
         now: TimestampMs,
     ) -> Result<Vec<DeletedSegment>, LogError> {
-        self.check_fence()?;
-        let result = self.delete_by_policy(high_watermark, now);
+        self.delete_some_old_segments(high_watermark, usize::MAX, now)
+    }
+
+    /// Like [`Log::delete_old_segments`], for at most `limit` segments. The directory is synced before each deletion,
+    /// unless the caller has done that without the log's lock ([`Log::directory_sync`]).
+    ///
+    /// # Errors
+    /// [`LogError`]. The log is then fenced.
+    #[doc(hidden)]
+    pub fn delete_some_old_segments(
+        &mut self,
+        high_watermark: Offset,
+        limit: usize,
+        now: TimestampMs,
+    ) -> Result<Vec<DeletedSegment>, LogError> {
+        let result = self.old_segments(high_watermark, limit, now).and_then(|mut deletable| {
+            self.retire_oldest(&mut deletable, |deleted| deleted.reason.order(), now).map(|()| deletable)
+        });
         self.fence_on_error(result)
     }
 
-    fn delete_by_policy(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<Vec<DeletedSegment>, LogError> {
-        let config = std::sync::Arc::clone(&self.config);
+    /// Returns the first segments that [`Log::delete_old_segments`] would delete, at most `limit`.
+    ///
+    /// # Errors
+    /// [`LogError`] if the age of a segment cannot be read.
+    #[doc(hidden)]
+    pub fn old_segments(
+        &self,
+        high_watermark: Offset,
+        limit: usize,
+        now: TimestampMs,
+    ) -> Result<Vec<DeletedSegment>, LogError> {
+        self.check_fence()?;
+        let config = &self.config;
         let mut deletable = Vec::new();
         let mut remaining = self.size();
-        for i in 0..self.segments.len() {
+        for i in 0..self.segments.len().min(limit) {
             let segment = self.closed_segment(i)?;
             let is_active = i + 1 == self.segments.len();
             if segment.end > high_watermark || (is_active && segment.size == 0) {
@@ -96,6 +137,8 @@ impl Log {
             let too_large =
                 config.retention_bytes.is_some_and(|max_bytes| remaining.saturating_sub(max_bytes) >= segment.size);
             let too_old = match config.retention_ms {
+                // An empty segment that the cleaner left must not hold up those after it.
+                Some(_) if segment.size == 0 => true,
                 Some(ms) => self.is_expired(i, &segment, ms, now)?,
                 None => false,
             };
@@ -116,12 +159,16 @@ impl Log {
             remaining -= segment.size;
             deletable.push(DeletedSegment { segment, reason });
         }
-        self.retire_oldest(&mut deletable, now)?;
         Ok(deletable)
     }
 
     /// Retires the first segments, which `deletable` lists. The last one stays if its successor cannot be created.
-    pub(super) fn retire_oldest<T>(&mut self, deletable: &mut Vec<T>, now: TimestampMs) -> Result<(), LogError> {
+    pub(super) fn retire_oldest<T>(
+        &mut self,
+        deletable: &mut Vec<T>,
+        order: impl Fn(&T) -> Order,
+        now: TimestampMs,
+    ) -> Result<(), LogError> {
         let with_records = self.segments.len() - usize::from(self.active().size == 0);
         if !deletable.is_empty() && deletable.len() == with_records {
             match self.persist_end_offset(now) {
@@ -130,10 +177,24 @@ impl Log {
             }
         }
         let delay = self.config.file_delete_delay_ms;
-        for mut segment in self.segments.drain(..deletable.len()).collect::<Vec<_>>() {
-            self.retired.extend(segment.retire()?.into_iter().map(|path| (now + delay, path)));
+        for segment in deletable.iter() {
+            let files = self.retire_first(order(segment))?;
+            self.retired.extend(files.into_iter().map(|path| (now + delay, path)));
         }
         if deletable.is_empty() { Ok(()) } else { self.follow_first_segment() }
+    }
+
+    /// Renames the files of the first segment for deletion, once what that relies on is durable.
+    pub(super) fn retire_first(&mut self, order: Order) -> Result<Vec<std::path::PathBuf>, LogError> {
+        if self.is_tiered && self.epochs.file.unsynced().is_some() {
+            ignore_disk_full(self.epochs.write_durably())?;
+        }
+        // Otherwise a power cut could bring back the previous segment without this one, or lose the next.
+        if self.has_unsynced_entries() {
+            self.sync_entries_now()?;
+        }
+        self.entries.add();
+        self.segments.remove(0).retire(order)
     }
 
     /// Advances the log start offset to the first segment, unless the earlier records are in tiered storage.
@@ -171,16 +232,29 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     pub fn delete_oldest_closed(&mut self, high_watermark: Offset) -> Result<Option<DeletedSegment>, LogError> {
+        let deleted = self.delete_first_segment(high_watermark, Order::DiskUsage)?;
+        Ok(deleted.map(|segment| DeletedSegment { segment, reason: DeleteReason::DiskUsage }))
+    }
+
+    /// Like [`Log::delete_oldest_closed`], for the given reason.
+    ///
+    /// # Errors
+    /// [`LogError`]. The log is then fenced.
+    #[doc(hidden)]
+    pub fn delete_first_segment(
+        &mut self,
+        high_watermark: Offset,
+        order: Order,
+    ) -> Result<Option<ClosedSegment>, LogError> {
         self.check_fence()?;
         let Some(segment) = self.oldest_closed_segment(high_watermark)? else { return Ok(None) };
         if self.segments.len() == 2 && self.active().size == 0 {
-            let kept = self.active_mut().create(None);
+            let kept = self.create_active(None);
             self.fence_unless_disk_full(kept)?;
         }
-        let mut oldest = self.segments.remove(0);
-        let result = oldest.retire().and_then(remove_all).and_then(|()| self.follow_first_segment());
-        self.fence_on_error(result)?;
-        Ok(Some(DeletedSegment { segment, reason: DeleteReason::DiskUsage }))
+        let result = self.retire_first(order).and_then(|files| RetiredFiles(files).remove());
+        let result = result.and_then(|()| self.follow_first_segment());
+        self.fence_on_error(result).map(|()| Some(segment))
     }
 
     /// Removes the renamed files whose delay has passed. Returns when the next one is due, if any.
@@ -222,7 +296,6 @@ impl Log {
     ) -> Result<bool, LogError> {
         let is_old = |timestamp: TimestampMs| now.0.saturating_sub(timestamp.0) > retention_ms;
         let file = &self.segments[i];
-        Ok(is_old(segment.timestamp)
-            && (file.size == 0 || !file.has_bad_max_timestamp(segment.end)? || is_old(file.last_write()?)))
+        Ok(is_old(segment.timestamp) && (!file.has_bad_max_timestamp(segment.end)? || is_old(file.last_write()?)))
     }
 }

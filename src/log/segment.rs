@@ -1,11 +1,11 @@
 //! A segment: a `.log` file with its indexes. Only the last segment of a log, the active segment, is written to.
 
-mod closed_end;
 mod lookup;
+mod removal;
 mod timestamps;
 
 use std::collections::VecDeque;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::IoSlice;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -13,15 +13,17 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
+pub(crate) use self::removal::Disposal;
 use super::config::LogConfig;
 use super::error::{IoContext, LogError};
-use super::files::{FileKind, replace_unsynced, segment_file_name};
+use super::files::{FileKind, segment_file_name};
 use super::index::{Entry as _, IndexWindow, MemoryIndex, OffsetEntry, TimeEntry};
 use super::open_files::{FileSlot, OPEN_FILES};
-use super::scan::{LazyPath, LogEntry, SCAN_CHUNK, Scanner, Step};
-use super::source::Source;
+use super::scan::{LOOKUP_CHUNK, LazyPath, LogEntry, SCAN_CHUNK, Scanner, Step};
 use super::txn_index::{AbortedTxn, append_txn, truncate_txn_index};
+use super::unsynced::Changes;
 use logbus_model::{Offset, TimestampMs};
+use logbus_removal::{Order, truncate};
 
 /// The largest timestamp of a segment, and the last offset of the batch that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,8 +71,8 @@ pub(crate) struct Segment {
     pub(crate) has_aborted: bool,
     /// The entries that follow those in the transaction index. They stay here if recovery finds the disk full.
     pub(crate) pending_aborted: Vec<AbortedTxn>,
-    /// Whether the file's directory entry is not durable yet.
-    pub(crate) is_new: bool,
+    /// The writes to the offset and time index files.
+    pub(crate) indexes: Changes,
     /// The position up to which this process has requested preallocation.
     preallocated_until: u64,
     first_timestamp: OnceLock<TimestampMs>,
@@ -96,7 +98,7 @@ impl Segment {
             created,
             has_aborted: false,
             pending_aborted: Vec::new(),
-            is_new: false,
+            indexes: Changes::default(),
             preallocated_until: 0,
             first_timestamp: OnceLock::new(),
             sealed_max: OnceLock::new(),
@@ -142,30 +144,17 @@ impl Segment {
         self.file.get(&OPEN_FILES, open).map_err(|source| LogError::Io { action: "open", path: path(), source })
     }
 
-    /// Creates the files of an empty segment, replacing any existing ones. Their name preserves the log end offset once
-    /// all other segments are deleted.
-    pub(crate) fn create_empty(&mut self) -> Result<(), LogError> {
-        replace_unsynced(&self.path(FileKind::Log), &[])?;
-        for kind in [FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TxnIndex] {
-            let path = self.path(kind);
-            match fs::remove_file(&path) {
-                Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e).at("remove", &path),
-                _ => {}
-            }
-        }
-        self.create(None)
-    }
-
     /// Creates the files of a segment before its first write.
     pub(crate) fn create(&mut self, preallocate: Option<u64>) -> Result<(), LogError> {
         let file = self.open_with(OpenOptions::new().create(true).truncate(false).read(true).write(true))?;
+        self.check_size(&file)?;
         // Preallocation must neither fill the disk nor fail the directory of a file system that lacks it.
         let free = || rustix::fs::fstatvfs(&*file).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         if let Some(bytes) = preallocate.filter(|bytes| *bytes <= free() / 2)
             && logbus_platform::file::preallocate(&file, 0, bytes).is_err()
         {
             // A failed call keeps the blocks that it got.
-            file.set_len(self.size).at("truncate", &self.path(FileKind::Log))?;
+            truncate(&file, &self.path(FileKind::Log), self.size, Order::Abandoned)?;
         }
         // Index entries stay in memory until a checkpoint, but operators and Kafka's tools expect the files to exist.
         for kind in [FileKind::OffsetIndex, FileKind::TimeIndex] {
@@ -173,8 +162,19 @@ impl Segment {
             let create = || OpenOptions::new().create(true).truncate(false).write(true).open(&path);
             OPEN_FILES.open_with_retry(create).at("create", &path)?;
         }
-        self.is_new = true;
         Ok(())
+    }
+
+    /// Fails if the file was replaced while it was closed. An append would overwrite records.
+    fn check_size(&self, file: &File) -> Result<(), LogError> {
+        let path = self.path(FileKind::Log);
+        let (found, size) = (file.metadata().at("stat", &path)?.len(), self.size);
+        if found == size {
+            return Ok(());
+        }
+        let reason =
+            format!("it has {found} bytes instead of {size}, so another program changed it; restart the broker");
+        Err(LogError::corrupt(&path, reason))
     }
 
     /// Loads the indexes into memory, so that the segment can be written.
@@ -186,6 +186,7 @@ impl Segment {
         let (offsets, times) = if self.size == 0 {
             (MemoryIndex::default(), MemoryIndex::default())
         } else {
+            self.check_size(&*self.file()?)?;
             let offsets = MemoryIndex::load(&self.path(FileKind::OffsetIndex), bytes)?;
             (offsets, MemoryIndex::load(&self.path(FileKind::TimeIndex), bytes)?)
         };
@@ -227,7 +228,7 @@ impl Segment {
                 let error = Err(errno).at("write to", &path);
                 if matches!(&error, Err(fault) if fault.is_full()) {
                     // The log continues from its old end, so remove any partial write.
-                    file.set_len(self.size).at("truncate", &path)?;
+                    truncate(&file, &path, self.size, Order::Abandoned)?;
                 }
                 return error;
             }
@@ -308,8 +309,21 @@ impl Segment {
     pub(crate) fn write_indexes(&mut self) -> Result<(), LogError> {
         let (offsets, times) = (self.path(FileKind::OffsetIndex), self.path(FileKind::TimeIndex));
         let Some(active) = self.active.as_deref_mut() else { return Ok(()) };
+        self.indexes.add();
         active.offsets.write(&offsets)?;
         active.times.write(&times)
+    }
+
+    /// Syncs the segment's records and indexes.
+    pub(crate) fn sync_files(&mut self) -> Result<(), LogError> {
+        for path in FileKind::ALL[..4].iter().map(|kind| self.path(*kind)) {
+            match OPEN_FILES.open_with_retry(|| File::open(&path)) {
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                file => file.and_then(|file| file.sync_data()).at("sync", &path)?,
+            }
+        }
+        self.indexes.all_synced();
+        Ok(())
     }
 
     /// Returns whether the indexes are in memory and still have to be written.
@@ -337,22 +351,24 @@ impl Segment {
         *self.window.lock() = None;
     }
 
-    /// Truncates the segment before the first entry that reaches `offset`. Returns the number of bytes removed.
-    pub(crate) fn truncate_to(&mut self, offset: Offset, config: &LogConfig) -> Result<u64, LogError> {
+    /// Returns the position and base offset of the first entry that reaches `offset`.
+    pub(crate) fn truncation_point(&self, offset: Offset) -> Result<(u64, Offset), LogError> {
         // Truncating to the base offset needs no lookup, which could fail on a corrupt first batch.
-        let position = if offset <= self.base { Some(0) } else { self.position_of(offset, Source::Disk)? };
-        let Some(position) = position else { return Ok(0) };
-        self.activate(config)?;
-        let removed = self.size - position;
-        let path = self.path(FileKind::Log);
-        if removed > 0 {
-            truncate_keeping_mtime(&*self.file()?, position).at("truncate", &path)?;
+        if offset <= self.base {
+            return Ok((0, self.base));
         }
-        self.size = position;
-        self.written_from = self.written_from.min(position);
-        self.reported = self.reported.min(position);
-        self.dirty_from = self.dirty_from.min(position);
-        self.unchecked.end = self.unchecked.end.min(position);
+        Ok(self.entry_of(offset)?.map_or((self.size, offset), |entry| (entry.position, entry.base_offset.min(offset))))
+    }
+
+    /// Truncates the segment at a [`Segment::truncation_point`].
+    pub(crate) fn truncate_to(
+        &mut self,
+        (position, offset): (u64, Offset),
+        disposal: &Disposal,
+        config: &LogConfig,
+    ) -> Result<(), LogError> {
+        self.activate(config)?;
+        self.cut(position, offset, disposal)?;
         let (base, relative) = (self.base, self.relative(offset));
         if let Some(active) = self.active.as_deref_mut() {
             let offsets = active.offsets.entries().partition_point(|e| u64::from(e.position) < position);
@@ -373,8 +389,7 @@ impl Segment {
         if position == 0 {
             self.first_timestamp = OnceLock::new();
         }
-        self.write_indexes()?;
-        Ok(removed)
+        self.write_indexes()
     }
 
     fn raise_max_from_tail(&mut self) -> Result<(), LogError> {
@@ -438,51 +453,26 @@ impl Segment {
         (offsets, times)
     }
 
-    /// Returns the last entry below `offset` in the offset index on disk. Recovery starts there, because it trusts
-    /// flushed data.
-    pub(crate) fn flushed_boundary(&self, offset: Offset) -> Result<Option<OffsetEntry>, LogError> {
-        let index = MemoryIndex::<OffsetEntry>::load(&self.path(FileKind::OffsetIndex), usize::MAX)?;
-        let relative = self.relative(offset);
-        let n = index.entries().partition_point(|e| e.offset < relative);
-        Ok(n.checked_sub(1).map(|i| index.entries()[i]))
-    }
-
-    /// Truncates the file to `size` and syncs it.
-    pub(crate) fn truncate_file(&mut self, size: u64) -> Result<(), LogError> {
-        let path = self.path(FileKind::Log);
-        let file = self.file()?;
-        truncate_keeping_mtime(&file, size).at("truncate", &path)?;
-        file.sync_all().at("sync", &path)?;
-        self.size = size;
-        Ok(())
-    }
-
-    /// Renames the segment's files with the suffix `.deleted` and returns the new paths.
-    pub(crate) fn retire(&mut self) -> Result<Vec<PathBuf>, LogError> {
-        self.release();
-        self.active = None;
-        let mut retired = Vec::new();
-        for kind in FileKind::ALL {
-            let path = self.path(kind);
-            let mut name = path.clone().into_os_string();
-            name.push(".deleted");
-            match fs::rename(&path, &name) {
-                Ok(()) => retired.push(PathBuf::from(name)),
-                Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-                Err(e) => return Err(e).at("rename", &path),
-            }
+    /// Returns the position of the last batch below `offset` that the index files cover, or 0. Recovery starts there.
+    ///
+    /// Unless `are_in_step`, a power cut may have kept more of the offset index than of the time index.
+    pub(crate) fn indexed_position_below(&self, offset: Offset, are_in_step: bool) -> Result<u64, LogError> {
+        let mut limit = self.relative(offset);
+        if limit > 0 && !are_in_step {
+            let times = MemoryIndex::<TimeEntry>::load(&self.path(FileKind::TimeIndex), usize::MAX)?;
+            let last = times.entries().iter().rfind(|entry| entry.offset < limit);
+            limit = last.map_or(0, |entry| entry.offset + 1);
         }
-        Ok(retired)
+        if limit == 0 {
+            return Ok(0);
+        }
+        let index = MemoryIndex::<OffsetEntry>::load(&self.path(FileKind::OffsetIndex), usize::MAX)?;
+        let below = index.entries().iter().rfind(|entry| entry.offset < limit);
+        let Some(entry) = below.filter(|entry| u64::from(entry.position) < self.size) else { return Ok(0) };
+        let (position, expected) = (u64::from(entry.position), self.base + i64::from(entry.offset));
+        let found = Scanner::new(&*self.file()?, self.lazy_path(), position, self.size, LOOKUP_CHUNK).next()?;
+        Ok(if matches!(found, Step::Entry(entry) if entry.last_offset == expected) { position } else { 0 })
     }
-}
-
-/// Truncates a file and keeps its modification time, which shows how long a replica has been away.
-fn truncate_keeping_mtime(file: &File, size: u64) -> std::io::Result<()> {
-    let modified = file.metadata()?.modified()?;
-    file.set_len(size)?;
-    // Only the file's owner may set the time, and a truncation must not fail for that.
-    let _ = file.set_modified(modified);
-    Ok(())
 }
 
 /// Writes all slices from position `at`, and returns the end position.

@@ -3,20 +3,17 @@
 
 mod upload;
 
-use std::fs;
-use std::sync::Arc;
-
 pub use self::upload::{IndexFiles, SegmentToCopy};
 pub use super::time::first_record;
 
-use super::error::{IoContext, LogError};
-use super::files::{FileKind, segment_file_name, sync_dir, write_atomically};
+use super::error::LogError;
+use super::files::{FileKind, segment_file_name, write_atomically};
 use super::handle::Log;
-use super::open::remove_all;
 use super::producers::ProducerStates;
 use super::retention::ClosedSegment;
-use super::segment::Segment;
+use super::segment::{Disposal, Segment};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
+use logbus_removal::Order;
 
 /// What a log must know about the records before its first segment.
 #[derive(Clone, Debug)]
@@ -54,7 +51,7 @@ impl Log {
         if std::mem::replace(&mut self.is_tiered, is_tiered) == is_tiered {
             return Ok(());
         }
-        self.deletable_end = Offset::ZERO;
+        (self.deletable_end, self.epochs.is_durable) = (Offset::ZERO, is_tiered);
         self.check_fence()?;
         let result = self.follow_first_segment();
         self.fence_on_error(result)
@@ -102,7 +99,7 @@ impl Log {
         let end = if self.is_tiered { end.min(self.deletable_end) } else { Offset::ZERO };
         let copied = self.segments.windows(2).take_while(|pair| pair[1].base <= end);
         let mut deletable: Vec<_> = copied.map(|pair| (pair[0].base, pair[0].size)).collect();
-        let result = self.retire_oldest(&mut deletable, now);
+        let result = self.retire_oldest(&mut deletable, |_| Order::Tiered, now);
         self.fence_on_error(result).map(|()| deletable)
     }
 
@@ -127,7 +124,7 @@ impl Log {
             return self.set_tiered(false);
         }
         self.epochs.replace(other.epochs.entries())?;
-        (self.is_tiered, self.start) = (true, other.start);
+        (self.is_tiered, self.epochs.is_durable, self.start) = (true, true, other.start);
         Ok(())
     }
 
@@ -137,41 +134,29 @@ impl Log {
     /// [`LogError`]. The log is then fenced, unless the disk is full before anything has changed.
     #[doc(hidden)]
     pub fn restart_after_remote(&mut self, part: &RemotePart, now: TimestampMs) -> Result<(), LogError> {
-        self.check_fence()?;
-        let created = self.ensure_dir().and_then(|()| self.segments[0].create(None));
-        self.fence_unless_disk_full(created)?;
+        self.prepare_restart()?;
         let result = self.replace_with_remote(part, now);
         self.fence_on_error(result)
     }
 
-    /// After a crash at any step, recovery finds a prefix of the old log or the whole new one. Two segments with a gap
-    /// between them would look like compacted records, so the one that remains is renamed.
+    /// After a crash at any step, recovery finds a prefix of the old log or the whole new one.
     fn replace_with_remote(&mut self, part: &RemotePart, now: TimestampMs) -> Result<(), LogError> {
         let base = self.segments[0].base;
-        self.truncate_tail(base, now)?;
+        self.truncate_tail(base, &Disposal::Delete(Order::Tiered), now)?;
         let snapshot = self.dir.join(segment_file_name(part.end, FileKind::Snapshot));
         write_atomically(&snapshot, &part.producers.snapshot())?;
         // Recovery drops the epochs beyond the log's end, but cannot restore those before it.
         if part.end >= base {
             self.epochs.replace(&part.epochs)?;
         }
-        let next = Segment::new(Arc::clone(&self.dir), part.end, 0, now);
-        let old = std::mem::replace(&mut self.segments[0], next);
-        old.release();
-        let (from, to) = (old.path(FileKind::Log), self.segments[0].path(FileKind::Log));
-        fs::rename(&from, to).at("rename", &from)?;
-        sync_dir(&self.dir)?;
+        self.rename_empty_log(part.end, now)?;
         if part.end < base {
             self.epochs.replace(&part.epochs)?;
         }
-        remove_all([FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TxnIndex].map(|kind| old.path(kind)).into())?;
         for stale in self.snapshots()?.into_iter().map(Offset).filter(|offset| *offset != part.end) {
             self.remove_snapshot(stale)?;
         }
-        self.segments[0].create(None)?;
-        (self.is_tiered, self.has_pending_indexes, self.corruption) = (true, false, None);
-        (self.start, self.end, self.lost_end) = (part.start.min(part.end), part.end, Offset::ZERO);
-        (self.recovery_point, self.written_offset, self.uncheckpointed) = (part.end, part.end, 0);
+        (self.is_tiered, self.epochs.is_durable, self.start) = (true, true, part.start.min(part.end));
         (self.producers, self.last_snapshot) = (part.producers.clone(), part.end);
         self.advance_start_offset(self.start)
     }

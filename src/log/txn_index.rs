@@ -7,6 +7,7 @@ use std::path::Path;
 use super::error::{IoContext, LogError};
 use super::open_files::OPEN_FILES;
 use logbus_model::{Offset, ProducerId};
+use logbus_removal::resize_derived;
 
 /// Size of an entry, in bytes.
 pub const ABORTED_TXN_LEN: usize = 34;
@@ -92,10 +93,12 @@ pub(crate) fn truncate_txn_index(path: &Path, end: Offset) -> Result<bool, LogEr
     let whole = metadata.len() / ABORTED_TXN_LEN as u64 * ABORTED_TXN_LEN as u64;
     let file = OPEN_FILES.open_with_retry(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     if whole != metadata.len() {
-        file.set_len(whole).at("resize", path)?;
+        resize_derived(&file, path, whole)?;
     }
-    let kept = read_txn_index(path)?.iter().take_while(|txn| txn.last_offset < end).count();
-    file.set_len((kept * ABORTED_TXN_LEN) as u64).at("resize", path)?;
+    // No marker has offset 0, so such an entry is in a sector that was never written.
+    let is_kept = |txn: &&AbortedTxn| Offset::ZERO < txn.last_offset && txn.last_offset < end;
+    let kept = read_txn_index(path)?.iter().take_while(is_kept).count();
+    resize_derived(&file, path, (kept * ABORTED_TXN_LEN) as u64)?;
     Ok(kept > 0)
 }
 

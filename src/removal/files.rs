@@ -54,6 +54,12 @@ pub fn retire(path: &Path, to: &Path, order: Order) -> Result<bool, FileError> {
     found(fs::rename(path, to)).at("rename", path)
 }
 
+/// Renames a file over another that may hold records.
+pub fn replace(from: &Path, to: &Path, order: Order) -> Result<(), FileError> {
+    debug!(file = %to.display(), ?order, "replacing");
+    fs::rename(from, to).at("rename to", to)
+}
+
 /// Truncates the open file at `path`. It keeps its modification time, which shows how long a replica has been away.
 pub fn truncate(file: &File, path: &Path, size: u64, order: Order) -> Result<(), FileError> {
     debug!(file = %path.display(), size, ?order, "truncating");

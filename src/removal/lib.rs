@@ -6,7 +6,7 @@
 //! - A [`Conclusion`] is what the broker infers from its files. The records are only [set aside](set_aside).
 //! - Absence and ambiguity are no reason, so the caller must leave the files alone.
 //!
-//! `tests/it/project/removal.rs` keeps the rest of the broker from removing, renaming or truncating files.
+//! `tests/it/project/house.rs` keeps the rest of the broker from removing, renaming or truncating files.
 
 mod error;
 mod files;
@@ -16,8 +16,8 @@ mod space;
 
 pub use error::FileError;
 pub use files::{
-    delete_dir, delete_file, holds_records, remove_derived, rename, replace_derived, resize_derived, retire, sync_dir,
-    truncate,
+    delete_dir, delete_file, holds_records, remove_derived, rename, replace, replace_derived, resize_derived, retire,
+    sync_dir, truncate,
 };
 pub use reason::{Conclusion, Order};
 pub use space::DiskUsage;

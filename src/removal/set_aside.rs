@@ -79,33 +79,36 @@ impl Manifest {
 
     /// Replaces the manifest in `dir` atomically, and syncs it.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
+        self.replace(dir, File::sync_all).and_then(|()| sync_dir(dir))
+    }
+
+    fn replace(&self, dir: &Path, sync: fn(&File) -> io::Result<()>) -> Result<(), FileError> {
         let path = dir.join(MANIFEST_FILE);
         let tmp = path.with_added_extension("tmp");
         let write = || {
             let mut file = File::create(&tmp)?;
             file.write_all(format!("{}\n", serde_json::to_string_pretty(self)?).as_bytes())?;
-            file.sync_all()?;
+            sync(&file)?;
             fs::rename(&tmp, &path)
         };
-        write().inspect_err(|_| drop(fs::remove_file(&tmp))).at("write", &path)?;
-        sync_dir(dir)
+        write().inspect_err(|_| drop(fs::remove_file(&tmp))).at("write", &path)
     }
 }
 
 /// Sets a whole replica aside by renaming its directory to `stray`. Returns whether the directory existed.
 ///
-/// On a full disk it gets no manifest, so it stays until an operator removes it, like a stray log of Kafka's.
+/// It syncs nothing, because a reassignment removes thousands. A start repeats or repairs what a power cut undoes. On a
+/// full disk it gets no manifest, so it stays until an operator removes it, like a stray log of Kafka's.
 pub fn replica(dir: &Path, stray: &Path, partition: &TopicPartition, manifest: Manifest) -> Result<bool, FileError> {
     if !dir.is_dir() {
         return Ok(false);
     }
     // The manifest comes first, because only a directory with one is ever expired. Recovery removes it from a live log.
-    match (Manifest { partition: Some(partition.to_string()), ..manifest }).write(dir) {
+    match (Manifest { partition: Some(partition.to_string()), ..manifest }).replace(dir, |_| Ok(())) {
         Err(failure) if failure.is_full() => {}
         written => written?,
     }
-    rename(dir, stray)?;
-    stray.parent().map_or(Ok(()), sync_dir).map(|()| true)
+    rename(dir, stray).map(|()| true)
 }
 
 /// The end of a log that is being set aside. Each step is durable when it returns.

@@ -11,6 +11,7 @@ mod fuzz_files;
 mod kafka_compatibility;
 mod log_dir_moves;
 mod lost_log_dirs;
+mod reconciliation;
 mod recovery;
 mod stored_directories;
 mod takeover;

@@ -246,13 +246,15 @@ pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteReco
             deleted.push(found.and_then(|p| p.delete_records(requested.offset).map(|start| (p, start))));
         }
     }
-    broker.replicas.note_log_starts(deleted.iter().flatten().map(|(partition, _)| &**partition));
+    let unstored = broker.replicas.store_log_starts(deleted.iter().flatten().map(|(partition, _)| &**partition));
     let mut deleted = deleted.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (requested, deleted) in topic.partitions.iter().zip(deleted.by_ref()) {
             let outcome = match deleted {
+                // After a restart, the records would be served again.
+                Ok((partition, _)) if unstored.contains(&partition.key()) => Err(ErrorCode::KafkaStorageError),
                 Ok((partition, start)) => wait_for_low_watermark(&partition, start, deadline).await,
                 Err(code) => Err(code),
             };

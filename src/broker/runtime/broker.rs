@@ -1,5 +1,6 @@
 //! The broker state that request handlers use: partitions, the metadata image and the configuration.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -20,7 +21,7 @@ use super::partition::{Partition, PartitionConfig};
 use super::peers::Peers;
 use super::producer_ids::ProducerIdManager;
 use super::quotas::Quotas;
-use super::replicas::{Placement, Replicas};
+use super::replicas::{Placement, Removal, Replicas};
 use super::replication::{IsrContext, Replication};
 use super::response_cache::{ResponseCache, Stamp};
 use super::session_changes::SessionChanges;
@@ -35,6 +36,7 @@ use logbus_state::metadata::{
     RecoveryState, TRANSACTION_FEATURE,
 };
 use logbus_state::partition::{Assignment, ReplicaEligibility};
+use logbus_state::reconcile::{Reconciliation, waits_for_other_replica};
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
 
@@ -221,8 +223,8 @@ impl Broker {
                      directory, or accept data loss with `logbus partitions elect {topic}:{partition} --unclean \
                      --yes`");
             }
-            // Drop a report queued while replaying the partition's history at startup. After startup, a report comes
-            // from a replica that has caught up with a leader, even if the partition is empty.
+            // After startup, a report comes from a replica that has caught up with a leader, even if the partition is
+            // empty.
             if !self.replicas.has_started() {
                 self.directories.forget((topic_id, partition));
             }
@@ -231,6 +233,23 @@ impl Broker {
         } else {
             self.directories.submit((topic_id, partition), dir);
         }
+    }
+
+    /// Keeps a replica offline if its log has vanished and no other replica leads. As the leader, it would make the
+    /// others truncate their logs. Returns whether it does.
+    fn waits_for_missing_log(&self, name: &TopicPartition, topic_id: Uuid, state: &PartitionImage) -> bool {
+        let Some(dir) = self.replicas.dirs().missing_log(name).filter(|_| waits_for_other_replica(state, self.id))
+        else {
+            return false;
+        };
+        if state.directory_of(self.id) != Some(DirectoryId::LOST) {
+            let TopicPartition { topic, partition } = name;
+            tracing::error!(partition = %name, dir = %dir.partition_path(name).display(), "the replica is offline until another one leads, because its directory is missing. Restore it and restart \
+                 the broker, or start another replica and, if needed, run `logbus partitions elect {topic}:{partition} \
+                 --unclean`");
+            self.directories.submit((topic_id, name.partition), DirectoryId::LOST);
+        }
+        true
     }
 
     /// Handles a replica whose log is corrupt. If it is in the ISR with another active replica, it is reported to the
@@ -287,14 +306,30 @@ impl Broker {
         }
     }
 
-    /// Applies a metadata update to this broker's partitions.
-    pub fn apply(&self, update: &MetadataUpdate) {
-        self.fetch_sessions.lock().metadata_changed(TimestampMs::steady());
+    /// Applies the part of an update that changes no file: dynamic configs and quotas. Returns whether the defaults of
+    /// topics may have changed.
+    pub(crate) fn apply_to_node(&self, update: &MetadataUpdate) -> bool {
         let broker_resources = [ConfigResource::all_brokers(), ConfigResource::broker(self.id)];
         let has_new_defaults = broker_resources.iter().any(|resource| update.changes.configs.contains(resource));
         if has_new_defaults {
             self.apply_dynamic_configs(&update.new);
         }
+        if update.changes.quotas {
+            self.quotas.update(&update.new);
+        }
+        has_new_defaults
+    }
+
+    /// Compares the log directories with the first update after the broker has caught up.
+    pub(crate) fn reconcile(&self, first: &MetadataUpdate) {
+        let deleted = first.changes.removed_topics(&first.new);
+        self.replicas.reconcile(Reconciliation { me: self.id, image: &first.new, deleted: &deleted });
+    }
+
+    /// Applies a metadata update to this broker's partitions.
+    pub fn apply(&self, update: &MetadataUpdate) {
+        self.fetch_sessions.lock().metadata_changed(TimestampMs::steady());
+        let has_new_defaults = self.apply_to_node(update);
         if let Some(tiering) = self.replicas.tiering() {
             tiering.on_metadata(self, update);
         }
@@ -324,17 +359,22 @@ impl Broker {
         self.groups.on_metadata(&self.in_force.load(), update);
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
         let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
+        let mut has_removals = false;
         for change in update.changes.for_broker(self.id, &update.old, &update.new) {
             match change {
                 LocalChange::Lead { topic, topic_id, partition, state, .. }
                 | LocalChange::Follow { topic, topic_id, partition, state } => {
+                    let name = TopicPartition::new(topic.clone(), partition);
+                    if self.waits_for_missing_log(&name, topic_id, &state) {
+                        self.replicas.keep_offline(name);
+                        continue;
+                    }
                     let config = config_of(topic.as_str());
                     let directory = state.directory_of(self.id);
                     let is_given_up = is_leader_after_data_loss(&state, self.id);
                     let assignment = assignment(&state);
                     // Until this process has registered, a leadership is that of the previous one.
                     let is_leader = state.leader == self.id && self.replicas.dirs().allows_writes();
-                    let name = TopicPartition::new(topic.clone(), partition);
                     if is_leader && state.recovery == RecoveryState::Recovering && state.replicas.len() > 1 {
                         tracing::warn!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election; other replicas will discard records that this one lacks");
                     }
@@ -348,26 +388,30 @@ impl Broker {
                     self.update_coordinator(topic.as_str(), partition, None);
                     self.replication.leave((topic_id, partition));
                     self.directories.forget((topic_id, partition));
-                    // Also delete the log of a replica that was reassigned to other brokers, to free its space.
-                    self.replicas.remove(topic_id, partition, true);
+                    let is_deleted = update.new.topic_by_id(topic_id).is_none();
+                    let removal = if is_deleted { Removal::TopicDeleted } else { Removal::NotAssigned };
+                    self.replicas.remove_replica(&TopicPartition::new(topic, partition), topic_id, removal);
+                    has_removals = true;
                 }
             }
+        }
+        if has_removals {
+            self.replicas.write_removals();
+        }
+        let removed: HashSet<Uuid> = update.changes.removed_topics(&update.new).into_keys().collect();
+        if !removed.is_empty() {
+            self.replicas.delete_set_aside_of(&removed);
         }
         for (partition, config) in lower_min_isr {
             partition.configure(config);
         }
-        // Include topics that had no replica here, because groups coordinated here may have consumed them. Skip
-        // deletions replayed at startup: offsets stored without a topic id may belong to a newer topic with the same
-        // name.
+        // Include topics that had no replica here, because groups coordinated here may have consumed them.
         let deleted = update.changes.deleted_topics(&update.old, &update.new);
-        if !deleted.is_empty() && self.replicas.has_started() {
+        if !deleted.is_empty() {
             self.groups.on_topics_deleted(deleted);
         }
         self.groups.share_leader().on_metadata(self, update);
         self.notify_broker_changes(update);
-        if update.changes.quotas {
-            self.quotas.update(&update.new);
-        }
     }
 
     /// Applies changed configs, and returns those that lower `min.insync.replicas`. The caller applies them after the new

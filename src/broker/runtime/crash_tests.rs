@@ -23,7 +23,7 @@ use self::disk::{Crash, Disk};
 use self::node::{Node, Policy};
 use self::oracle::Allowed;
 use self::rng::Rng;
-use self::workload::{STEPS, Workload};
+use self::workload::{Done, STEPS, Workload};
 
 const CRASHES_PER_HISTORY: usize = 4;
 const STATES_PER_CRASH: usize = 20;
@@ -49,7 +49,8 @@ impl History<'_> {
             disk.write_to(live);
             let first = disk.len();
             let mut steps = Vec::new();
-            let calls = trace::record(|| workload.run(live, &mut self.rng, self.counts, &mut steps))?;
+            let calls = trace::record(|| no_panic(|| workload.run(live, &mut self.rng, self.counts, &mut steps)));
+            let calls = calls.inspect_err(|_| self.log.push(story(&steps)))?;
             let ends = disk.append(live, &calls);
             disk.check_equals(live)?;
 
@@ -65,8 +66,7 @@ impl History<'_> {
                 let (step, at, crash) = pick(&mut self.rng);
                 let allowed = if at == ends[step] { &steps[step].after } else { &steps[step].during };
                 let (state, allowed) = (disk.after(crash, at, &mut self.rng), allowed.after(crash));
-                let names = steps[..=step].iter().map(|step| step.name.as_str());
-                let story = format!("{}; {crash:?} after {}", names.collect::<Vec<_>>().join(", "), disk.describe(at));
+                let story = format!("{}; {crash:?} after {}", story(&steps[..=step]), disk.describe(at));
                 if let Err(failure) = self.check(&state, &allowed, crash, step) {
                     self.log.push(story);
                     return Err(format!("{failure}\n{state}"));
@@ -91,9 +91,16 @@ impl History<'_> {
         };
         *self.counts.entry(kind.to_owned()).or_default() += 1;
         state.write_to(scratch);
-        let check = || oracle::check(&Node::start(scratch, self.policy, allowed.epoch + 1)?, allowed);
-        catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|_| Err("recovery panicked".to_owned()))
+        no_panic(|| oracle::check(&Node::start(scratch, self.policy, allowed.epoch + 1)?, allowed))
     }
+}
+
+fn story(steps: &[Done]) -> String {
+    steps.iter().filter_map(|step| step.name.as_deref()).collect::<Vec<_>>().join(", ")
+}
+
+fn no_panic(work: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err("a panic".to_owned()))
 }
 
 fn setting(name: &str, default: usize) -> usize {
@@ -114,8 +121,7 @@ fn every_crash_state_recovers_without_loss_holes_or_resurrected_records() {
         let policy = Policy::ALL[seed % Policy::ALL.len()];
         let (rng, dirs) = (Rng::new(seed as u64), [&*live, &*scratch]);
         let mut history = History { rng, policy, dirs, counts: &mut counts, log: Vec::new() };
-        let result = catch_unwind(AssertUnwindSafe(|| history.run()));
-        if let Err(failure) = result.unwrap_or_else(|_| Err("a step panicked".to_owned())) {
+        if let Err(failure) = history.run() {
             println!("CRASH_SEED={seed} ({policy:?}): {failure}\n  {}\n", history.log.join("\n  "));
             failures.push(seed);
         }

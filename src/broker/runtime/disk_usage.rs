@@ -1,6 +1,6 @@
-//! Retention based on disk usage.
+//! Retention based on disk usage (`log.retention.disk.usage.percent`).
 
-use std::path::Path;
+use std::sync::Arc;
 
 use tracing::{info, warn};
 
@@ -8,63 +8,89 @@ use super::broker::Broker;
 use super::log_dirs::LogDir;
 use super::partition::Partition;
 use logbus_config::BrokerConfig;
+use logbus_model::TimestampMs;
+use logbus_removal::DiskUsage;
 
-/// Enforces `log.retention.disk.usage.percent`. While a disk is above the limit, deletes its oldest closed segment
-/// across all partitions.
+/// Brings each disk down to the limit: first with what is already due for deletion, and then with the oldest closed
+/// segments of the topics that have a retention.
+///
+/// It counts what it frees instead of measuring again, because XFS and btrfs free blocks in the background.
 pub(super) fn enforce_disk_usage_limit(broker: &Broker, config: &BrokerConfig) {
-    let limit = config.log_retention_disk_usage_percent();
-    if limit >= 100 {
+    let Some(limit) = u8::try_from(config.log_retention_disk_usage_percent()).ok().filter(|limit| *limit < 100) else {
         return;
-    }
+    };
     for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
-        while let Some(used) = used_percent(dir.path()).filter(|used| *used > limit) {
-            if !delete_oldest_in(broker, dir, used, limit) {
-                warn!(dir = %dir.path().display(), used, limit, "disk usage exceeds log.retention.disk.usage.percent, but no closed segment is left to delete");
+        let Ok(usage) = DiskUsage::of(dir.path()) else { continue };
+        let (mut excess, used) = (usage.bytes_above(limit), usage.percent());
+        if excess == 0 {
+            continue;
+        }
+        let mut partitions = broker.replicas.all();
+        partitions.retain(|partition| !partition.is_offline() && !partition.is_unopened());
+        // Another directory may be on the same disk, so the next check measures what this has freed.
+        if free_pending(broker, &partitions) + broker.replicas.free_set_aside(dir.path(), excess) > 0 {
+            return;
+        }
+        partitions.retain(|partition| is_eligible(partition, dir));
+        let before = excess;
+        while excess > 0 {
+            let Some(freed) = delete_oldest(broker, &partitions, used, limit) else {
+                warn!(dir = %dir.path().display(), used, limit, "disk usage exceeds log.retention.disk.usage.percent, but no closed segment of a topic with cleanup.policy=delete is left");
                 break;
-            }
+            };
+            excess = excess.saturating_sub(freed);
+        }
+        if excess < before && shares_disk(broker, dir) {
+            return;
         }
     }
 }
 
-fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> bool {
-    let partitions = broker.replicas.all();
-    let oldest = partitions
-        .iter()
-        .filter(|p| !p.is_offline() && !p.is_unopened() && *p.log_dir() == *dir.path() && !holds_broker_state(p))
-        .filter_map(|p| {
-            let inner = p.lock();
-            let oldest = inner.log.made()?.oldest_closed_segment(inner.state.high_watermark()).ok().flatten();
-            oldest.map(|segment| (segment.timestamp, p))
-        })
-        .min_by_key(|(timestamp, _)| *timestamp);
-    let Some((_, partition)) = oldest else { return false };
-    let deleted = {
+/// Deletes the files that only wait for `file.delete.delay.ms`, and returns their size.
+fn free_pending(broker: &Broker, partitions: &[Arc<Partition>]) -> u64 {
+    let mut freed = broker.replicas.delete_pending_dirs(TimestampMs(i64::MAX));
+    for partition in partitions {
+        let Some(files) = partition.lock().log.made_mut().map(|log| log.take_retired(TimestampMs(i64::MAX))) else {
+            continue;
+        };
+        freed += files.bytes();
+        files.remove().unwrap_or_else(|error| broker.replicas.handle_log_error(partition, &error));
+    }
+    freed
+}
+
+fn shares_disk(broker: &Broker, dir: &LogDir) -> bool {
+    let device = |dir: &LogDir| rustix::fs::stat(dir.path()).ok().map(|stat| stat.st_dev);
+    broker.replicas.dirs().iter().any(|other| other.id() != dir.id() && device(other) == device(dir))
+}
+
+/// A topic that is only compacted has no retention, and its oldest segment may hold the only value of a key.
+fn is_eligible(partition: &Partition, dir: &LogDir) -> bool {
+    let topic = &partition.name().topic;
+    let holds_broker_state = topic.is_internal() || topic.as_str() == logbus_tiering::METADATA_TOPIC;
+    // A linked directory is on another disk.
+    *partition.log_dir() == *dir.path()
+        && partition.config().deletes
+        && !holds_broker_state
+        && !dir.partition_path(partition.name()).is_symlink()
+}
+
+/// Deletes the oldest closed segment of `partitions`, and returns its size.
+fn delete_oldest(broker: &Broker, partitions: &[Arc<Partition>], used: u8, limit: u8) -> Option<u64> {
+    let age = |partition: &Partition| {
+        let inner = partition.lock();
+        let oldest = inner.log.made()?.oldest_closed_segment(inner.state.high_watermark()).ok()??;
+        Some(oldest.timestamp)
+    };
+    let online = partitions.iter().filter(|partition| !partition.is_offline());
+    let (_, partition) =
+        online.filter_map(|partition| Some((age(partition)?, partition))).min_by_key(|(age, _)| *age)?;
+    let deleted = partition.sync_directory().and_then(|()| {
         let mut inner = partition.lock();
         let high_watermark = inner.state.high_watermark();
         inner.log.delete_oldest_closed(high_watermark)
-    };
-    match deleted {
-        Ok(Some(segment)) => {
-            info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, used, limit, "deleted segment because disk usage exceeds log.retention.disk.usage.percent");
-            true
-        }
-        Ok(None) => false,
-        Err(error) => {
-            broker.replicas.handle_log_error(partition, &error);
-            false
-        }
-    }
-}
-
-fn holds_broker_state(partition: &Partition) -> bool {
-    let topic = &partition.name().topic;
-    topic.is_internal() || topic.as_str() == logbus_tiering::METADATA_TOPIC
-}
-
-/// Returns the usage of the file system that contains `path`, as `df` calculates it.
-fn used_percent(path: &Path) -> Option<i32> {
-    let stat = rustix::fs::statvfs(path).ok()?;
-    let used = stat.f_blocks.saturating_sub(stat.f_bfree);
-    let usable = used + stat.f_bavail;
-    i32::try_from((used * 100).div_ceil(usable.max(1))).ok()
+    });
+    let segment = deleted.inspect_err(|error| broker.replicas.handle_log_error(partition, error)).ok()??.segment;
+    info!(partition = %partition.name(), base_offset = %segment.base, bytes = segment.size, used, limit, "deleted segment because disk usage exceeds log.retention.disk.usage.percent");
+    Some(segment.size)
 }

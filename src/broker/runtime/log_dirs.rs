@@ -121,10 +121,14 @@ pub struct LogDir {
     /// partition without a directory costs no disk access.
     unclaimed: Mutex<HashSet<TopicPartition>>,
     /// Future logs left by the previous run, until their partitions claim them.
-    futures: Mutex<HashMap<TopicPartition, PathBuf>>,
+    futures: Mutex<HashMap<TopicPartition, Vec<PathBuf>>>,
     /// Whether the directory is in `cordoned.log.dirs` and accepts no new partitions.
     cordoned: AtomicBool,
     leftovers: Vec<PathBuf>,
+    /// The stray logs at startup.
+    strays: Vec<FoundLog>,
+    /// Partitions that had committed records here, and have no directory anywhere. See [`LogDirs::missing_log`].
+    missing: Mutex<HashSet<TopicPartition>>,
     _lock: DirLock,
 }
 
@@ -134,14 +138,19 @@ impl LogDir {
             warn!(dir = %path.display(), "the log directory failed in the previous run; verifying all records that were not synced");
         }
         let clean_epoch = read_clean_shutdown(path)?;
-        let (mut unclaimed, mut futures, mut leftovers) = (HashSet::new(), HashMap::new(), Vec::new());
-        for FoundLog { partition, kind, path } in scan_log_dir(path)? {
-            match kind {
-                DirKind::Current => drop(unclaimed.insert(partition)),
-                DirKind::Delete => leftovers.push(path),
-                // Only one move to this directory is active at a time, so a second future log was abandoned.
-                DirKind::Future => leftovers.extend(futures.insert(partition, path)),
-                DirKind::Stray => {}
+        let checkpoints = OffsetCheckpoints::open(path);
+        let mut missing: HashSet<_> = checkpoints.high_watermarks.partitions().cloned().collect();
+        let (mut unclaimed, mut futures) = (HashSet::new(), HashMap::new());
+        let (mut leftovers, mut strays) = (Vec::new(), Vec::new());
+        for log in scan_log_dir(path)? {
+            if log.kind != DirKind::Stray {
+                missing.remove(&log.partition);
+            }
+            match log.kind {
+                DirKind::Current => drop(unclaimed.insert(log.partition)),
+                DirKind::Delete => leftovers.push(log.path),
+                DirKind::Future => futures.entry(log.partition).or_insert_with(Vec::new).push(log.path),
+                DirKind::Stray => strays.push(log),
             }
         }
         Ok(LogDir {
@@ -152,11 +161,13 @@ impl LogDir {
             disk_space: Arc::default(),
             syncs: Arc::default(),
             partitions: AtomicUsize::new(0),
-            checkpoints: Mutex::new(OffsetCheckpoints::open(path)),
+            checkpoints: Mutex::new(checkpoints),
             unclaimed: Mutex::new(unclaimed),
             futures: Mutex::new(futures),
             cordoned: AtomicBool::new(false),
             leftovers,
+            strays,
+            missing: Mutex::new(missing),
             _lock: lock,
         })
     }
@@ -250,9 +261,24 @@ impl LogDir {
         &self.leftovers
     }
 
+    pub(super) fn strays(&self) -> &[FoundLog] {
+        &self.strays
+    }
+
+    /// Returns the partitions whose directories no local replica has claimed.
+    pub(super) fn unclaimed(&self) -> Vec<TopicPartition> {
+        self.unclaimed.lock().iter().cloned().collect()
+    }
+
     /// Claims a partition's directory for a local replica. Returns whether the directory exists.
     pub fn claim(&self, name: &TopicPartition) -> bool {
+        self.missing.lock().remove(name);
         self.unclaimed.lock().remove(name)
+    }
+
+    /// Forgets the missing logs of the partitions that are no longer assigned to this broker.
+    pub(super) fn forget_missing_except(&self, assigned: &HashSet<TopicPartition>) {
+        self.missing.lock().retain(|name| assigned.contains(name));
     }
 
     /// Releases a partition. Its directory, if it has one, stays on disk.
@@ -264,12 +290,15 @@ impl LogDir {
 
     /// Returns the path of a partition's unclaimed future log in this directory.
     pub fn future(&self, name: &TopicPartition) -> Option<PathBuf> {
-        self.futures.lock().get(name).cloned()
+        self.futures.lock().get(name)?.last().cloned()
     }
 
     /// Claims a partition's future log and returns its path.
     pub fn claim_future(&self, name: &TopicPartition) -> Option<PathBuf> {
-        self.futures.lock().remove(name)
+        let mut futures = self.futures.lock();
+        let path = futures.get_mut(name)?.pop();
+        futures.retain(|_, paths| !paths.is_empty());
+        path
     }
 
     /// Returns the partitions whose future logs are unclaimed.
@@ -353,6 +382,12 @@ impl LogDirs {
                 }
             }
         }
+        for dir in &dirs {
+            let has_log = |other: &LogDir, name: &TopicPartition| {
+                other.unclaimed.lock().contains(name) || other.future(name).is_some()
+            };
+            dir.missing.lock().retain(|name| !dirs.iter().any(|other| has_log(other, name)));
+        }
         if dirs.is_empty() {
             Err(LogDirError::NoneLeft)
         } else {
@@ -418,11 +453,20 @@ impl LogDirs {
         })
     }
 
-    /// Returns the directory that holds a partition's unclaimed log. Kafka can leave two if it is killed at the end of
-    /// a move; the one known to the controller is preferred.
+    /// Returns the directory that holds a partition's unclaimed log. If there are several, the one known to the
+    /// controller is preferred.
     pub fn holding(&self, name: &TopicPartition, known: Option<Uuid>) -> Option<&LogDir> {
-        let holds = |dir: &&LogDir| !dir.is_offline() && dir.unclaimed.lock().contains(name);
-        self.dirs.iter().filter(holds).min_by_key(|dir| known != Some(dir.id))
+        self.copies_of(name).min_by_key(|dir| known != Some(dir.id))
+    }
+
+    /// Returns the online directories that hold an unclaimed log of a partition.
+    pub(super) fn copies_of(&self, name: &TopicPartition) -> impl Iterator<Item = &LogDir> {
+        self.dirs.iter().filter(move |dir| !dir.is_offline() && dir.unclaimed.lock().contains(name))
+    }
+
+    /// Returns the directory whose checkpoint shows committed records of a partition that has no log and no replica yet.
+    pub(super) fn missing_log(&self, name: &TopicPartition) -> Option<&LogDir> {
+        self.dirs.iter().find(|dir| !dir.is_offline() && dir.missing.lock().contains(name))
     }
 
     /// Returns the directory that holds a partition's unclaimed future log. If there are several, the one known to the
@@ -457,13 +501,14 @@ impl LogDirs {
         self.by_id(id).is_some_and(|dir| !dir.is_offline())
     }
 
-    /// Returns the broker epoch of the last clean shutdown, or -1 unless all configured directories agree on it
+    /// Returns the broker epoch of the last clean shutdown, or -1 unless all directories agree on it and have their logs
     /// (`LogManager.readBrokerEpochFromCleanShutdownFiles`). The broker sends it when it registers, to prove that it
     /// lost no in-sync data (KIP-966).
     pub fn clean_epoch(&self) -> i64 {
+        let is_complete = self.left_out.is_empty() && self.dirs.iter().all(|dir| dir.missing.lock().is_empty());
         let mut epochs = self.dirs.iter().map(|dir| dir.clean_epoch.unwrap_or(-1));
         match epochs.next() {
-            Some(epoch) if self.left_out.is_empty() && epochs.all(|other| other == epoch) => epoch,
+            Some(epoch) if is_complete && epochs.all(|other| other == epoch) => epoch,
             _ => -1,
         }
     }

@@ -93,6 +93,10 @@ impl CheckpointedOffsets {
         self.offsets.get(name).copied().unwrap_or(Offset::ZERO)
     }
 
+    pub(super) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.offsets.keys()
+    }
+
     /// Sets the offset of a partition.
     pub fn set(&mut self, name: &TopicPartition, offset: Offset) {
         let before = self.get(name);

@@ -15,6 +15,7 @@ pub use self::config::PartitionConfig;
 use self::flusher::Flusher;
 pub use self::following::{FollowerOutcome, LeaderResponse};
 pub use self::log::PartitionLog;
+pub(crate) use self::loss::set_replica_aside;
 pub use self::moving::{COPIED_AT_ONCE, CopyError, MoveProgress, Swapped};
 pub(crate) use self::opening::run_blocking;
 pub use self::read::{FetchWait, FollowerRead, ReadRequest, ReadResult};
@@ -28,7 +29,7 @@ use super::page_cache::PageCacheBound;
 use super::pending_maintenance::{PartitionKey, PendingMaintenance};
 use super::waiters::{Settled, Waiters};
 use logbus_log::files::TopicIds;
-use logbus_log::{LogError, RecoverySpec};
+use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicPartition, Uuid};
 use logbus_state::group_commit::GroupCommit;
 use logbus_state::partition::{Assigned, Assignment, PartitionState, RejectedBatches, Verifications};
@@ -45,6 +46,7 @@ mod following;
 mod inner;
 mod leading;
 mod log;
+mod loss;
 mod maintenance;
 mod moving;
 mod opening;
@@ -161,6 +163,8 @@ pub struct Inner {
     unopened: Option<Box<Unopened>>,
     /// Whether the leader advanced the log start offset and it has not been checkpointed yet.
     log_start_advanced: bool,
+    /// Whether the high watermark is still the checkpoint from before a crash, above which records may be committed.
+    has_stale_high_watermark: bool,
     is_active: bool,
     mark_requested: bool,
     clients: Option<Box<ClientState>>,
@@ -209,7 +213,9 @@ impl Partition {
             LogPresence::New => None,
             LogPresence::OnDisk(unopened) => Some(Box::new(unopened)),
         };
-        let log = PartitionLog::new(Arc::clone(&home.log_dir), name.clone(), Arc::clone(&config.log), Offset::ZERO);
+        let unopened_after_crash = unopened.as_ref().is_some_and(|unopened| !unopened.spec.clean_shutdown);
+        let mut log = PartitionLog::new(Arc::clone(&home.log_dir), name.clone(), Arc::clone(&config.log), Offset::ZERO);
+        log.set_compacted(config.compaction.is_some());
         let condition = if unopened.is_some() { Condition::Unopened } else { Condition::Online };
         let current = ArcSwap::new(Arc::clone(&config));
         let mut inner = Inner {
@@ -220,6 +226,7 @@ impl Partition {
             waiters: Waiters::default(),
             unopened,
             log_start_advanced: false,
+            has_stale_high_watermark: unopened_after_crash,
             is_active: false,
             mark_requested: false,
             clients: None,
@@ -384,9 +391,9 @@ impl Partition {
             inner.state.assign(assignment, Offset::ZERO, now);
             return Ok(());
         }
-        if inner.has_lost_end() && inner.state.leads_in(&assignment) {
-            let lost_end = inner.log.lost_end();
-            self.resume_after_lost_end(&mut inner, lost_end)?;
+        if !was_leader && inner.state.leads_in(&assignment) && !self.is_offline() {
+            let lost_end = inner.log.made().map_or(Offset::ZERO, Log::lost_end);
+            self.lead_with_what_remains(&mut inner, lost_end, assignment.replicas.len())?;
         }
         let end = inner.log.end_offset();
         let assigned = inner.state.assign(assignment, end, now);
@@ -406,6 +413,7 @@ impl Partition {
     pub fn configure(&self, config: Arc<PartitionConfig>) {
         let mut inner = self.inner.lock();
         inner.log.set_config(Arc::clone(&config.log));
+        inner.log.set_compacted(config.compaction.is_some());
         self.config.store(Arc::clone(&config));
         let lowers_min_isr = config.min_insync < inner.config.min_insync;
         inner.config = config;

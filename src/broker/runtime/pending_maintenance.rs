@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use logbus_log::{Log, LogError};
-use logbus_model::{PartitionId, TopicPartition, Uuid};
+use logbus_log::{Log, LogError, RecoverySpec};
+use logbus_model::{Offset, PartitionId, TopicPartition, Uuid};
 
 pub use crate::compat::runtime_pending_maintenance::*;
 
@@ -35,6 +35,15 @@ struct State {
 pub(super) trait LogDirOwner: Debug + Send + Sync {
     /// Lowers a partition's checkpoints in `dir` to match its log.
     fn log_opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log);
+
+    /// Reports and expires what was set aside in `dir`. The caller may hold a partition's lock.
+    fn records_set_aside(&self, dir: &Path);
+
+    /// Returns a partition's entries in the checkpoints of `dir`.
+    fn checkpointed(&self, dir: &Path, name: &TopicPartition) -> RecoverySpec;
+
+    /// Returns the offset up to which a partition's log in `dir` was compacted.
+    fn cleaner_checkpoint(&self, dir: &Path, name: &TopicPartition) -> Offset;
 
     /// Takes `dir` offline. The caller may hold a partition's lock.
     fn disk_failed(&self, dir: &Path, cause: &LogError);

@@ -6,6 +6,7 @@
 mod checkpoints;
 mod failure;
 mod moving;
+mod reconcile;
 mod removal;
 mod set_aside;
 mod tiered;
@@ -19,9 +20,10 @@ use std::thread::JoinHandle;
 use foldhash::fast::RandomState;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
-use tracing::warn;
+use tracing::{error, warn};
 
 pub use self::moving::log_start_line;
+pub(crate) use self::removal::Removal;
 use super::isr_proposals::IsrProposals;
 use super::log_dirs::{LogDir, LogDirs};
 use super::moves::FutureReplicas;
@@ -32,7 +34,7 @@ use super::pending_maintenance::{LogDirOwner, PartitionKey, PendingMaintenance};
 use super::tiering::Tiering;
 use super::writeback::Writeback;
 use logbus_log::files::TopicIds;
-use logbus_log::{Log, LogError};
+use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicName, TopicPartition, Uuid};
 use logbus_state::metadata::DirectoryId;
 use logbus_state::partition::{Assignment, PartitionState};
@@ -66,6 +68,8 @@ pub struct Replicas {
     /// Partitions whose logs exist on disk and have not been opened yet.
     unopened: Mutex<Vec<Arc<Partition>>>,
     has_unopened: AtomicBool,
+    /// Replicas that are assigned to this broker and stay offline, because their log is missing or ambiguous.
+    waiting: Mutex<HashSet<TopicPartition>>,
     has_started: AtomicBool,
     deleted_dirs: Mutex<Vec<(TimestampMs, PathBuf)>>,
     /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
@@ -156,6 +160,7 @@ impl Replicas {
                 dir_failures: watch::Sender::new(()),
                 unopened: Mutex::new(Vec::new()),
                 has_unopened: AtomicBool::new(false),
+                waiting: Mutex::default(),
                 has_started: AtomicBool::new(false),
                 deleted_dirs: Mutex::new(deleted_dirs),
                 removals: Mutex::default(),
@@ -240,15 +245,20 @@ impl Replicas {
             warn!(partition = %name, "recreating the replica with an empty log in another directory: its log directory failed and its \
                  records were declared lost");
             lost_end = existing.last_end();
-            self.remove(topic_id, name.partition, false);
+            self.remove_replica(&name, topic_id, Removal::KeepFiles);
         }
         self.wait_for_removal(&name);
         let Some(dir) = self.dir_for(&name, topic_id, directory) else {
-            warn!(partition = %name, "the replica is offline because its log directory is not available");
-            return;
+            return self.keep_offline(name);
         };
+        self.waiting.lock().remove(&name);
         let (spec, high_watermark) = dir.checkpointed(&name);
-        let is_on_disk = dir.claim(&name);
+        let is_missing = self.dirs.missing_log(&name).is_some_and(|missing| missing.id() == dir.id());
+        if is_missing {
+            error!(partition = %name, dir = %dir.partition_path(&name).display(), "the directory is missing, although it had records up to offset {high_watermark}");
+        }
+        // Recovery treats a missing directory like one that has lost its segments.
+        let is_on_disk = dir.claim(&name) || is_missing;
         let presence = if is_on_disk {
             LogPresence::OnDisk(Unopened { spec, high_watermark })
         } else {
@@ -281,6 +291,11 @@ impl Replicas {
             self.open_later(Arc::clone(&partition));
         }
         self.resume_move(&partition, dir);
+    }
+
+    /// Records that a replica is assigned to this broker, but is not placed.
+    pub(crate) fn keep_offline(&self, name: TopicPartition) {
+        self.waiting.lock().insert(name);
     }
 
     /// Returns whether the log is in a failed directory, and the controller has assigned an online one or left the
@@ -328,9 +343,14 @@ impl Replicas {
     pub fn started(&self) {
         self.has_started.store(true, Ordering::Release);
         for dir in self.dirs.iter() {
-            dir.checkpoints().lock().retain(|name| self.by_name(name.topic.as_str(), name.partition).is_ok());
+            // The entries of an offline replica are still needed when its log returns.
+            let mut waiting: HashSet<_> = dir.unclaimed().into_iter().chain(dir.unclaimed_futures()).collect();
+            waiting.extend(self.waiting.lock().iter().cloned());
+            let is_hosted = |name: &TopicPartition| self.by_name(name.topic.as_str(), name.partition).is_ok();
+            dir.checkpoints().lock().retain(|name| is_hosted(name) || waiting.contains(name));
+            dir.forget_missing_except(&waiting);
         }
-        self.delete_orphaned_future_logs();
+        self.set_orphaned_future_logs_aside();
     }
 
     /// Returns whether [`Replicas::started`] was called.
@@ -387,6 +407,18 @@ impl Replicas {
 impl LogDirOwner for Replicas {
     fn log_opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log) {
         self.lower_checkpoints(dir, name, log);
+    }
+
+    fn records_set_aside(&self, dir: &Path) {
+        self.note_set_aside(dir);
+    }
+
+    fn checkpointed(&self, dir: &Path, name: &TopicPartition) -> RecoverySpec {
+        self.dirs.at(dir).map(|dir| dir.checkpointed(name).0).unwrap_or_default()
+    }
+
+    fn cleaner_checkpoint(&self, dir: &Path, name: &TopicPartition) -> Offset {
+        self.dirs.at(dir).map_or(Offset::ZERO, |dir| dir.checkpoints().lock().compacted.get(name))
     }
 
     fn disk_failed(&self, dir: &Path, cause: &LogError) {

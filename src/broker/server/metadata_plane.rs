@@ -10,7 +10,7 @@ use crate::runtime::authentication::TokenSecret;
 use crate::runtime::config_rules::TableRules;
 use crate::runtime::controller::Controller;
 use crate::runtime::controller_link::ControllerLink;
-use crate::runtime::metadata::MetadataCache;
+use crate::runtime::metadata::{MetadataCache, Updates};
 use crate::runtime::peers::security::Outbound;
 use crate::runtime::quorum::{self, OnKafkaVoters, Quorum, QuorumSettings};
 use logbus_config::{BrokerConfig, Role};
@@ -42,14 +42,16 @@ pub(super) async fn refuse_kafka_voters(
 }
 
 impl MetadataPlane {
-    /// Opens the metadata log and starts to replicate it. `bound` has the addresses of the controller listeners.
+    /// Opens the metadata log and starts to replicate it. `bound` has the addresses of the controller listeners. Also
+    /// returns every update that follows the snapshot.
     pub(super) async fn start(
         config: &BrokerConfig,
         settings: QuorumSettings,
         to_controllers: &Outbound,
         bound: &[Address],
-    ) -> Result<MetadataPlane, StartError> {
+    ) -> Result<(MetadataPlane, Updates), StartError> {
         let metadata = MetadataCache::new(settings.cluster_id.clone(), MetadataImage::default());
+        let (_, history) = metadata.subscribe();
         let publisher = Arc::clone(&metadata);
         let publish = move |update| publisher.publish(update);
         let servers = config.controller_quorum_bootstrap_servers().to_vec();
@@ -84,7 +86,7 @@ impl MetadataPlane {
         let timeout = Duration::from_millis(u64::try_from(config.broker_session_timeout_ms() / 2).unwrap_or(4500));
         let controller = ControllerLink::open(local, Arc::clone(&quorum), to_controllers, config.node_id(), timeout);
         tokio::spawn(controller.clone().monitor_outages());
-        Ok(MetadataPlane { quorum, metadata, controller, settings, registration })
+        Ok((MetadataPlane { quorum, metadata, controller, settings, registration }, history))
     }
 
     /// Keeps a controller's registration and its entry in the voter set current.

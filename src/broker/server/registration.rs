@@ -54,12 +54,16 @@ pub(super) fn advertised(config: &BrokerConfig, bound: &[Address]) -> Vec<broker
 }
 
 /// Builds the broker's registration request.
-pub(super) fn broker_registration(broker: &Broker, bound: &[Address]) -> BrokerRegistrationRequest {
+pub(super) fn broker_registration(
+    broker: &Broker,
+    bound: &[Address],
+    incarnation_id: Uuid,
+) -> BrokerRegistrationRequest {
     let config = &broker.config;
     BrokerRegistrationRequest {
         broker_id: config.node_id().get(),
         cluster_id: broker.cluster_id.clone(),
-        incarnation_id: Uuid::random(),
+        incarnation_id,
         listeners: advertised(config, bound),
         features: SUPPORTED_FEATURES
             .iter()

@@ -7,26 +7,24 @@ use std::thread::{Builder, JoinHandle};
 
 use tokio::runtime::Handle;
 
+use super::catch_up;
 use super::health::NodeHealth;
 use crate::runtime::broker::Broker;
+use crate::runtime::metadata::Updates;
 use crate::runtime::{cleaner, housekeeping};
-use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataUpdate};
+use logbus_model::Uuid;
 
-/// Applies the initial image and then every metadata update.
-pub(super) fn follow_metadata(broker: &Arc<Broker>, health: &Arc<NodeHealth>) -> io::Result<()> {
-    let (image, mut updates) = broker.metadata.subscribe();
+/// Starts the thread that applies metadata updates ([`catch_up::follow`]).
+pub(super) fn follow_metadata(
+    broker: &Arc<Broker>,
+    health: &Arc<NodeHealth>,
+    history: Updates,
+    incarnation: Option<Uuid>,
+) -> io::Result<()> {
     let (broker, runtime) = (Arc::clone(broker), Handle::current());
     let follow = move || {
         let _runtime = runtime.enter();
-        let apply = |update: &MetadataUpdate| {
-            broker.apply(update);
-            broker.metadata.served_up_to(update.new.offset());
-        };
-        let old = Arc::new(MetadataImage::default());
-        apply(&MetadataUpdate { changes: MetadataChanges::between(&old, &image), old, new: image });
-        while let Some(update) = updates.blocking_recv() {
-            apply(&update);
-        }
+        catch_up::follow(&broker, history, incarnation);
     };
     spawn_essential("metadata", health, follow).map(drop)
 }

@@ -17,6 +17,8 @@ pub mod node_health;
 pub mod partition;
 pub mod produce;
 pub mod quotas;
+#[doc(hidden)]
+pub mod reconcile;
 pub mod replication;
 pub mod share_partition;
 pub mod share_state;

@@ -1,18 +1,19 @@
 //! Replaces segments with their cleaned version.
 //!
 //! The order of the renames makes each step crash-safe (`LocalLog.replaceSegments`): recovery deletes `.cleaned` files
-//! and completes the swap of `.swap` files (`open::finish_swaps`).
+//! and completes the swap of `.swap` files (`open/swaps`). The directory is synced between the phases.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::rewrite::{SourceSegment, cleaned_path};
-use crate::error::{IoContext, LogError};
+use crate::error::LogError;
 use crate::files::{FileKind, segment_file_name};
 use crate::handle::Log;
+use crate::markers::Marker;
 use crate::segment::Segment;
 use logbus_model::TimestampMs;
+use logbus_removal::{Order, delete_file, rename, retire};
 
 /// A cleaned segment, synced to disk next to the segments that it will replace.
 #[derive(Debug)]
@@ -73,7 +74,7 @@ impl Drop for Rewritten {
     fn drop(&mut self) {
         for kind in &self.kinds {
             // Files that were swapped in have already been renamed.
-            let _ = fs::remove_file(cleaned_path(&self.dir, self.sources[0].base, *kind));
+            let _ = delete_file(&cleaned_path(&self.dir, self.sources[0].base, *kind), Order::Abandoned);
         }
     }
 }
@@ -110,16 +111,28 @@ impl Log {
             // A transaction that is open in an earlier snapshot would never end in a replay that starts there.
             self.segments[..range.end].iter().try_for_each(|segment| self.remove_snapshot(segment.base))?;
         }
+        let next_base = self.segments[range.end].base;
+        if self.markers.get(Marker::CompactedTo).is_none_or(|offset| offset < next_base) {
+            // Nothing synced can be lost, so this also covers the other swaps of the pass.
+            let synced = self.segments[self.segment_index(self.recovery_point)].base;
+            let limit = if self.markers.get(Marker::CompactedTo).is_some() { synced } else { self.active().base };
+            self.markers.set(&self.dir, Marker::CompactedTo, limit.max(next_base))?;
+        } else if rewritten.changes_markers {
+            self.sync_entries_now()?;
+        }
         let due = now + self.config.file_delete_delay_ms;
+        let mut was_old = false;
         for Rename { from, to, is_old } in rewritten.renames() {
-            match fs::rename(&from, &to) {
-                Ok(()) if is_old => self.retired.push_back((due, to)),
-                Ok(()) => {}
-                // A segment may lack some index files.
-                Err(e) if is_old && e.kind() == std::io::ErrorKind::NotFound => {}
-                Err(e) => return Err(e).at("rename", &from),
+            if std::mem::replace(&mut was_old, is_old) != is_old {
+                self.sync_entries_now()?;
+            }
+            if !is_old {
+                rename(&from, &to)?;
+            } else if retire(&from, &to, Order::Compacted)? {
+                self.retired.push_back((due, to));
             }
         }
+        self.entries.add();
         let mut segment = Segment::new(Arc::clone(&self.dir), rewritten.sources[0].base, rewritten.size, now);
         segment.has_aborted = rewritten.has_aborted;
         // The cleaner has verified every batch.

@@ -23,6 +23,7 @@ use crate::scan::{LogEntry, SCAN_CHUNK, Scanner, Step};
 use crate::segment::Segment;
 use crate::txn_index::{AbortedTxn, read_txn_index};
 use logbus_model::{Offset, ProducerId, TimestampMs};
+use logbus_removal::{Order, delete_file};
 use logbus_wire::batch::{BatchHeader, ControlRecordType, RecordsIter, compute_crc, decompressed};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 
@@ -394,6 +395,8 @@ impl CleanedSegmentWriter {
             file.write_all(&content).at("write to", &path)?;
             file.sync_all().at("sync", &path)?;
         }
+        // A swap counts as complete once no `.cleaned` file remains, so none may be lost.
+        crate::files::sync_dir(&self.dir)?;
         self.is_done = true;
         Ok(self.to_rewritten(compaction, sources, kinds, has_aborted))
     }
@@ -426,7 +429,9 @@ impl Drop for CleanedSegmentWriter {
     fn drop(&mut self) {
         if !self.is_done {
             // Recovery deletes any file that cannot be deleted now.
-            FileKind::ALL.into_iter().for_each(|kind| drop(fs::remove_file(cleaned_path(&self.dir, self.base, kind))));
+            FileKind::ALL
+                .into_iter()
+                .for_each(|kind| drop(delete_file(&cleaned_path(&self.dir, self.base, kind), Order::Abandoned)));
         }
     }
 }

@@ -112,15 +112,12 @@ impl LogDir {
 
     pub fn rename(&self, from: &Path, to_name: &str) -> Result<PathBuf, LogError> {
         let to = self.path.join(to_name);
-        fs::rename(from, &to).at("rename", from)?;
+        logbus_removal::rename(from, &to)?;
         files::sync_dir(&self.path)?;
         Ok(to)
     }
 
     pub fn remove(&self, path: &Path) -> Result<(), LogError> {
-        match fs::remove_dir_all(path) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => Err(e).at("remove", path),
-            _ => Ok(()),
-        }
+        Ok(logbus_removal::delete_dir(path, logbus_removal::Order::Requested)?)
     }
 }

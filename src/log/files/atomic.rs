@@ -1,12 +1,13 @@
 //! Atomic file replacement: after a crash, a file has either its old or its new content.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
 use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
+use logbus_removal::{Order, delete_file, replace_derived, resize_derived};
 
 /// The requirements of a file that [`replace_file`] writes.
 #[doc(hidden)]
@@ -30,7 +31,7 @@ pub fn replace_file(path: &Path, content: &[u8], class: FileClass) -> io::Result
     let tmp = path.with_file_name(format!(".logbus-{}.tmp", uuid::Uuid::new_v4().simple()));
     write_and_rename(&tmp, path, content, class).map_err(|error| {
         // No later write reuses this name. The first error is the one to report.
-        let _ = fs::remove_file(&tmp);
+        let _ = delete_file(&tmp, Order::Abandoned);
         error.into_io()
     })
 }
@@ -44,7 +45,7 @@ fn write_and_rename(tmp: &Path, path: &Path, content: &[u8], class: FileClass) -
     let written = written.and_then(|()| if is_synced { file.sync_all().at("sync", tmp) } else { Ok(()) });
     drop(file);
     remove_on_error(tmp, written)?;
-    fs::rename(tmp, path).at("rename to", path)?;
+    replace_derived(tmp, path)?;
     path.parent().filter(|_| is_synced).map_or(Ok(()), sync_dir)
 }
 
@@ -90,14 +91,14 @@ pub fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
 pub fn write_over_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
     let file = OPEN_FILES.open_with_retry(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     file.write_all_at(content, 0).at("write to", path)?;
-    file.set_len(content.len() as u64).at("resize", path)
+    Ok(resize_derived(&file, path, content.len() as u64)?)
 }
 
 /// Removes the temporary file if the write failed, so that it does not keep a full disk full.
 fn remove_on_error(tmp: &Path, written: Result<(), LogError>) -> Result<(), LogError> {
     if written.is_err() {
         // The write error is the one to report.
-        let _ = fs::remove_file(tmp);
+        let _ = delete_file(tmp, Order::Abandoned);
     }
     written
 }
@@ -111,6 +112,8 @@ pub fn sync_dir(dir: &Path) -> Result<(), LogError> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;

@@ -21,8 +21,7 @@ pub fn write_clean_shutdown(log_dir: &Path, broker_epoch: i64) -> Result<(), Log
 pub fn take_clean_shutdown(log_dir: &Path) -> Result<Option<i64>, LogError> {
     let epoch = read_clean_shutdown(log_dir)?;
     if epoch.is_some() {
-        let path = log_dir.join(CLEAN_SHUTDOWN_FILE);
-        fs::remove_file(&path).at("remove", &path)?;
+        logbus_removal::remove_derived(&log_dir.join(CLEAN_SHUTDOWN_FILE))?;
         sync_dir(log_dir)?;
     }
     Ok(epoch)

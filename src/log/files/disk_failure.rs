@@ -7,6 +7,7 @@ use std::path::Path;
 use super::WRITTEN_CHECKPOINT;
 use crate::dir::scan_log_dir;
 use crate::error::{IoContext as _, LogError, ignore_disk_full};
+use logbus_removal::remove_derived;
 
 /// The target of test writes. Its content has no meaning.
 const PROBE_FILE: &str = "logbus-disk-probe";
@@ -31,7 +32,7 @@ pub fn probe_disk(dir: &Path) -> Result<(), LogError> {
 /// changes must be mounted again, which invalidates the written offsets and the page cache too.
 #[doc(hidden)]
 pub fn record_disk_failure(dir: &Path) {
-    let _ = fs::remove_file(dir.join(WRITTEN_CHECKPOINT));
+    let _ = remove_derived(&dir.join(WRITTEN_CHECKPOINT));
     let _ = File::create(dir.join(FAILURE_MARKER));
 }
 
@@ -45,18 +46,15 @@ pub fn discard_unsynced_after_failure(dir: &Path) -> Result<bool, LogError> {
     if !marker.try_exists().at("stat", &marker)? {
         return Ok(false);
     }
-    let written = dir.join(WRITTEN_CHECKPOINT);
-    if written.exists() {
-        fs::remove_file(&written).at("remove", &written)?;
-    }
-    for log in scan_log_dir(dir)? {
+    remove_derived(&dir.join(WRITTEN_CHECKPOINT))?;
+    for log in scan_log_dir(dir)?.into_iter().filter(|log| log.path.is_dir()) {
         for entry in fs::read_dir(&log.path).at("list", &log.path)? {
             let path = entry.at("list", &log.path)?.path();
             let file = File::open(&path).at("open", &path)?;
             logbus_platform::file::evict(&file, 0, None).at("evict", &path)?;
         }
     }
-    fs::remove_file(&marker).at("remove", &marker)?;
+    remove_derived(&marker)?;
     Ok(true)
 }
 

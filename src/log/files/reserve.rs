@@ -10,6 +10,7 @@ use rustix::io::Errno;
 
 use super::{DirKind, parse_dir_name};
 use crate::error::{IoContext, LogError};
+use logbus_removal::{Order, delete_dir, remove_derived};
 
 /// The file's name.
 pub const RESERVE_FILE: &str = "logbus-reserve";
@@ -48,7 +49,7 @@ pub fn keep_reserve(dir: &Path, space: Space) -> Result<(), LogError> {
     match logbus_platform::file::allocate(&file, space.reserve) {
         Ok(()) => Ok(()),
         Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::NOSPC | Errno::DQUOT) => {
-            fs::remove_file(&path).at("remove", &path)
+            Ok(remove_derived(&path).map(drop)?)
         }
         Err(e) => Err(e).at("allocate", &path),
     }
@@ -56,7 +57,7 @@ pub fn keep_reserve(dir: &Path, space: Space) -> Result<(), LogError> {
 
 /// Removes the reserve file. Returns whether it existed.
 pub fn spend_reserve(dir: &Path) -> bool {
-    fs::remove_file(dir.join(RESERVE_FILE)).is_ok()
+    remove_derived(&dir.join(RESERVE_FILE)).unwrap_or(false)
 }
 
 /// Frees space for startup on a nearly full disk, by removing the reserve file and the directories of deleted
@@ -74,7 +75,7 @@ pub fn free_space_for_startup(dir: &Path) -> bool {
         let name = entry.file_name();
         if matches!(name.to_str().and_then(parse_dir_name), Some((_, DirKind::Delete))) {
             // A failed removal is retried later.
-            let _ = fs::remove_dir_all(entry.path());
+            let _ = delete_dir(&entry.path(), Order::Retired);
         }
     }
     true

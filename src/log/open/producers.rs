@@ -1,11 +1,10 @@
 //! Recovers the producer state from the latest valid snapshot and the batches after it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::Bound;
 
 use super::RecoveryReport;
-use super::listing::remove_all;
 use super::segments::Recovered;
 use crate::append::read_marker;
 use crate::error::{IoContext, LogError, ignore_disk_full};
@@ -13,23 +12,31 @@ use crate::files::{FileKind, segment_file_name};
 use crate::handle::Log;
 use crate::open_files::OPEN_FILES;
 use crate::producers::ProducerStates;
+use crate::retention::RetiredFiles;
 use crate::scan::{LOOKUP_CHUNK, Scanner, Step, read_entry};
+use crate::segment::Segment;
 use logbus_model::{Offset, TimestampMs};
+use logbus_removal::Order;
 
 impl Log {
     pub(super) fn recover_producers(
         &mut self,
         mut snapshots: BTreeSet<i64>,
-        recovered: Option<Recovered>,
+        recovered: &Recovered,
         now: TimestampMs,
         report: &mut RecoveryReport,
     ) -> Result<(), LogError> {
-        let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base.0).collect();
-        for stale in snapshots.split_off(&self.end.0.saturating_add(1)) {
+        while self.segments.len() > 1 && self.segments[0].base < recovered.deleted_gap_end {
+            self.retire_first(Order::BelowLogStart).and_then(|files| RetiredFiles(files).remove())?;
+        }
+        for stale in snapshots.extract_if(..recovered.deleted_gap_end.0, |_| true).collect::<Vec<_>>() {
             self.remove_snapshot(Offset(stale))?;
         }
+        let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base.0).collect();
+        self.remove_snapshots_above_end(&mut snapshots)?;
         // Replay the whole recovered range, so that the transaction index is complete too.
-        let max_offset = recovered.map_or(self.end, |r| r.from.min(self.end));
+        let scanned_from = recovered.from.values().min().copied();
+        let max_offset = scanned_from.map_or(self.end, |from| from.min(self.end));
         // Replay does not need later snapshots, but a torn one must be removed, because a later recovery would trust
         // its name.
         for beyond in snapshots.range((Bound::Excluded(max_offset.0), Bound::Unbounded)).copied().collect::<Vec<_>>() {
@@ -43,13 +50,24 @@ impl Log {
             self.remove_snapshot(Offset(stray))?;
         }
         self.last_snapshot = Offset(newest.unwrap_or(0));
-        let nothing_new = recovered.is_some_and(|r| replay_from >= r.from && !r.saw_producer);
+        let is_scanned = |segment: &Segment| {
+            segment.size == 0
+                || recovered.from.get(&segment.base).is_some_and(|from| *from <= replay_from.max(segment.base))
+        };
+        let is_all_scanned = self.segments[self.segment_index(replay_from)..].iter().all(is_scanned);
+        let nothing_new = is_all_scanned && !recovered.saw_producer;
         if replay_from < self.end && !nothing_new {
-            let rebuild_txns_from = recovered.map_or(self.end, |r| r.from);
-            self.replay_producers(replay_from, rebuild_txns_from)?;
+            self.replay_producers(replay_from, &recovered.from)?;
             self.producers.expire(now, self.config.producer_id_expiration_ms);
         }
         Ok(())
+    }
+
+    /// Removes the snapshots of records that the log no longer has. That must be durable before others take their place.
+    pub(crate) fn remove_snapshots_above_end(&mut self, snapshots: &mut BTreeSet<i64>) -> Result<(), LogError> {
+        let stale = snapshots.split_off(&self.end.0.saturating_add(1));
+        stale.iter().try_for_each(|offset| self.remove_snapshot(Offset(*offset)))?;
+        if stale.is_empty() { Ok(()) } else { self.sync_entries_now() }
     }
 
     /// Loads the latest valid snapshot up to `max_offset` and removes corrupt ones. Returns the offset at which replay
@@ -100,12 +118,17 @@ impl Log {
         }
     }
 
-    /// Replays the batch headers from `from` to the log end into the producer state. Aborted transactions whose markers
-    /// are at or after `rebuild_txns_from` are added to the transaction indexes.
-    pub(crate) fn replay_producers(&mut self, from: Offset, rebuild_txns_from: Offset) -> Result<(), LogError> {
+    /// Replays the batch headers from `from` to the log end into the producer state. `rebuild_txns_from` has, by base
+    /// offset, the offset from which a segment's aborted transactions are added to its index.
+    pub(crate) fn replay_producers(
+        &mut self,
+        from: Offset,
+        rebuild_txns_from: &BTreeMap<Offset, Offset>,
+    ) -> Result<(), LogError> {
         for i in self.segment_index(from)..self.segments.len() {
             let segment = &self.segments[i];
             let Some(first) = segment.entry_of(from)? else { continue };
+            let rebuild_from = rebuild_txns_from.get(&segment.base).copied();
             let (file, path) = (segment.file()?, segment.path(FileKind::Log));
             let mut scanner = Scanner::new(&file, &path, first.position, segment.size, 16 * LOOKUP_CHUNK);
             loop {
@@ -124,7 +147,7 @@ impl Log {
                 } else {
                     None
                 };
-                self.replay(i, &header, marker, header.base_offset >= rebuild_txns_from);
+                self.replay(i, &header, marker, rebuild_from.is_some_and(|from| header.base_offset >= from));
             }
             let segment = &mut self.segments[i];
             ignore_disk_full(segment.write_pending_aborted())?;
@@ -139,6 +162,6 @@ impl Log {
     }
 
     pub(crate) fn remove_snapshot(&self, offset: Offset) -> Result<(), LogError> {
-        remove_all(vec![self.dir.join(segment_file_name(offset, FileKind::Snapshot))])
+        Ok(logbus_removal::remove_derived(&self.dir.join(segment_file_name(offset, FileKind::Snapshot))).map(drop)?)
     }
 }

@@ -1,66 +1,69 @@
-//! Recovers segments that a crash may have torn: verifies each batch, rebuilds the indexes and truncates invalid data.
+//! Recovers segments that a crash may have torn: verifies each batch, rebuilds the indexes and sets invalid data aside.
 
-use super::listing::{Listing, remove_all};
-use super::{RecoveryReport, RecoverySpec};
-use crate::config::LogConfig;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::listing::Listing;
+use super::scan::{SegmentScan, scan_segment};
+use super::{RecoveryReport, Trust};
 use crate::corruption::{Tail, classify_tail};
-use crate::epochs::LeaderEpochs;
 use crate::error::{LogError, ignore_disk_full};
-use crate::files::{FileKind, segment_file_name, sync_dir};
+use crate::files::{FileKind, segment_file_name};
 use crate::handle::Log;
-use crate::producers::parse_snapshot;
-use crate::scan::{LOOKUP_CHUNK, LogEntry, SCAN_CHUNK, Scanner, Step};
-use crate::segment::Segment;
+use crate::markers::Marker;
 use crate::txn_index::truncate_txn_index;
-use logbus_model::Offset;
-use logbus_model::plural;
+use logbus_model::{Offset, TimestampMs, plural};
+use logbus_removal::Conclusion;
+use logbus_removal::set_aside::Manifest;
+
+/// What recovery has scanned.
+#[derive(Default)]
+pub(super) struct Recovered {
+    /// By base offset, the offset from which a segment's transaction index must be rebuilt.
+    pub(super) from: BTreeMap<Offset, Offset>,
+    pub(super) saw_producer: bool,
+    /// The end of lost records below the log start offset. They may have ended a transaction, so no earlier batch counts.
+    pub(super) deleted_gap_end: Offset,
+    /// Whether a segment has a gap between two batches, which only compaction leaves.
+    saw_gap: bool,
+}
 
 impl Log {
-    /// Verifies the data that the last run may have left incomplete. Returns the first untrusted offset, if any, and
-    /// whether a producer ID was seen from there on.
+    /// Verifies the data that the last run may have left incomplete.
     pub(super) fn recover_segments(
         &mut self,
         listing: &Listing,
-        spec: RecoverySpec,
+        trust: &Trust,
+        now: TimestampMs,
         report: &mut RecoveryReport,
-    ) -> Result<Option<Recovered>, LogError> {
-        let first_unflushed =
-            if spec.clean_shutdown { self.segments.len() } else { self.segment_index(spec.trusted()) };
-        let mut recovered: Option<Recovered> = None;
+    ) -> Result<Recovered, LogError> {
+        let mut recovered = Recovered::default();
         let epochs_before = self.epochs.entries().to_vec();
         let mut i = 0;
         while i < self.segments.len() {
-            let later = self.segments.get(i + 1).filter(|later| later.size > 0).map(|later| later.base);
-            let segment = &mut self.segments[i];
-            let missing = |kind| segment.size > 0 && !listing.indexes.contains(&(segment.base.0, kind));
-            let (no_offsets, no_times) = (missing(FileKind::OffsetIndex), missing(FileKind::TimeIndex));
-            let was_sealed = i + 1 < listing.logs.len();
-            if (i < first_unflushed && !no_offsets && !no_times) || segment.size == 0 {
-                self.end_at_lost_tail(i, spec, report)?;
-                i += 1;
-                continue;
+            if let Some(from) = self.scan_start(i, listing, trust, report)? {
+                let scan = self.scan_from(i, from, trust, report)?;
+                recovered.saw_producer |= scan.saw_producer;
+                recovered.saw_gap |= scan.saw_gap;
+                if let Some(reason) = &scan.torn {
+                    self.end_at_invalid_batch(i, &scan, reason, trust, now, report)?;
+                }
+                let (segment, from) = (&mut self.segments[i], from.min(scan.end));
+                recovered.from.insert(segment.base, from);
+                segment.has_aborted = truncate_txn_index(&segment.path(FileKind::TxnIndex), from)?;
+                // If the disk is full, the indexes stay in memory.
+                ignore_disk_full(segment.seal())?;
             }
-            // The active segment's index is in memory while the broker runs, so it is expected to be missing after a
-            // crash.
-            if (no_offsets || no_times) && (was_sealed || spec.clean_shutdown) {
-                let kind = if no_offsets { FileKind::OffsetIndex } else { FileKind::TimeIndex };
-                report.note(format!("rebuilt missing index {}", segment_file_name(segment.base, kind)));
+            match self.lost_tail(i, trust, recovered.saw_gap)? {
+                Some(lost) if lost.end <= trust.log_start => recovered.deleted_gap_end = lost.end,
+                Some(lost) => self.end_at_lost_tail(i, lost, trust, now, report)?,
+                None => {}
             }
-            let trusted = if no_offsets || no_times { Offset::ZERO } else { spec.trusted() };
-            let policy = TruncationPolicy { only_torn: spec.only_torn, next_base: later };
-            let scan = recover_segment(segment, trusted, &self.config, &mut self.epochs, policy, report)?;
-            let recovered = recovered.get_or_insert(Recovered { from: scan.from, saw_producer: false });
-            recovered.saw_producer |= scan.saw_producer;
-            if i + 1 < self.segments.len()
-                && let Some(reason) = scan.torn
-            {
-                self.delete_segments_after(i, &format!("an invalid batch ({reason})"), report)?;
-            }
-            self.end_at_lost_tail(i, spec, report)?;
+            self.segments[i].release();
             i += 1;
         }
         if let Some((_, sealed)) = self.segments.split_last() {
-            self.has_pending_indexes = sealed.iter().any(Segment::is_unsealed);
+            self.has_pending_indexes = sealed.iter().any(crate::segment::Segment::is_unsealed);
         }
         if self.epochs.entries() != epochs_before {
             self.epochs.write()?;
@@ -68,194 +71,142 @@ impl Log {
         Ok(recovered)
     }
 
-    /// Ends the log at a closed segment whose last batches never reached the disk. With the later segments, a follower
-    /// would rejoin the ISR without fetching those batches again.
-    fn end_at_lost_tail(&mut self, i: usize, spec: RecoverySpec, report: &mut RecoveryReport) -> Result<(), LogError> {
-        let later = &self.segments[i + 1..];
-        let is_unsynced = |base: &Offset| !spec.clean_shutdown && *base > spec.trusted().max(spec.log_start_offset);
-        let Some(next_base) = later.first().map(|next| next.base).filter(is_unsynced) else { return Ok(()) };
-        let end = self.segments[i].next_offset()?;
-        self.segments[i].release();
-        // Compaction leaves gaps too, so later records are deleted only with evidence of a loss.
-        let snapshot = self.dir.join(segment_file_name(next_base, FileKind::Snapshot));
-        let is_lost = || match self.segments[i].closed_end() {
-            Some(closed_end) => end < closed_end,
-            None => {
-                later.iter().all(|segment| segment.size == 0)
-                    || std::fs::read(&snapshot).is_ok_and(|bytes| parse_snapshot(&bytes).is_err())
+    /// Returns the offset from which segment `i` must be verified and indexed, if any.
+    fn scan_start(
+        &mut self,
+        i: usize,
+        listing: &Listing,
+        trust: &Trust,
+        report: &mut RecoveryReport,
+    ) -> Result<Option<Offset>, LogError> {
+        let (base, next_base) = (self.segments[i].base, self.segments.get(i + 1).map(|next| next.base));
+        let is_missing = |kind: &FileKind| !listing.indexes.contains(&(base.0, *kind));
+        let missing = [FileKind::OffsetIndex, FileKind::TimeIndex].into_iter().find(is_missing);
+        if self.segments[i].size == 0 {
+            // It may have lost its records and kept their index.
+            return Ok(self.segments[i].has_aborted.then_some(base));
+        }
+        if let Some(kind) = missing {
+            // The active segment's index is in memory while the broker runs, so it may be missing after a crash.
+            if next_base.is_some() || trust.is_clean() {
+                report.note(format!("rebuilt missing index {}", segment_file_name(base, kind)));
             }
-        };
-        if end < next_base && is_lost() {
-            self.delete_segments_after(i, &format!("the lost offsets {end} to {}", next_base + -1), report)?;
-        }
-        Ok(())
-    }
-
-    fn delete_segments_after(&mut self, i: usize, cause: &str, report: &mut RecoveryReport) -> Result<(), LogError> {
-        let later = self.segments.split_off(i + 1);
-        report.note(format!("deleted {} after {cause}", plural(later.len(), "segment")));
-        // The newest goes first, so that an interrupted deletion leaves no new gap.
-        for mut segment in later.into_iter().rev() {
-            report.truncated_bytes += segment.size;
-            remove_all(segment.retire()?)?;
-        }
-        sync_dir(&self.dir)
-    }
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct Recovered {
-    pub(super) from: Offset,
-    pub(super) saw_producer: bool,
-}
-
-/// Limits on what recovery may truncate.
-#[derive(Clone, Copy)]
-struct TruncationPolicy {
-    /// Whether only a torn write may be truncated.
-    only_torn: bool,
-    /// Base offset of the next segment, if there is one.
-    next_base: Option<Offset>,
-}
-
-impl TruncationPolicy {
-    /// Checks that the invalid batch at position `valid_bytes` may be truncated.
-    fn check(self, segment: &Segment, valid_bytes: u64, next: Offset, reason: &str) -> Result<(), LogError> {
-        if !self.only_torn {
-            return Ok(());
-        }
-        let (file, path) = (segment.file()?, segment.path(FileKind::Log));
-        let location = match classify_tail(&file, &path, valid_bytes, segment.size, next)? {
-            Tail::ValidBatch(position) => format!("at position {position}"),
-            Tail::Torn { whole: true } if self.next_base.is_some() => "in later segments".to_owned(),
-            Tail::Torn { .. } => return Ok(()),
-        };
-        Err(LogError::corrupt(
-            &path,
-            format!(
-                "invalid batch at position {valid_bytes}, offset {next} ({reason}); valid batches follow {location}"
-            ),
-        ))
-    }
-}
-
-struct SegmentScan {
-    from: Offset,
-    saw_producer: bool,
-    torn: Option<String>,
-}
-
-/// Verifies a segment from the last indexed batch below `trusted`, rebuilds its indexes from there, and truncates it at
-/// the first invalid batch.
-fn recover_segment(
-    segment: &mut Segment,
-    trusted: Offset,
-    config: &LogConfig,
-    epochs: &mut LeaderEpochs,
-    policy: TruncationPolicy,
-    report: &mut RecoveryReport,
-) -> Result<SegmentScan, LogError> {
-    let mut torn = None;
-    let boundary = if trusted > segment.base { segment.flushed_boundary(trusted)? } else { None };
-    if let Some(boundary) = boundary.filter(|b| u64::from(b.position) < segment.size) {
-        let position = u64::from(boundary.position);
-        let (file, path) = (segment.file()?, segment.path(FileKind::Log));
-        let at = Scanner::new(&file, &path, position, segment.size, LOOKUP_CHUNK).next()?;
-        let expected = segment.base + i64::from(boundary.offset);
-        if matches!(at, Step::Entry(entry) if entry.last_offset == expected) {
-            let scan = scan_segment(segment, (position, trusted), config, epochs, policy, report)?;
-            if segment.next_offset()? >= trusted {
-                return Ok(scan);
+            // Once the missing index is written, nothing else would show that the transaction index is incomplete.
+            if base < trust.indexed && self.markers.get(Marker::RebuildingFrom).is_none_or(|from| base < from) {
+                ignore_disk_full(self.markers.set(&self.dir, Marker::RebuildingFrom, base))?;
             }
-            report.note(format!(
-                "{} ends below the checkpointed offset {trusted}; ignored the checkpoint and scanned the whole \
-                 segment",
-                segment_file_name(segment.base, FileKind::Log)
-            ));
-            torn = scan.torn;
+            return Ok(Some(base));
         }
+        // A segment that ends at the checkpoint may have been sealed after the last sync.
+        let is_trusted = trust.indexed == Trust::EVERYTHING || next_base.is_some_and(|next| next < trust.indexed);
+        Ok((!is_trusted).then(|| trust.indexed.max(base)))
     }
-    let base = segment.base;
-    let scan = scan_segment(segment, (0, base), config, epochs, policy, report)?;
-    // The second scan cannot see what the first one truncated, but the later segments must still be deleted.
-    Ok(SegmentScan { torn: scan.torn.or(torn), ..scan })
-}
 
-fn scan_segment(
-    segment: &mut Segment,
-    (position, from): (u64, Offset),
-    config: &LogConfig,
-    epochs: &mut LeaderEpochs,
-    policy: TruncationPolicy,
-    report: &mut RecoveryReport,
-) -> Result<SegmentScan, LogError> {
-    segment.reset_indexes(position, config)?;
-    segment.has_aborted = truncate_txn_index(&segment.path(FileKind::TxnIndex), from)?;
-    let (file, path) = (segment.file()?, segment.path(FileKind::Log));
-    let chunk = SCAN_CHUNK.min(segment.size as usize).max(LOOKUP_CHUNK);
-    let mut scanner = Scanner::new(&file, &path, position, segment.size, chunk);
-    let mut expected = segment.base;
-    let mut scan = SegmentScan { from, saw_producer: false, torn: None };
-    let mut valid_bytes = position;
-    loop {
-        let entry = match scanner.next()? {
-            Step::Entry(entry) => entry,
-            Step::End => break,
-            Step::Torn(reason) => {
-                scan.torn = Some(reason);
-                break;
-            }
-        };
-        // The CRC does not cover a batch's base offset. For a compressed legacy message, only the last offset is known.
-        let is_early = entry.last_offset < expected || (entry.header.is_some() && entry.base_offset < expected);
-        let is_late = policy.next_base.is_some_and(|later| entry.last_offset >= later);
-        if is_early || is_late || !segment.can_hold(entry.last_offset) {
-            scan.torn = Some(format!("unexpected offset {} after {}", entry.base_offset, expected + -1));
-            break;
+    /// Scans segment `i` from its last indexed batch below `from`.
+    fn scan_from(
+        &mut self,
+        i: usize,
+        from: Offset,
+        trust: &Trust,
+        report: &mut RecoveryReport,
+    ) -> Result<SegmentScan, LogError> {
+        let next_base = self.segments.get(i + 1).filter(|next| next.size > 0).map(|next| next.base);
+        let is_last = i + 1 == self.segments.len();
+        let segment = &mut self.segments[i];
+        let position = segment.indexed_position_below(from, trust.has_page_cache)?;
+        let scan = scan_segment(segment, position, next_base, &self.config, &mut self.epochs, report)?;
+        if position == 0 || scan.end >= from || (!is_last && scan.torn.is_none()) {
+            return Ok(scan);
         }
-        if !scanner.checksum_matches(&entry)? {
-            scan.torn = Some("CRC mismatch".to_owned());
-            break;
-        }
-        if entry.base_offset > expected && overlaps_next_entry(&mut scanner, &entry)? {
-            scan.torn = Some(format!(
-                "unexpected offset {} after {}, followed by a lower offset",
-                entry.base_offset,
-                expected + -1
-            ));
-            break;
-        }
-        segment.index_entry(&entry, config.index_interval_bytes);
-        if let Some(header) = entry.header {
-            epochs.assign_recovered(header.leader_epoch, header.base_offset);
-            scan.saw_producer |= header.has_producer_id();
-        }
-        expected = entry.last_offset.next();
-        valid_bytes = entry.end();
-    }
-    report.scanned_bytes += valid_bytes - position;
-    if let Some(reason) = &scan.torn {
-        policy.check(segment, valid_bytes, expected, reason)?;
-        let lost = segment.size - valid_bytes;
-        report.truncated_bytes += lost;
         report.note(format!(
-            "truncated {} at position {valid_bytes}, offset {expected}, discarding {}: {reason}",
-            segment_file_name(segment.base, FileKind::Log),
-            plural(lost, "byte"),
+            "{} ends below the checkpointed offset {from}; ignored the checkpoint and scanned the whole segment",
+            segment_file_name(segment.base, FileKind::Log)
         ));
-        segment.truncate_file(valid_bytes)?;
+        scan_segment(segment, 0, next_base, &self.config, &mut self.epochs, report)
     }
-    segment.unchecked = 0..position;
-    // If the disk is full, the indexes stay in memory.
-    ignore_disk_full(segment.seal())?;
-    segment.release();
-    Ok(scan)
-}
 
-/// Returns whether an entry after an offset gap reaches past the next entry. Compaction leaves gaps, but never such an
-/// overlap.
-fn overlaps_next_entry(scanner: &mut Scanner<'_>, entry: &LogEntry) -> Result<bool, LogError> {
-    let next = scanner.next()?;
-    scanner.rewind_to(entry.end());
-    Ok(matches!(next, Step::Entry(next) if next.last_offset <= entry.last_offset))
+    /// Sets aside everything from the invalid batch at which `scan` ended, unless it may have no other copy.
+    fn end_at_invalid_batch(
+        &mut self,
+        i: usize,
+        scan: &SegmentScan,
+        reason: &str,
+        trust: &Trust,
+        now: TimestampMs,
+        report: &mut RecoveryReport,
+    ) -> Result<(), LogError> {
+        let (segment, &SegmentScan { valid_bytes, end, .. }) = (&self.segments[i], scan);
+        let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+        let was_durable = end < trust.durable;
+        let has_later = self.segments[i + 1..].iter().any(|later| later.size > 0);
+        let follow = match classify_tail(&file, &path, valid_bytes..segment.size, end, was_durable)? {
+            Tail::ValidBatch(position) => Some(format!("at position {position}")),
+            Tail::Torn { whole } => (has_later && (whole || was_durable)).then(|| "in later segments".to_owned()),
+        };
+        if let Some(location) = follow.as_ref().filter(|_| trust.only_torn) {
+            let batch = format!("invalid batch at position {valid_bytes}, offset {end} ({reason})");
+            return Err(LogError::corrupt(&path, format!("{batch}; valid batches follow {location}")));
+        }
+        report.note(format!(
+            "truncated {} at position {valid_bytes}, offset {end}, setting aside {}: {reason}",
+            segment_file_name(segment.base, FileKind::Log),
+            plural(segment.size - valid_bytes, "byte"),
+        ));
+        let conclusion = if was_durable || follow.is_some() { Conclusion::Corrupt } else { Conclusion::TornTail };
+        let manifest = Manifest { truncated_to: Some(end.0), ..Manifest::new(conclusion, trust.log_start, now) };
+        self.set_aside_after(i, valid_bytes, &manifest, &format!("an invalid batch ({reason})"), report)
+    }
+
+    /// Returns the offsets at the end of closed segment `i` that never reached the disk.
+    fn lost_tail(&self, i: usize, trust: &Trust, saw_gap: bool) -> Result<Option<Range<Offset>>, LogError> {
+        let later = &self.segments[i + 1..];
+        let Some(next_base) = later.first().map(|next| next.base).filter(|base| *base > trust.durable) else {
+            return Ok(None);
+        };
+        // Compaction leaves gaps too, so a gap counts as a loss only where the cleaner cannot have been.
+        let is_loss = match self.markers.get(Marker::CompactedTo) {
+            Some(compacted_to) => next_base > compacted_to,
+            None => (next_base > trust.compacted_to && !saw_gap) || later.iter().all(|segment| segment.size == 0),
+        };
+        let end = if is_loss { self.segments[i].next_offset()? } else { next_base };
+        Ok((end < next_base).then_some(end..next_base))
+    }
+
+    /// Ends the log at segment `i`. With the later segments, a follower would rejoin the ISR without fetching the `lost`
+    /// records again, and an abort marker could be missing.
+    fn end_at_lost_tail(
+        &mut self,
+        i: usize,
+        lost: Range<Offset>,
+        trust: &Trust,
+        now: TimestampMs,
+        report: &mut RecoveryReport,
+    ) -> Result<(), LogError> {
+        let manifest = Manifest::new(Conclusion::LostTail, trust.log_start, now);
+        let manifest = Manifest { truncated_to: Some(lost.start.0), ..manifest };
+        let cause = format!("the lost offsets {} to {}", lost.start, lost.end + -1);
+        self.set_aside_after(i, self.segments[i].size, &manifest, &cause, report)
+    }
+
+    /// Sets aside everything after `position` in segment `i`.
+    fn set_aside_after(
+        &mut self,
+        i: usize,
+        position: u64,
+        manifest: &Manifest,
+        cause: &str,
+        report: &mut RecoveryReport,
+    ) -> Result<(), LogError> {
+        let bytes = self.segments[i..].iter().map(|segment| segment.size).sum::<u64>() - position;
+        report.truncated_bytes += bytes;
+        if i + 1 < self.segments.len() {
+            report.note(format!("set aside {} after {cause}", plural(self.segments.len() - i - 1, "segment")));
+        }
+        let end = manifest.truncated_to.map_or(self.segments[i].base, Offset);
+        // If this is interrupted, the next recovery must not trust the checkpoints above the cut.
+        ignore_disk_full(self.markers.set(&self.dir, Marker::TruncatingTo, end))?;
+        let disposal = self.disposal_for(manifest, bytes)?;
+        self.remove_segments_after(i, &disposal)?;
+        self.segments[i].cut(position, end, &disposal)
+    }
 }

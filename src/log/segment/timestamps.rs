@@ -45,7 +45,18 @@ impl Segment {
                 if self.verify_time_entry(indexed)? { indexed } else { self.scan_max_timestamp(none)? }
             }
         };
+        // An index that lost its last entries would make retention delete the segment early.
+        let is_complete = self.last_timestamp()?.is_none_or(|last| last <= max.timestamp);
+        let max = if is_complete { max } else { self.scan_max_timestamp(max)? };
         Ok(*self.sealed_max.get_or_init(|| max))
+    }
+
+    /// Returns the timestamp of the last batch, unless the end of the segment is corrupt.
+    fn last_timestamp(&self) -> Result<Option<TimestampMs>, LogError> {
+        match self.next_offset().and_then(|end| self.entry_of(end + -1)) {
+            Err(LogError::Corrupt { .. }) => Ok(None),
+            last => Ok(last?.map(|entry| entry.max_timestamp)),
+        }
     }
 
     /// Returns whether a time index entry matches its batch. An index has no checksum.

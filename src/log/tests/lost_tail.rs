@@ -1,17 +1,21 @@
 //! A system crash after a roll: the next segment's file exists, but the last batches of the closed one are lost.
 
 use super::*;
+use crate::TopicTraits;
 use crate::files::{FileKind, segment_file_name};
+use logbus_removal::set_aside::tails;
 
 fn cut(dir: &Path, base: i64, kind: FileKind, size: usize) {
     let file = std::fs::File::options().write(true).open(dir.join(segment_file_name(Offset(base), kind))).unwrap();
     file.set_len(size as u64).unwrap();
 }
 
-/// Writes segments of two batches at the offsets 0, 20 and 40. The middle one keeps only this many batches.
-fn with_gap(kept: usize) -> tempfile::TempDir {
+/// Writes segments of two batches at the offsets 0, 20 and 40. The middle one keeps only this many batches. Unless the log
+/// `is_compacted`, its files are like those that Apache Kafka leaves.
+fn with_gap(kept: usize, is_compacted: bool) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
+    log.set_compacted(is_compacted);
     for base in [0, 20, 40] {
         log.roll_active(NOW).unwrap();
         for sequence in [base, base + 10] {
@@ -23,53 +27,37 @@ fn with_gap(kept: usize) -> tempfile::TempDir {
     dir
 }
 
-/// Replaces the middle segment with a copy, as compaction does. Apache Kafka's files have no attribute either.
-fn rewrite(dir: &Path) {
-    let path = dir.join(segment_file_name(Offset(20), FileKind::Log));
-    let bytes = std::fs::read(&path).unwrap();
-    std::fs::remove_file(&path).unwrap();
-    std::fs::write(&path, bytes).unwrap();
-}
-
-fn recover(dir: &Path, recovery_point: i64) -> Log {
+fn recover(dir: &Path, recovery_point: i64, compacted_to: Option<i64>) -> Log {
     let spec = RecoverySpec { recovery_point: Offset(recovery_point), only_torn: true, ..RecoverySpec::default() };
-    reopen(dir, LogConfig::default(), spec).0
-}
-
-fn assert_ends_at(dir: &Path, end: i32) {
-    let mut log = recover(dir, 20);
-    let appended = append(&mut log, &producer_batch(1, 0, end, 10, false));
-    assert_eq!((appended.first_offset, appended.duplicate), (Offset(end.into()), false));
-    drop(log);
-    assert_eq!(contents(&recover(dir, 0)), Vec::from_iter((0..=i64::from(end)).step_by(10).map(|base| (base, 10))));
+    let topic = TopicTraits { is_tiered: false, compacted_to: compacted_to.map(Offset) };
+    Log::open_of_topic(dir, LogConfig::default().into(), spec, topic, NOW).unwrap().0
 }
 
 #[test]
-fn the_log_ends_before_the_lost_batches_although_the_later_files_are_whole() {
+fn the_log_ends_before_the_lost_batches_and_the_later_ones_are_set_aside() {
     for (kept, end) in [(0, 20), (1, 30)] {
-        assert_ends_at(with_gap(kept).path(), end);
-    }
-}
-
-#[test]
-fn without_the_attribute_another_lost_file_shows_the_loss() {
-    for (kept, end) in [(0, 20), (1, 30)] {
-        for also_lost in [FileKind::Log, FileKind::Snapshot] {
-            let dir = with_gap(kept);
-            rewrite(dir.path());
-            cut(dir.path(), 40, also_lost, 0);
-            assert_ends_at(dir.path(), end);
+        for (is_compacted, compacted_to) in [(false, Some(0)), (true, None)] {
+            let dir = with_gap(kept, is_compacted);
+            let later = std::fs::read(dir.path().join(segment_file_name(Offset(40), FileKind::Log))).unwrap();
+            let mut log = recover(dir.path(), 20, compacted_to);
+            let appended = append(&mut log, &producer_batch(1, 0, end, 10, false));
+            assert_eq!((appended.first_offset, appended.duplicate), (Offset(end.into()), false));
+            drop(log);
+            let expected = Vec::from_iter((0..=i64::from(end)).step_by(10).map(|base| (base, 10)));
+            assert_eq!(contents(&recover(dir.path(), 0, compacted_to)), expected);
+            let [tail] = &tails(dir.path()).unwrap()[..] else { panic!("one tail is set aside") };
+            assert_eq!(std::fs::read(tail.join(segment_file_name(Offset(40), FileKind::Log))).unwrap(), later);
         }
     }
 }
 
 #[test]
-fn a_gap_that_compaction_may_have_left_is_kept() {
-    let dir = with_gap(1);
-    rewrite(dir.path());
-    assert_eq!(recover(dir.path(), 0).end_offset(), Offset(60));
-    cut(dir.path(), 40, FileKind::Snapshot, 0);
-    assert_eq!(recover(dir.path(), 40).end_offset(), Offset(60));
+fn a_gap_that_compaction_may_have_left_is_kept_even_if_the_snapshots_are_torn() {
+    for compacted_to in [None, Some(40)] {
+        let dir = with_gap(1, false);
+        cut(dir.path(), 40, FileKind::Snapshot, 0);
+        assert_eq!(recover(dir.path(), 0, compacted_to).end_offset(), Offset(60));
+    }
 }
 
 #[test]
@@ -80,12 +68,46 @@ fn a_gap_that_a_follower_fetched_after_a_truncation_is_kept() {
         let header = BatchHeader::parse(&bytes).unwrap();
         log.append_as_follower(&[BatchToAppend { header, bytes: &bytes }], NOW).unwrap();
     };
-    let dir = with_gap(2);
+    let dir = with_gap(2, true);
     let one_batch_each = LogConfig { segment_bytes: 300, ..LogConfig::default() };
     let mut log = open(dir.path(), one_batch_each);
     log.truncate_to(Offset(30), NOW).unwrap();
     fetch(&mut log, 35);
     drop(log);
-    cut(dir.path(), 35, FileKind::Snapshot, 0);
-    assert_eq!(contents(&recover(dir.path(), 0)), [(0, 10), (10, 10), (20, 10), (35, 10)]);
+    assert_eq!(contents(&recover(dir.path(), 0, None)), [(0, 10), (10, 10), (20, 10), (35, 10)]);
+}
+
+#[test]
+fn zeros_in_a_record_do_not_make_corruption_below_the_recovery_point_a_torn_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    for _ in 0..5 {
+        let mut batch = BatchBuilder::new(BuilderOptions::default());
+        batch.append(&RecordToWrite { timestamp: NOW, key: None, value: Some(&[0; 2_000]), headers: &[] });
+        append(&mut log, &batch.build().unwrap());
+    }
+    drop(log);
+    let path = dir.path().join(segment_file_name(Offset(0), FileKind::Log));
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[2_200] ^= 1;
+    std::fs::write(&path, &bytes).unwrap();
+    let spec = RecoverySpec { recovery_point: Offset(5), only_torn: true, ..RecoverySpec::default() };
+    let refused = Log::open(dir.path(), LogConfig::default().into(), spec, NOW).unwrap_err();
+    assert!(refused.to_string().contains("valid batches follow"), "{refused}");
+    assert_eq!(std::fs::read(&path).unwrap(), bytes);
+}
+
+#[test]
+fn retention_keeps_a_segment_whose_time_index_lost_its_last_entries() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = LogConfig { retention_ms: Some(1_000), index_interval_bytes: 1, ..LogConfig::default() };
+    let mut log = open(dir.path(), config.clone());
+    for timestamp in [NOW.0 - 900, NOW.0 - 900, NOW.0] {
+        append(&mut log, &batch_with(BuilderOptions::default(), 1, 10, timestamp));
+    }
+    log.close_clean(NOW).unwrap();
+    cut(dir.path(), 0, FileKind::TimeIndex, 12);
+    let (mut log, _) = reopen(dir.path(), config, RecoverySpec { clean_shutdown: true, ..RecoverySpec::default() });
+    assert_eq!(log.delete_old_segments(Offset(3), NOW + 500).unwrap(), []);
+    assert_eq!(log.delete_old_segments(Offset(3), NOW + 2_000).unwrap().len(), 1);
 }

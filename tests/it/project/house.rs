@@ -130,6 +130,34 @@ fn pure_crates_use_no_io_clock_or_randomness() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// Calls that can destroy the contents of a file or an object.
+const DESTRUCTIVE: &str = "remove_file remove_dir fs::rename renameat unlink( unlinkat set_len( ftruncate .truncate(true) \
+    File::create( fs::write( fs::copy( .delete_stream(";
+
+/// The files of the broker that may make such a call, and why that is safe.
+const MAY_DESTROY: &[(&str, &str, &str)] = &[
+    ("src/log/files/atomic.rs", ".truncate(true)", "a temporary file"),
+    ("src/log/files/disk_failure.rs", "File::create(", "an empty marker"),
+    ("src/log/files/reserve.rs", "File::create(", "the reserve has no records"),
+    ("src/log/compaction/rewrite.rs", "File::create(", "`.cleaned` files, which no log has loaded"),
+    ("src/log/storage/checkpoint.rs", "File::create(", "a `.part` file"),
+    ("src/broker/runtime/quorum/peers.rs", "File::create(", "a `.part` file"),
+    ("src/broker/runtime/quorum/observer/local_log.rs", "File::create(", "a `.part` file"),
+];
+
+#[test]
+fn the_broker_destroys_files_only_through_the_removal_crate() {
+    let stores_records = |file: &&Source| ["log", "broker", "tiering", "removal/"].iter().any(|dir| file.crate_dir.starts_with(dir));
+    let is_test = |file: &Source| file.module.iter().any(|module| module.ends_with("tests") || module == "flipped_bits");
+    let mut found = BTreeSet::new();
+    for file in sources().iter().filter(stores_records).filter(|file| !is_test(file)) {
+        let calls = DESTRUCTIVE.split_whitespace().filter(|call| file.code.contains(call));
+        found.extend(calls.map(|call| format!("{}: {call}", file.path.display())));
+    }
+    let allowed: BTreeSet<_> = MAY_DESTROY.iter().map(|(path, call, _)| format!("{path}: {call}")).collect();
+    assert_eq!(found, allowed, "call logbus_removal instead, with the reason");
+}
+
 #[test]
 fn every_rule_names_code_that_exists() {
     for (crate_dir, ..) in FORBIDDEN {

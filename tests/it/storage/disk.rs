@@ -262,3 +262,70 @@ fn produce_reports_a_full_disk_when_its_timeout_expires() {
     let ran = command_result(child.wait_with_output().unwrap());
     assert!(ran.code != 0 && ran.err.contains("is full"), "{}", ran.err);
 }
+
+#[test]
+fn disk_usage_limit_spares_compacted_topics_and_first_removes_deleted_ones() {
+    let Some(disk) = TinyDisk::mount("the disk usage limit", 16) else { return };
+    let metadata = tempfile::tempdir().unwrap();
+    let broker = Broker::with(&[
+        &format!("log.dirs={}", disk.path().display()),
+        &format!("metadata.log.dir={}", metadata.path().display()),
+        "log.retention.disk.usage.percent=60",
+        "log.retention.check.interval.ms=100",
+        "log.cleaner.backoff.ms=3600000",
+    ]);
+    let client = TestClient::connect(&broker.bootstrap());
+    let value = vec![b'x'; 400_000];
+    let write = |topic: &str, records: u8| {
+        for key in 0..records {
+            let mut batch = BatchBuilder::new(BuilderOptions::default());
+            let timestamp = TimestampMs::now();
+            batch.append(&RecordToWrite { timestamp, key: Some(&[key]), value: Some(&value), headers: &[] });
+            assert_eq!(code(&client.produce(topic, 0, batch.build().unwrap())), ErrorCode::None);
+        }
+    };
+    let has = |name: &str| {
+        let mut names = std::fs::read_dir(disk.path()).unwrap().map(|entry| entry.unwrap().file_name());
+        names.any(|found| found.to_string_lossy().starts_with(name))
+    };
+    client.create("schemas", 1, &["segment.bytes=1048576", "cleanup.policy=compact"]);
+    client.create("orders", 1, &["segment.bytes=1048576"]);
+    client.create("deleted", 1, &[]);
+    write("schemas", 4);
+    write("deleted", 15);
+    let deletion = logbus(["topics", "delete", "deleted", "--yes", "-b", &broker.bootstrap()]).output().unwrap();
+    assert!(deletion.status.success());
+    write("orders", 10);
+    assert!(wait_until(|| !has("deleted-0")));
+    assert_eq!(client.read("orders", 0, 10).len(), 10);
+
+    write("orders", 15);
+    broker.wait_for_log("deleted segment because disk usage exceeds");
+    assert_eq!(client.read("schemas", 0, 4).len(), 4);
+}
+
+#[test]
+fn records_deleted_on_a_full_disk_do_not_return_after_a_restart() {
+    let Some(disk) = TinyDisk::mount("a full disk", 4) else { return };
+    let metadata = tempfile::tempdir().unwrap();
+    let mut broker = Broker::with(&[
+        &format!("log.dirs={}", disk.path().display()),
+        &format!("metadata.log.dir={}", metadata.path().display()),
+    ]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    for value in ["a", "b", "c"] {
+        assert_eq!(code(&client.produce("t", 0, batch_of(value.as_bytes(), TimestampMs::now()))), ErrorCode::None);
+    }
+    let mut rest = std::fs::File::create(disk.path().join("rest")).unwrap();
+    while std::io::Write::write(&mut rest, &[0; 4096]).is_ok_and(|n| n > 0) {}
+    let run = |broker: &Broker, words: &str| {
+        let result = command_result(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
+        assert_eq!(result.code, 0, "{result:?}");
+        result.out
+    };
+    run(&broker, "topics trim t --offset 2 --yes");
+    broker.kill();
+    broker.restart();
+    assert_eq!(run(&broker, "consume t --from-beginning --until end"), "c\n");
+}

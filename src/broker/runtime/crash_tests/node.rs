@@ -271,7 +271,7 @@ impl Node {
     fn write_checkpoints(&self, files: &[CheckpointFile]) {
         housekeeping::update_checkpoints(self.replicas(), self.partition());
         for dir in self.replicas().dirs().iter() {
-            files.iter().for_each(|file| self.replicas().write_checkpoint(dir, *file));
+            files.iter().for_each(|file| assert!(self.replicas().write_checkpoint(dir, *file)));
         }
     }
 
@@ -355,13 +355,7 @@ impl Node {
                         if record.value != id.map(value).as_deref() {
                             return Err(format!("corrupt record at {}", record.offset));
                         }
-                        let epoch = self.epoch_at(record.offset.0);
-                        consumed.push(Consumed {
-                            offset: record.offset.0,
-                            epoch,
-                            key: record.key.unwrap()[0],
-                            value: id,
-                        });
+                        consumed.push(Consumed { offset: record.offset.0, key: record.key.unwrap()[0], value: id });
                     }
                 }
                 position = header.next_offset();

@@ -112,7 +112,7 @@ impl Allowed {
             |producer| self.records.iter().any(|r| r.content == Content::Marker { producer, commits: true });
         let visible = |record: &Written| match record.content {
             Content::Data { key, value, producer } if record.offset >= start && producer.is_none_or(has_committed) => {
-                Some(Consumed { offset: record.offset, epoch: record.epoch, key, value })
+                Some(Consumed { offset: record.offset, key, value })
             }
             _ => None,
         };
@@ -120,11 +120,10 @@ impl Allowed {
     }
 }
 
-/// A record as a consumer gets it, with the leader epoch that the log reports for its offset.
+/// A record as a consumer gets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Consumed {
     pub(super) offset: i64,
-    pub(super) epoch: i32,
     pub(super) key: u8,
     pub(super) value: Option<u32>,
 }
@@ -149,16 +148,27 @@ pub(super) fn check(node: &Node, allowed: &Allowed) -> Result<(), String> {
     }
     let is_ordered =
         |limit: i64, start: i64| !truth.records.iter().any(|record| (limit..start).contains(&record.offset));
-    if !is_ordered(truth.max_start, start) || !is_ordered(truth.max_start.max(truth.copied), local_start) {
+    // The start of a compacted log may pass records that the cleaner removed. Those are checked below.
+    let deletable = truth.max_start.max(truth.copied);
+    if !node.policy.is_compacted() && (!is_ordered(truth.max_start, start) || !is_ordered(deletable, local_start)) {
         return Err(format!("deleted without an order: the log starts at {start}, and locally at {local_start}"));
     }
     let has_wrong_epoch = |record: &&Written| node.epoch_at(record.offset) != record.epoch;
-    if let Some(record) =
-        truth.records.iter().filter(|r| (start..local_start).contains(&r.offset)).find(has_wrong_epoch)
+    if let Some(record) = truth
+        .records
+        .iter()
+        .filter(|r| (start.max(truth.max_start)..local_start).contains(&r.offset))
+        .find(has_wrong_epoch)
     {
         return Err(format!("wrong epoch in the remote part: {} for {record:?}", node.epoch_at(record.offset)));
     }
-    let (expected, consumed) = (truth.committed(local_start), node.consume()?);
+    let (expected, consumed) = (truth.committed(local_start.min(deletable)), node.consume()?);
+    let wrong_epoch = |record: &&Written| record.offset >= local_start.max(deletable) && has_wrong_epoch(record);
+    if let Some(record) =
+        truth.records.iter().filter(|r| consumed.iter().any(|c| c.offset == r.offset)).find(wrong_epoch)
+    {
+        return Err(format!("wrong epoch: {} for {record:?}", node.epoch_at(record.offset)));
+    }
     if let Some(record) = consumed.iter().find(|record| !expected.contains(record)) {
         let written = truth.records.iter().find(|written| written.offset == record.offset);
         let is_aborted = !expected.iter().any(|committed| committed.offset == record.offset);

@@ -71,7 +71,8 @@ pub(super) const STEPS: &[Step] = {
 
 /// A step that ran.
 pub(super) struct Done {
-    pub(super) name: String,
+    /// `None` if it had no effect.
+    pub(super) name: Option<String>,
     pub(super) during: Allowed,
     pub(super) after: Allowed,
 }
@@ -105,7 +106,7 @@ impl Workload {
         let mut node = Node::start(root, self.policy, self.next_epoch())?;
         trace::end_step();
         self.truth.recovered(&node);
-        done.push(Done { name: format!("Recover to {}", node.end()), during, after: self.truth.clone() });
+        done.push(Done { name: Some(format!("Recover to {}", node.end())), during, after: self.truth.clone() });
 
         // Histories differ in what they leave out, so that some go for long without a sync or a checkpoint.
         let steps: Vec<_> = STEPS.iter().copied().filter(|step| *step == Step::Produce || !rng.one_in(4)).collect();
@@ -118,9 +119,13 @@ impl Workload {
                 // The leader or the bucket has all of the old records.
                 (during.synced, during.written) = (0, 0);
             }
+            if step == Step::Truncate {
+                // A log that is truncated inside a gap first ends after its last record.
+                let last = self.truth.records.last().map_or(0, |record| record.offset + 1);
+                (during.synced, during.written) = (during.synced.min(last), during.written.min(last));
+            }
             *counts.entry(format!("{step:?}")).or_default() += usize::from(has_effect);
-            let name =
-                if has_effect { format!("{step:?} {:?}..{}", node.starts().1, node.end()) } else { "-".to_owned() };
+            let name = has_effect.then(|| format!("{step:?} {}..{}", node.starts().1, node.end()));
             done.push(Done { name, during, after: self.truth.clone() });
         }
         Ok(())
@@ -233,7 +238,7 @@ impl Workload {
             _ => return Ok(false),
         }
         if matches!(step, Step::Produce | Step::ProduceInTransaction | Step::Commit | Step::Abort) {
-            assert_eq!(node.end(), self.truth.end);
+            assert_eq!(node.end(), self.truth.end, "{step:?}");
         }
         Ok(true)
     }

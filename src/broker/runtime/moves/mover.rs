@@ -13,8 +13,9 @@ use crate::runtime::page_cache::REPORT_BYTES;
 use crate::runtime::partition::{CopyError, MARK_EVERY, Swapped};
 use crate::runtime::replicas::Replicas;
 use logbus_log::files::{read_partition_metadata, sync_dir, write_partition_metadata};
-use logbus_log::{Log, LogError};
+use logbus_log::{Log, LogError, RecoverySpec, TopicTraits};
 use logbus_model::{BrokerId, Offset, TimestampMs};
+use logbus_removal::Order;
 use logbus_state::moves::{DirAssignmentState, MoveStatus, Span, Step};
 
 /// Backoff after records could not be copied.
@@ -106,6 +107,7 @@ impl Mover {
             None => slot.insert(Box::new(self.open(future, now).map_err(CopyError::Copy)?)),
         };
         log.set_config(Arc::clone(&partition.config().log));
+        log.set_compacted(partition.config().compaction.is_some());
         self.restart_if_stale(future, log, truncations, now).map_err(CopyError::Copy)?;
         let progress = partition.move_progress(log)?;
         let seen = MoveStatus {
@@ -118,7 +120,7 @@ impl Mover {
         };
         let step = moving.next(&seen, now);
         match step {
-            Step::Cut(at) => log.truncate_to(at, now).map(drop).map_err(CopyError::Copy)?,
+            Step::Cut(at) => log.delete_from(at, Order::Abandoned, now).map(drop).map_err(CopyError::Copy)?,
             Step::StartOver(at) => partition.restart_copy(log, at, now)?,
             Step::RaiseStart(at) => advance_start_offset(log, at, now).map_err(CopyError::Copy)?,
             Step::Copy => {
@@ -171,7 +173,7 @@ impl Mover {
         };
         if is_stale && copy.size() > 0 {
             info!(partition = %partition.name(), "restarting the move to another log directory, because the log may have been compacted since it was copied");
-            copy.clear_for_copy(Offset::ZERO, now)?;
+            copy.start_over(Offset::ZERO, Order::Abandoned, now)?;
             self.replicas.lower_checkpoints(future.log_dir(), partition.name(), copy);
         }
         Ok(())
@@ -183,7 +185,10 @@ impl Mover {
         let is_new = !future.path().is_dir();
         let config = Arc::clone(&partition.config().log);
         let spec = self.replicas.dirs().at(future.log_dir()).map(|dir| dir.checkpointed(partition.name()).0);
-        let (mut log, report) = Log::open(future.path(), config, spec.unwrap_or_default(), now)?;
+        // The current log has whatever a future log has lost, and a copy has no gaps between its segments.
+        let spec = RecoverySpec { high_watermark: Offset::ZERO, only_torn: false, ..spec.unwrap_or_default() };
+        let topic = TopicTraits { is_tiered: false, compacted_to: Some(Offset::ZERO) };
+        let (mut log, report) = Log::open_of_topic(future.path(), config, spec, topic, now)?;
         self.replicas.lower_checkpoints(future.log_dir(), partition.name(), &mut log);
         for note in &report.notes {
             warn!(partition = %partition.name(), dir = %future.path().display(), "recovery: {note}");

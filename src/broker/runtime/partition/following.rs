@@ -11,6 +11,7 @@ use super::{Inner, Partition, run_blocking};
 use crate::runtime::page_cache::REPORT_BYTES;
 use logbus_log::{AppendError, BatchToAppend, CatchUp, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use logbus_removal::Conclusion;
 use logbus_state::replication::{Action, AppendFailure, FetchOutcome, FollowerState, Position};
 use logbus_wire::batch::{BatchError, BatchHeader, batches, validate_crc};
 
@@ -236,7 +237,15 @@ impl Partition {
             && let Some(log) = inner.log.made_mut()
         {
             log.set_catch_up(None)?;
+            // A member of the ISR that has everything from its leader will get no more of the committed records.
+            if log
+                .committed_to()
+                .is_some_and(|to| end >= to || (response.records.is_empty() && inner.state.is_in_sync()))
+            {
+                self.settle_missing_records(inner)?;
+            }
         }
+        inner.has_stale_high_watermark = false;
         let start = response.log_start.min(inner.state.high_watermark());
         if start > inner.log.start_offset() {
             inner.log.delete_records(start)?;
@@ -257,7 +266,7 @@ impl Partition {
         let (before, high_watermark) = (inner.log.end_offset(), inner.state.high_watermark());
         let (result, at) = match action {
             Action::Nothing | Action::Append => return FollowerOutcome::Nothing,
-            Action::Truncate(to) => (inner.log.truncate_to(to, TimestampMs::now()), to),
+            Action::Truncate(to) => (self.truncate_divergence(inner, to), to),
             Action::StartOver(at) => (self.start_over(inner, at), at),
         };
         if let Err(error) = result {
@@ -326,12 +335,16 @@ impl Partition {
         let before = inner.log.end_offset();
         // The other replicas did not keep the tombstones for a range that this replica already had.
         let catch_up = inner.config.compaction.map(|_| CatchUp::Unverified);
-        if let Err(error) =
-            inner.log.set_catch_up(catch_up).and_then(|()| inner.log.truncate_to(from, TimestampMs::now()))
-        {
+        let high_watermark = inner.state.high_watermark();
+        let result = inner.log.set_catch_up(catch_up).and_then(|()| {
+            inner.log.set_aside_from(from, Conclusion::Corrupt, None, TimestampMs::now())?;
+            inner.log.expect_records_to(high_watermark)
+        });
+        self.note_set_aside(&inner.log);
+        if let Err(error) = result {
             return Some(self.handle_follower_error(inner, state, &error, now));
         }
-        warn!(partition = %self.name(), %from, to = %before, "truncating to offset {from} to remove corrupt records; they will be fetched from the leader again");
+        warn!(partition = %self.name(), %from, to = %before, "truncating to offset {from} to remove corrupt records; they are set aside, and will be fetched from the leader again");
         Some(self.after_truncation(inner, state))
     }
 

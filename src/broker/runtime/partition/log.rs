@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use logbus_log::{Log, LogConfig, LogError, TimestampOffset};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use logbus_removal::Order;
 use logbus_state::replication::ReplicaLog;
 
 /// A [`Log`] that is allocated on the first append or read of records. Until then it is only a path and an offset. Most
@@ -24,6 +25,7 @@ pub struct PartitionLog {
     /// The leader epoch that starts at `start`. Negative if there is none.
     epoch: LeaderEpoch,
     is_tiered: bool,
+    is_compacted: bool,
     log: OnceCell<Box<Log>>,
 }
 
@@ -35,11 +37,21 @@ impl PartitionLog {
         config: Arc<LogConfig>,
         start: Offset,
     ) -> PartitionLog {
-        PartitionLog { log_dir, name, config, start, epoch: LeaderEpoch::NONE, is_tiered: false, log: OnceCell::new() }
+        PartitionLog {
+            log_dir,
+            name,
+            config,
+            start,
+            epoch: LeaderEpoch::NONE,
+            is_tiered: false,
+            is_compacted: false,
+            log: OnceCell::new(),
+        }
     }
 
     /// Installs an opened log.
-    pub(super) fn install(&mut self, log: Log) {
+    pub(super) fn install(&mut self, mut log: Log) {
+        log.set_compacted(self.is_compacted);
         self.log = OnceCell::from(Box::new(log));
     }
 
@@ -68,7 +80,13 @@ impl PartitionLog {
         // Cannot fail, because a new log is not fenced.
         let _ = log.assign_epoch_start(self.epoch, self.start);
         let _ = log.set_tiered(self.is_tiered);
+        log.set_compacted(self.is_compacted);
         Box::new(log)
+    }
+
+    pub(super) fn set_compacted(&mut self, is_compacted: bool) {
+        self.is_compacted = is_compacted;
+        self.made_mut().into_iter().for_each(|log| log.set_compacted(is_compacted));
     }
 
     /// Returns the log start offset.
@@ -152,9 +170,9 @@ impl PartitionLog {
     /// Returns a [`LogError`], after which the log is fenced.
     pub fn start_over(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         match self.made_mut() {
-            Some(log) => log.truncate_fully_and_start_at(offset, now),
+            Some(log) => log.start_over(offset, Order::BelowLogStart, now),
             // A segment file is needed so that a restart knows that the log does not start at 0.
-            None if offset > Offset::ZERO => self.truncate_fully_and_start_at(offset, now),
+            None if offset > Offset::ZERO => Log::start_over(self, offset, Order::Empty, now),
             None => {
                 self.reset_to(offset);
                 Ok(())

@@ -52,7 +52,12 @@ impl Partition {
             inner.log.checkpoint_unsynced()?;
         }
         let marked = inner.log.marked();
+        let is_new = inner.log.made().is_some_and(|log| log.is_new() && log.segment_count() == 1);
         unlock_and_free_blocks(inner);
+        if is_new {
+            // Otherwise the first roll would do so under the lock.
+            self.sync_directory()?;
+        }
         Ok(marked)
     }
 
@@ -189,18 +194,36 @@ impl Partition {
         std::mem::take(&mut self.inner.lock().log_start_advanced)
     }
 
+    /// Syncs the entries of the log's directory without the partition's lock, so that a deletion need not do so with it.
+    pub(crate) fn sync_directory(&self) -> Result<(), LogError> {
+        // A move must not rename the directory meanwhile.
+        let _guard = self.syncing.lock();
+        let sync = self.inner.lock().log.made().filter(|log| log.has_unsynced_entries()).map(Log::directory_sync);
+        let Some(sync) = sync else { return Ok(()) };
+        sync.sync().map(|()| self.inner.lock().log.directory_synced(&sync))
+    }
+
     /// Applies retention and returns the deleted segments, for logging.
     pub fn retain(&self, now: TimestampMs) -> Result<Vec<DeletedSegment>, LogError> {
+        let mut deleted = Vec::new();
+        // Each deletion must be durable before the next, so they are made one at a time.
+        let has_old = |inner: &Inner| match inner.log.made() {
+            Some(log) => log.old_segments(inner.state.high_watermark(), 1, now).map(|old| !old.is_empty()),
+            None => Ok(false),
+        };
+        while has_old(&self.inner.lock())? {
+            self.sync_directory()?;
+            let mut inner = self.inner.lock();
+            let high_watermark = inner.state.high_watermark();
+            let Some(segment) = inner.log.delete_some_old_segments(high_watermark, 1, now)?.pop() else { break };
+            let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
+            inner.state.clamp(start, end);
+            self.mark_active(&mut inner);
+            deleted.push(segment);
+        }
         let mut inner = self.inner.lock();
         if inner.log.made().is_none() {
-            return Ok(Vec::new());
-        }
-        let high_watermark = inner.state.high_watermark();
-        let deleted = inner.log.delete_old_segments(high_watermark, now)?;
-        let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
-        inner.state.clamp(start, end);
-        if !deleted.is_empty() {
-            self.mark_active(&mut inner);
+            return Ok(deleted);
         }
         // On a full disk, do not wait for `file.delete.delay.ms`.
         let is_urgent = self.home.load().room.is_full();

@@ -1,7 +1,6 @@
 //! The partition's side of a move to another log directory: copying to the future log, and swapping the two logs
 //! (`Partition.maybeReplaceCurrentWithFutureReplica`, `LogManager.replaceCurrentWithFutureLog`).
 
-use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,10 +8,11 @@ use std::sync::atomic::Ordering;
 
 use super::following::{MAX_WRITE_BYTES, validated_batches, write_groups};
 use super::log::FutureLog;
-use super::{Inner, LogDirContext, Partition};
+use super::{Inner, LogDirContext, Partition, set_replica_aside};
 use logbus_log::files::{delete_dir_name, sync_dir};
 use logbus_log::{AppendError, FileSlice, Log, LogError, ReadError};
 use logbus_model::{Offset, TimestampMs};
+use logbus_removal::{Conclusion, Order, rename, retire};
 use logbus_state::moves::{Span, divergence_offset};
 
 /// Maximum number of bytes copied per step, unless a single batch is larger. This also bounds what a swap copies under
@@ -82,7 +82,7 @@ impl Partition {
         drop(inner);
         match remote {
             Some(part) => copy.restart_after_remote(&part, now),
-            None => copy.truncate_fully_and_start_at(offset, now),
+            None => copy.start_over(offset, Order::Abandoned, now),
         }
         .map_err(CopyError::Copy)
     }
@@ -152,20 +152,22 @@ impl Partition {
         prepare_swap(&inner, log, now).and_then(|()| before_rename(log, high_watermark)).map_err(CopyError::Copy)?;
 
         let (from, old_dir) = (self.log_dir(), inner.log.path());
+        let (start, keeps_old) = (inner.log.start_offset(), inner.log.made().is_some_and(Log::has_set_aside));
         let deleted_dir = old_dir.with_file_name(delete_dir_name(&self.name));
-        let is_renamed = match fs::rename(&old_dir, &deleted_dir) {
-            Ok(()) => true,
-            // The log never held a record, so it has no directory.
-            Err(e) if e.kind() == io::ErrorKind::NotFound => false,
-            Err(source) => {
-                let error = LogError::Io { action: "rename", path: old_dir, source };
-                return Err(self.source_error(&mut inner, &error));
-            }
+        // What the old log has set aside must outlive it.
+        let renamed = if keeps_old {
+            set_replica_aside(&self.name, &old_dir, Conclusion::Duplicate, start)
+        } else {
+            retire(&old_dir, &deleted_dir, Order::Moved)
+                .map(|existed| existed.then_some(deleted_dir))
+                .map_err(Into::into)
         };
+        // Otherwise a power cut could leave two logs with the partition's name.
+        let renamed = renamed.and_then(|renamed| sync_dir(&from).map(|()| renamed));
+        let renamed = renamed.map_err(|error| self.source_error(&mut inner, &error))?;
         if let Err(error) = log.rename_to(&home.log_dir.join(self.name.to_string())) {
-            if is_renamed && let Err(source) = fs::rename(&deleted_dir, &old_dir) {
-                let error = LogError::Io { action: "rename back", path: old_dir, source };
-                return Err(self.source_error(&mut inner, &error));
+            if let Some(Err(failure)) = renamed.as_ref().map(|renamed| rename(renamed, &old_dir)) {
+                return Err(self.source_error(&mut inner, &failure.into()));
             }
             return Err(CopyError::Copy(error));
         }
@@ -175,8 +177,10 @@ impl Partition {
         self.home.store(Arc::clone(home));
         self.after_swap(&mut inner);
         drop(inner);
-        sync_dir(&home.log_dir).and_then(|()| sync_dir(&from)).map_err(CopyError::Copy)?;
-        Ok(Swapped::Done(is_renamed.then_some(deleted_dir)))
+        sync_dir(&home.log_dir).map_err(CopyError::Copy)?;
+        let stray = renamed.as_deref().filter(|_| keeps_old);
+        self.background.maintenance.owner().zip(stray).inspect(|(owner, stray)| owner.records_set_aside(stray));
+        Ok(Swapped::Done(renamed.filter(|_| !keeps_old)))
     }
 
     /// Returns the next range that the future log is missing, up to [`COPIED_AT_ONCE`] bytes.
@@ -214,6 +218,7 @@ impl Partition {
             // Cannot fail, because a log that was just written to is not fenced.
             let _ = inner.log.begin_epoch(epoch);
         }
+        self.note_set_aside(&inner.log);
         self.mark_active(inner);
     }
 
@@ -238,15 +243,14 @@ impl Partition {
     }
 }
 
-/// Prepares the future log for the swap: makes it as durable as the current log and copies the producer state.
+/// Prepares the future log for the swap: syncs it, because the current log will be deleted, and copies the producer state.
 fn prepare_swap(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), LogError> {
     copy.delete_records(inner.log.start_offset())?;
-    if copy.recovery_point() < inner.log.recovery_point() {
-        copy.flush(copy.end_offset(), now)?;
-    }
+    copy.flush(copy.end_offset(), now)?;
     if let Some(current) = inner.log.made() {
         copy.take_producers_of(current);
         copy.take_remote_part_of(current)?;
+        copy.expect_records_to(current.committed_to().unwrap_or_default())?;
         let is_catching_up = inner.config.compaction.is_some() && !inner.state.is_in_sync();
         copy.set_catch_up(if is_catching_up { current.catch_up()? } else { None })?;
     }
@@ -275,7 +279,7 @@ fn append(copy: &mut Log, bytes: &[u8], now: TimestampMs) -> Result<u64, CopyErr
     let is_empty = copy.start_offset() == from;
     if is_empty && first.header.base_offset < from && from < first.header.next_offset() {
         // The current log starts inside a batch (DeleteRecords). Start the future log at the batch's base offset.
-        copy.truncate_fully_and_start_at(first.header.base_offset, now).map_err(CopyError::Copy)?;
+        copy.start_over(first.header.base_offset, Order::Empty, now).map_err(CopyError::Copy)?;
     }
     let segment_bytes = usize::try_from(copy.config().segment_bytes).unwrap_or(usize::MAX);
     let mut copied = 0;

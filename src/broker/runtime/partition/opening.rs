@@ -7,11 +7,12 @@ use std::sync::atomic::Ordering;
 use tracing::{error, warn};
 
 use super::condition::Event;
-use super::{Inner, Partition, Unopened};
-use logbus_log::files::{LogOwner, PARTITION_METADATA_FILE, read_log_owner, stray_dir_name};
+use super::{Inner, Partition, Unopened, set_replica_aside};
+use logbus_log::files::{LogOwner, PARTITION_METADATA_FILE, read_log_owner, write_partition_metadata};
 use logbus_log::tiered::RemotePart;
-use logbus_log::{CatchUp, Log, LogConfig, LogError, RecoverySpec};
+use logbus_log::{CatchUp, Log, LogConfig, LogError, RecoverySpec, TopicTraits};
 use logbus_model::{ErrorCode, Offset, TimestampMs};
+use logbus_removal::Conclusion;
 use logbus_state::group_commit::GroupCommit;
 
 impl Partition {
@@ -37,7 +38,9 @@ impl Partition {
         let inner = &mut *self.inner.lock();
         match opened {
             Ok(log) => {
-                inner.state.recall(unopened.high_watermark);
+                if log.has_dir() {
+                    inner.state.recall(unopened.high_watermark);
+                }
                 self.install_log(inner, log);
                 self.condition.apply(Event::Opened);
             }
@@ -63,8 +66,9 @@ impl Partition {
         if let Err(error) = inner.log.set_tiered(is_tiered) {
             self.on_storage_error_locked(inner, &error);
         }
+        let replicas = inner.state.assignment().replicas.len();
         if inner.state.is_leader()
-            && let Err(error) = self.resume_after_lost_end(inner, lost_end)
+            && let Err(error) = self.lead_with_what_remains(inner, lost_end, replicas)
         {
             self.on_storage_error_locked(inner, &error);
         }
@@ -81,10 +85,29 @@ impl Partition {
     pub fn begin_behind(&self, lost_end: Offset) -> Result<(), LogError> {
         let mut inner = self.inner.lock();
         if inner.state.is_leader() {
-            self.resume_after_lost_end(&mut inner, lost_end)?;
+            self.lead_with_what_remains(&mut inner, lost_end, 1)?;
             inner.init_state(TimestampMs::steady());
         }
         Ok(())
+    }
+
+    /// Prepares a log for leading, and reports the committed records that it lacks. `lost_end` is its former end if it has
+    /// lost all segments.
+    pub(super) fn lead_with_what_remains(
+        &self,
+        inner: &mut Inner,
+        lost_end: Offset,
+        replicas: usize,
+    ) -> Result<(), LogError> {
+        inner.has_stale_high_watermark = false;
+        // Followers would take a higher log start offset for an order, and delete the records that they still have.
+        let resumes = lost_end > inner.log.end_offset() && (replicas == 1 || inner.log.is_tiered());
+        if resumes {
+            self.ensure_topic_id(inner)?;
+            inner.log.expect_records_to(lost_end)?;
+        }
+        self.settle_missing_records(inner)?;
+        if resumes { self.resume_after_lost_end(inner, lost_end) } else { Ok(()) }
     }
 
     /// Restarts an empty log at `lost_end`. Offsets must not go backwards even if all records are lost, because groups
@@ -117,7 +140,12 @@ impl Partition {
             }
             (inner.log.path(), Arc::clone(&inner.config.log), inner.log.start_offset())
         };
-        let spec = RecoverySpec { log_start_offset, ..RecoverySpec::default() };
+        let owner = self.background.maintenance.owner();
+        let checkpointed =
+            owner.map_or_else(RecoverySpec::default, |owner| owner.checkpointed(&self.log_dir(), &self.name));
+        let log_start_offset = log_start_offset.max(checkpointed.log_start_offset);
+        let spec =
+            RecoverySpec { log_start_offset, high_watermark: checkpointed.high_watermark, ..RecoverySpec::default() };
         let unopened = Unopened { spec, high_watermark: Offset::ZERO };
         let now = TimestampMs::now();
         // This can take long for a large log, and must not block metadata updates or other work for the same leader.
@@ -130,7 +158,7 @@ impl Partition {
         };
         match run_blocking(open) {
             Ok(log) => {
-                warn!(partition = %self.name, end = %log.end_offset(), "reopened the log and truncated it to its last valid batch; the rest will be fetched from the \
+                warn!(partition = %self.name, end = %log.end_offset(), "reopened the log and set aside what follows its last valid batch; the rest will be fetched from the \
                      leader");
                 // No sync of the old log may complete after this point, and its failed syncs no longer count.
                 let _no_syncs = self.syncing.lock();
@@ -159,27 +187,39 @@ impl Partition {
         unopened: &Unopened,
         now: TimestampMs,
     ) -> Result<Log, LogError> {
+        if path.is_symlink() && !path.exists() {
+            let reason = "it is a symbolic link whose target is missing. The replica is offline until the target is back \
+                          or the link is removed, and the broker is restarted";
+            return Err(LogError::Corrupt { path: path.to_owned(), reason: reason.to_owned() });
+        }
         let owner = read_log_owner(path)?;
         self.has_topic_id.store(owner == LogOwner::Topic(self.topic_id), Ordering::Release);
-        let stray_log = match owner {
-            LogOwner::Topic(id) if id != self.topic_id => Some("a deleted topic with the same name"),
-            LogOwner::Topic(_) | LogOwner::Unused => None,
+        let is_foreign = match owner {
+            LogOwner::Topic(id) => id != self.topic_id,
+            LogOwner::Unused => false,
             // An empty log in its place could become the leader, and the other replicas would truncate theirs.
             LogOwner::Unknown if unopened.spec.only_torn => return Err(self.missing_topic_id(path)),
-            LogOwner::Unknown => Some("a log without a topic ID"),
+            LogOwner::Unknown => true,
         };
-        if let Some(stray_log) = stray_log {
-            let stray = self.log_dir().join(stray_dir_name(&self.name));
-            warn!(partition = %self.name, dir = %stray.display(), "renamed the directory of {stray_log} to a stray log");
-            std::fs::rename(path, &stray).map_err(|source| LogError::Io {
-                action: "rename",
-                path: path.to_owned(),
-                source,
-            })?;
+        let replicas = self.background.maintenance.owner();
+        if is_foreign {
+            let stray = set_replica_aside(&self.name, path, Conclusion::UnknownTopic, unopened.spec.log_start_offset)?;
+            replicas.zip(stray).inspect(|(replicas, stray)| replicas.records_set_aside(stray));
             return Ok(Log::new_lazy(path, config, Offset::ZERO, now));
         }
         let is_tiered = self.inner.lock().log.is_tiered();
-        let (log, report) = Log::open_tiered(path, config, unopened.spec, is_tiered, now)?;
+        // A topic that is not compacted now may have been before.
+        let cleaned = replicas.map(|replicas| replicas.cleaner_checkpoint(&self.log_dir(), &self.name));
+        let topic = TopicTraits { is_tiered, compacted_to: cleaned.filter(|_| self.config().compaction.is_none()) };
+        let (log, report) = Log::open_of_topic(path, config, unopened.spec, topic, now)?;
+        if owner == LogOwner::Unused
+            && log.has_dir()
+            && (log.end_offset() > Offset::ZERO || log.committed_to().is_some())
+        {
+            // Recovery has created the directory of a log that was missing.
+            write_partition_metadata(path, self.topic_id)?;
+        }
+        self.note_set_aside(&log);
         for note in &report.notes {
             warn!(partition = %self.name, "recovery: {note}");
         }

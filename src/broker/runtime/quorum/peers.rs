@@ -174,7 +174,7 @@ impl IncomingSnapshot {
     /// Writes a chunk. After the last one, syncs the file and returns its path.
     fn write(incoming: &mut Option<Self>, dir: &Path, chunk: &SnapshotChunk) -> Result<Option<PathBuf>, LogError> {
         if let Some(IncomingSnapshot { path, .. }) = incoming.take_if(|_| chunk.position == 0) {
-            std::fs::remove_file(&path).map_err(|source| LogError::Io { action: "delete", path, source })?;
+            logbus_removal::delete_file(&path, logbus_removal::Order::Abandoned)?;
         }
         let current = match incoming {
             Some(current) => current,

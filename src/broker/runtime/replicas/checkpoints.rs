@@ -3,14 +3,16 @@
 //! Entries are keyed by topic name and partition. One that is too high must be lowered on disk before the next append: after
 //! a kill it would apply to the new records, which recovery and the cleaner would then skip.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::{Replicas, log_start_line};
 use crate::runtime::log_dirs::LogDir;
 use crate::runtime::offset_checkpoints::CheckpointFile;
 use crate::runtime::partition::{Partition, run_blocking};
+use crate::runtime::pending_maintenance::PartitionKey;
 use logbus_log::Log;
-use logbus_model::{Offset, TopicPartition};
+use logbus_model::{Offset, TopicPartition, Uuid};
 
 impl Replicas {
     /// Lowers the checkpoints of a partition whose log was truncated. Call it before anything is appended again.
@@ -49,28 +51,44 @@ impl Replicas {
     /// Checkpoints log start offsets that were advanced into a segment, so that deleted records do not reappear after a
     /// restart. Call it before reporting the new offsets.
     pub fn note_log_starts<'a>(&self, partitions: impl IntoIterator<Item = &'a Partition>) {
-        let mut changed = Vec::new();
+        self.store_log_starts(partitions);
+    }
+
+    /// Like [`Replicas::note_log_starts`]. Returns the partitions whose offset could not be stored.
+    pub(crate) fn store_log_starts<'a>(
+        &self,
+        partitions: impl IntoIterator<Item = &'a Partition>,
+    ) -> Vec<PartitionKey> {
+        let mut changed: BTreeMap<Uuid, Vec<&Partition>> = BTreeMap::new();
         for partition in partitions {
             // The lock prevents a move or a deletion from completing meanwhile.
             let inner = partition.lock();
             let Some(dir) = self.dirs.at(&partition.log_dir()).filter(|_| !partition.is_gone()) else { continue };
             let entry = inner.log.made().map_or(Offset::ZERO, log_start_line);
             dir.checkpoints().lock().log_starts.set(partition.name(), entry);
-            if !changed.contains(&dir.id()) {
-                changed.push(dir.id());
+            changed.entry(dir.id()).or_default().push(partition);
+        }
+        let mut failed = Vec::new();
+        for (dir, partitions) in
+            changed.into_iter().filter_map(|(id, partitions)| Some((self.dirs.by_id(id)?, partitions)))
+        {
+            if self.write_checkpoint(dir, CheckpointFile::LogStarts) {
+                continue;
             }
+            // Records are often deleted because the disk is full.
+            let store = |partition: &Partition| partition.lock().log.made_mut().map_or(Ok(()), Log::store_start_offset);
+            let is_stored = |partition: &Partition| !dir.is_offline() && run_blocking(|| store(partition)).is_ok();
+            failed.extend(partitions.into_iter().filter(|partition| !is_stored(partition)).map(Partition::key));
         }
-        for dir in changed.into_iter().filter_map(|id| self.dirs.by_id(id)) {
-            self.write_checkpoint(dir, CheckpointFile::LogStarts);
-        }
+        failed
     }
 
     /// Writes a checkpoint file if it has changed, unless its directory is offline. An I/O error takes it offline.
-    pub(in crate::runtime) fn write_checkpoint(&self, dir: &LogDir, file: CheckpointFile) {
-        if !dir.is_offline()
-            && let Err(failure) = run_blocking(|| dir.write_checkpoint(file))
-        {
-            self.handle_dir_error(dir, &failure);
-        }
+    /// Returns whether the file is up to date.
+    pub(in crate::runtime) fn write_checkpoint(&self, dir: &LogDir, file: CheckpointFile) -> bool {
+        !dir.is_offline()
+            && run_blocking(|| dir.write_checkpoint(file))
+                .inspect_err(|failure| self.handle_dir_error(dir, failure))
+                .is_ok()
     }
 }

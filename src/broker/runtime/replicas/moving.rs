@@ -6,12 +6,14 @@ use std::sync::Arc;
 use tracing::{error, info, warn};
 
 use super::Replicas;
+use super::removal::has_topic_id;
 use crate::runtime::log_dirs::LogDir;
 use crate::runtime::moves::FutureReplica;
 use crate::runtime::offset_checkpoints::CheckpointFile;
 use crate::runtime::partition::Partition;
 use logbus_log::{Log, LogError, files};
 use logbus_model::{Offset, TopicPartition, Uuid};
+use logbus_removal::{Conclusion, Order};
 use logbus_state::metadata::DirectoryId;
 use logbus_state::moves::Move;
 
@@ -20,22 +22,34 @@ impl Replicas {
     /// broker was killed between the two renames of a swap, the future log is promoted first
     /// (`LogManager.recoverAbandonedFutureLogs`).
     ///
-    /// Returns `None` if the log may be in an offline directory. A new log elsewhere would be empty, and the controller
+    /// Returns `None` if there are several logs, or if the log may be in an offline directory. A new log elsewhere would be empty, and the controller
     /// could elect it as the leader (KIP-858, `Partition.createLogInAssignedDirectoryId`).
     pub(super) fn dir_for(&self, name: &TopicPartition, topic_id: Uuid, known: Option<Uuid>) -> Option<&LogDir> {
         let is_dir_offline = !self.dirs.all_online()
             && known.is_some_and(|id| id != DirectoryId::UNASSIGNED && !self.dirs.is_online(id));
-        if is_dir_offline && known.is_some_and(|id| !DirectoryId::is_reserved(id)) {
+        let is_named = known.is_some_and(|id| !DirectoryId::is_reserved(id));
+        let unavailable = || {
+            warn!(partition = %name, "the replica is offline because its log directory is not available");
+            None
+        };
+        if is_dir_offline && is_named {
             // A log with this name in another directory is a stale leftover of a move.
+            return unavailable();
+        }
+        if self.dirs.copies_of(name).nth(1).is_some() {
+            let copies = self.dirs.copies_of(name).map(|dir| dir.partition_path(name).display().to_string());
+            error!(partition = %name, dirs = copies.collect::<Vec<_>>().join(", "), "the replica is offline because it has several logs, and the metadata does not show which is current. Compare \
+                 them with `logbus dump-log`, move all but one out of the log directories, and restart the broker");
             return None;
         }
-        if let Some(dir) = self.dirs.holding(name, known) {
+        if let Some(dir) = self.dirs.holding(name, known).or_else(|| self.dirs.missing_log(name)) {
             return Some(dir);
         }
         if let Some(dir) = self.dirs.holding_future(name, known) {
-            // The current log may be in an offline directory. But if the controller knows the future log's directory,
-            // the future log is complete.
-            let can_promote = known == Some(dir.id()) || self.dirs.all_online();
+            // The controller learns of the new directory when the copy is complete. Before metadata.version 3.7 it knows
+            // no directories.
+            let can_promote =
+                known == Some(dir.id()) || (!is_named && known != Some(DirectoryId::LOST) && self.dirs.all_online());
             match can_promote.then(|| promote(dir, name, topic_id)) {
                 Some(Ok(true)) => return Some(dir),
                 Some(Err(failure)) => error!(partition = %name, error = %failure, "cannot use the future log"),
@@ -43,10 +57,10 @@ impl Replicas {
             }
         }
         if is_dir_offline {
-            return None;
+            return unavailable();
         }
         let known = known.filter(|id| self.dirs.by_id(*id).is_some());
-        self.dirs.place(known.or_else(|| self.futures.take_preferred(name)))
+        self.dirs.place(known.or_else(|| self.futures.take_preferred(name))).or_else(unavailable)
     }
 
     /// Resumes the move of a partition that was just created in `dir`, if the previous run left a future log for it.
@@ -54,26 +68,24 @@ impl Replicas {
         let name = partition.name();
         while let Some(other) = self.dirs.holding_future(name, None) {
             let Some(copy) = other.future(name) else { return };
-            match files::read_partition_metadata(&copy) {
-                Ok(Some(id)) if id == partition.topic_id() => {}
-                // Startup replays the history of every topic, so the future log may belong to a later topic with this
-                // name.
-                Ok(_) => return,
-                Err(failure) => {
-                    error!(partition = %name, error = %failure, "cannot use the future log");
-                    return;
-                }
+            if !has_topic_id(&copy, partition.topic_id()) {
+                return;
             }
             other.claim_future(name);
-            if other.id() == dir.id() || self.futures.of(partition.replica_key()).is_some() {
-                self.schedule_deletion(partition, &copy);
-            } else if partition.is_unopened() {
+            if other.id() != dir.id() && self.futures.of(partition.replica_key()).is_none() && partition.is_unopened() {
                 self.begin_move(partition, other, copy);
             } else {
-                // The current log is missing. It may be in a failed directory.
-                warn!(partition = %name, dir = %copy.display(), "ignoring a future log whose current log is missing");
+                // If the current log is missing, this is all that remains of it.
+                self.set_future_log_aside(other, name, &copy);
             }
         }
+    }
+
+    fn set_future_log_aside(&self, dir: &LogDir, name: &TopicPartition, path: &Path) {
+        if matches!(files::read_log_owner(path), Ok(files::LogOwner::Unused)) {
+            return self.schedule_deletion(name, path, Order::Empty, 0);
+        }
+        self.set_log_aside(name, path, Conclusion::UnfinishedMove, dir.checkpointed(name).0.log_start_offset);
     }
 
     /// Starts or resumes a move to a directory, with the future log in `path`.
@@ -109,7 +121,13 @@ impl Replicas {
             dir.checkpoints().lock().forget(partition.name());
         }
         info!(partition = %partition.name(), to = %future.log_dir().display(), %copied, "cancelled the move to another log directory");
-        self.schedule_deletion(partition, future.path());
+        let delay_ms = partition.config().log.file_delete_delay_ms;
+        if self.dirs.at(&partition.log_dir()).is_some_and(LogDir::is_offline) {
+            // The copy may be all that can still be read.
+            self.set_log_aside(partition.name(), future.path(), Conclusion::UnfinishedMove, Offset::ZERO);
+        } else {
+            self.schedule_deletion(partition.name(), future.path(), Order::Abandoned, delay_ms);
+        }
         Some(moving)
     }
 
@@ -136,7 +154,7 @@ impl Replicas {
     pub fn moved(&self, partition: &Partition, from: &Path, deleted_dir: Option<PathBuf>) {
         self.futures.forget(partition.replica_key());
         if let Some(deleted_dir) = deleted_dir {
-            self.remove_later(partition, deleted_dir);
+            self.delete_later(deleted_dir, partition.config().log.file_delete_delay_ms);
         }
         let Some(dir) = self.dirs.at(from) else { return };
         dir.count(-1);
@@ -151,23 +169,20 @@ impl Replicas {
         }
     }
 
-    /// Deletes the future logs that the previous run left for partitions that are no longer on this broker.
-    pub(super) fn delete_orphaned_future_logs(&self) {
+    /// Sets aside the future logs that no replica has claimed. That of an offline replica stays, so that the move resumes
+    /// when its source returns.
+    pub(super) fn set_orphaned_future_logs_aside(&self) {
         for dir in self.dirs.iter().filter(|dir| !dir.is_offline()) {
             for name in dir.unclaimed_futures() {
-                let hosted = self.by_name(name.topic.as_str(), name.partition);
-                let Some(copy) = dir.claim_future(&name) else { continue };
-                let topic_id = files::read_partition_metadata(&copy);
-                if !dir.partition_path(&name).is_dir() {
-                    self.forget_checkpoints(dir, &name);
-                }
-                if matches!((&hosted, &topic_id), (Ok(held), Ok(Some(id))) if held.topic_id() == *id) {
-                    warn!(partition = %name, dir = %copy.display(), "ignoring a future log whose current log is missing");
+                if self.waiting.lock().contains(&name) {
+                    warn!(partition = %name, dir = %dir.path().display(), "keeping the future log of a replica that is offline");
                     continue;
                 }
-                info!(partition = %name, dir = %copy.display(), "deleting an orphaned future log");
-                if let Err(e) = std::fs::remove_dir_all(&copy) {
-                    warn!(dir = %copy.display(), error = %e, "cannot delete an orphaned future log");
+                while let Some(copy) = dir.claim_future(&name) {
+                    self.set_future_log_aside(dir, &name, &copy);
+                }
+                if !dir.partition_path(&name).is_dir() {
+                    self.forget_checkpoints(dir, &name);
                 }
             }
         }
@@ -181,7 +196,7 @@ fn promote(dir: &LogDir, name: &TopicPartition, topic_id: Uuid) -> Result<bool, 
         return Ok(false);
     }
     let path = dir.partition_path(name);
-    std::fs::rename(&copy, &path).map_err(|source| LogError::Io { action: "rename", path: copy, source })?;
+    logbus_removal::rename(&copy, &path)?;
     files::sync_dir(dir.path())?;
     dir.claim_future(name);
     dir.release(name);
@@ -190,8 +205,10 @@ fn promote(dir: &LogDir, name: &TopicPartition, topic_id: Uuid) -> Result<bool, 
 }
 
 /// Returns a log's entry for `log-start-offset-checkpoint`. It is zero if the base offset of the first segment
-/// implies it.
+/// implies it, and no earlier segment can come back after a power cut.
 pub fn log_start_line(log: &Log) -> Offset {
     let start = log.start_offset();
-    if log.is_tiered() || log.segments().next().is_some_and(|(base, _)| start > base) { start } else { Offset::ZERO }
+    let is_implied =
+        !log.is_tiered() && !log.has_unsynced_entries() && log.segments().next().is_none_or(|(base, _)| start <= base);
+    if is_implied { Offset::ZERO } else { start }
 }

@@ -8,21 +8,47 @@ use std::thread::{self, JoinHandle};
 use tracing::{error, info, warn};
 
 use super::Replicas;
-use crate::runtime::partition::Partition;
-use logbus_log::{LogError, files};
-use logbus_model::{ErrorCode, PartitionId, TimestampMs, TopicPartition, Uuid};
+use crate::runtime::offset_checkpoints::CheckpointFile;
+use crate::runtime::partition::{Partition, set_replica_aside};
+use logbus_log::files::{self, LogOwner};
+use logbus_log::{Log, LogError};
+use logbus_model::{ErrorCode, Offset, PartitionId, TimestampMs, TopicPartition, Uuid};
+use logbus_removal::{Conclusion, Order};
+
+/// Why a replica leaves this broker, which decides what happens to its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Removal {
+    /// The log is deleted.
+    TopicDeleted,
+    /// The log is set aside.
+    NotAssigned,
+    /// The log stays, because its disk has failed.
+    KeepFiles,
+}
 
 impl Replicas {
-    /// Removes a partition, and also deletes its data if `deleted` is set. If its log is being opened, which can take
-    /// long, the removal finishes on another thread so that metadata updates are not blocked. A new partition with the
-    /// same name waits for that thread.
+    /// Removes a partition, and also deletes its data if `deleted` is set.
     pub fn remove(&self, topic_id: Uuid, partition: PartitionId, deleted: bool) {
-        let Ok(removed) = self.by_id(topic_id, partition) else { return };
+        if let Ok(removed) = self.by_id(topic_id, partition) {
+            self.remove_replica(
+                removed.name(),
+                topic_id,
+                if deleted { Removal::TopicDeleted } else { Removal::KeepFiles },
+            );
+        }
+    }
+
+    /// Removes a replica. If its log is being opened, which can take long, the removal finishes on another thread so
+    /// that metadata updates are not blocked. A new partition with the same name waits for that thread.
+    pub(crate) fn remove_replica(&self, name: &TopicPartition, topic_id: Uuid, removal: Removal) {
+        let Ok(removed) = self.by_id(topic_id, name.partition) else {
+            return self.remove_offline_replica(name, topic_id, removal);
+        };
         self.unindex(&removed);
         let was_opened = !removed.is_unopened();
         let spawn_removal = || {
             let (replicas, leaves) = (self.weak_self.upgrade()?, Arc::clone(&removed));
-            let take_down = move || replicas.finish_removal(&leaves, was_opened, deleted);
+            let take_down = move || replicas.finish_removal(&leaves, was_opened, removal);
             thread::Builder::new().name("removal".to_owned()).spawn(take_down).ok()
         };
         match removed.begin_to_go().then(spawn_removal).flatten() {
@@ -31,7 +57,7 @@ impl Replicas {
                 leaving.retain(|_, thread| !thread.is_finished());
                 leaving.insert(removed.name().clone(), thread);
             }
-            None => self.finish_removal(&removed, was_opened, deleted),
+            None => self.finish_removal(&removed, was_opened, removal),
         }
     }
 
@@ -59,68 +85,117 @@ impl Replicas {
         }
     }
 
-    fn finish_removal(&self, removed: &Partition, was_opened: bool, deleted: bool) {
+    fn finish_removal(&self, removed: &Partition, was_opened: bool, removal: Removal) {
         removed.go_offline_with(ErrorCode::UnknownTopicOrPartition);
-        // Startup replays the history of every topic, including deleted topics whose name was reused. The files and
-        // checkpoint entries of an unopened log may belong to the later topic.
-        let path = removed.log_dir().join(removed.name().to_string());
-        let owns_files =
-            was_opened || matches!(files::read_partition_metadata(&path), Ok(Some(id)) if id == removed.topic_id());
         if let Some(future) = self.futures.of(removed.replica_key()) {
             self.drop_copy(&future);
         }
-        if deleted && owns_files {
-            self.mark_deleted(removed);
-        }
-        if let Some(dir) = self.dirs.at(&removed.log_dir()) {
-            dir.count(-1);
-            dir.release(removed.name());
-            if self.has_started.load(Ordering::Acquire) {
-                dir.checkpoints().lock().forget(removed.name());
+        let Some(dir) = self.dirs.at(&removed.log_dir()) else { return };
+        let (name, path) = (removed.name(), dir.partition_path(removed.name()));
+        let is_open = was_opened && removed.lock().log.made().is_some_and(Log::has_dir);
+        // The topic ID of a log that was never opened has not been checked.
+        let owns_files = is_open || has_topic_id(&path, removed.topic_id());
+        let log = |of: fn(&Log) -> Offset| is_open.then(|| removed.lock().log.made().map(of)).flatten();
+        let log_start = log(Log::start_offset).unwrap_or_else(|| dir.checkpointed(name).0.log_start_offset);
+        let is_empty = is_open && removed.lock().log.made().is_some_and(|log| log.size() == 0 && !log.has_set_aside());
+        let delay_ms = removed.config().log.file_delete_delay_ms;
+        match removal {
+            Removal::KeepFiles => {}
+            _ if !owns_files && matches!(files::read_log_owner(&path), Ok(LogOwner::Unknown)) => {
+                self.set_log_aside(name, &path, Conclusion::UnknownTopic, log_start);
             }
+            _ if !owns_files => {}
+            Removal::TopicDeleted => self.schedule_deletion(name, &path, Order::TopicDeleted, delay_ms),
+            Removal::NotAssigned if is_empty => self.schedule_deletion(name, &path, Order::Empty, delay_ms),
+            Removal::NotAssigned => self.set_log_aside(name, &path, Conclusion::NotAssigned, log_start),
+        }
+        dir.count(-1);
+        dir.release(name);
+        if self.has_started.load(Ordering::Acquire) {
+            dir.checkpoints().lock().forget(name);
         }
     }
 
-    /// Renames a deleted partition's directory, which frees its name immediately. The files are deleted later.
-    fn mark_deleted(&self, removed: &Partition) {
-        self.schedule_deletion(removed, &removed.log_dir().join(removed.name().to_string()));
-    }
-
-    pub(super) fn schedule_deletion(&self, removed: &Partition, path: &Path) {
-        let deleted_dir = path.with_file_name(files::delete_dir_name(removed.name()));
-        match std::fs::rename(path, &deleted_dir) {
-            Ok(()) => {
-                info!(partition = %removed.name(), dir = %deleted_dir.display(), "scheduled the log for deletion");
-                self.remove_later(removed, deleted_dir);
-            }
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-            Err(source) => {
-                error!(partition = %removed.name(), error = %source, "cannot schedule the log for deletion");
-                if let Some(dir) = path.parent().and_then(|dir| self.dirs.at(dir)) {
-                    self.handle_dir_error(dir, &LogError::Io { action: "rename", path: path.to_owned(), source });
+    /// Removes the logs of a replica that was assigned to this broker but not placed.
+    fn remove_offline_replica(&self, name: &TopicPartition, topic_id: Uuid, removal: Removal) {
+        if !self.waiting.lock().remove(name) {
+            return;
+        }
+        for dir in self.dirs.iter().filter(|dir| !dir.is_offline()) {
+            let current = dir.claim(name).then(|| dir.partition_path(name));
+            for path in current.into_iter().chain(std::iter::from_fn(|| dir.claim_future(name))) {
+                if removal == Removal::TopicDeleted && has_topic_id(&path, topic_id) {
+                    self.schedule_deletion(name, &path, Order::TopicDeleted, 0);
+                } else {
+                    let log_start = dir.checkpointed(name).0.log_start_offset;
+                    self.set_log_aside(name, &path, Conclusion::NotAssigned, log_start);
                 }
             }
+            dir.checkpoints().lock().forget(name);
         }
     }
 
-    /// Schedules a renamed directory for deletion after `file.delete.delay.ms`.
-    pub(super) fn remove_later(&self, removed: &Partition, deleted_dir: PathBuf) {
-        let delay = removed.config().log.file_delete_delay_ms;
-        self.deleted_dirs.lock().push((TimestampMs::now() + delay, deleted_dir));
+    /// Writes the checkpoints without the replicas that were removed. A later replica with the same name would otherwise
+    /// seem to have lost its log.
+    pub(crate) fn write_removals(&self) {
+        self.dirs.iter().for_each(|dir| _ = self.write_checkpoint(dir, CheckpointFile::HighWatermarks));
+    }
+
+    /// Renames a log's directory to a stray log.
+    pub(super) fn set_log_aside(&self, name: &TopicPartition, path: &Path, conclusion: Conclusion, log_start: Offset) {
+        match set_replica_aside(name, path, conclusion, log_start) {
+            Ok(stray) => stray.iter().for_each(|stray| self.note_set_aside(stray)),
+            Err(failure) => self.cannot_rename(name, path, &failure),
+        }
+    }
+
+    /// Renames a log's directory, which frees its name immediately. The files are deleted after `delay_ms`.
+    pub(super) fn schedule_deletion(&self, name: &TopicPartition, path: &Path, order: Order, delay_ms: i64) {
+        let deleted_dir = path.with_file_name(files::delete_dir_name(name));
+        match logbus_removal::retire(path, &deleted_dir, order) {
+            Ok(true) => {
+                info!(partition = %name, dir = %deleted_dir.display(), reason = ?order, "scheduled the log for deletion");
+                self.delete_later(deleted_dir, delay_ms);
+            }
+            Ok(false) => {}
+            Err(failure) => self.cannot_rename(name, path, &failure.into()),
+        }
+    }
+
+    fn cannot_rename(&self, name: &TopicPartition, path: &Path, failure: &LogError) {
+        error!(partition = %name, error = %failure, "cannot remove the log from this broker");
+        if let Some(dir) = path.parent().and_then(|dir| self.dirs.at(dir)) {
+            self.handle_dir_error(dir, failure);
+        }
+    }
+
+    pub(super) fn delete_later(&self, deleted_dir: PathBuf, delay_ms: i64) {
+        self.deleted_dirs.lock().push((TimestampMs::now() + delay_ms, deleted_dir));
     }
 
     /// Deletes the directories of deleted partitions whose `file.delete.delay.ms` has passed.
     pub fn remove_deleted_dirs(&self, now: TimestampMs) {
-        let due: Vec<PathBuf> = {
-            let mut deleted_dirs = self.deleted_dirs.lock();
-            let (due, later) = std::mem::take(&mut *deleted_dirs).into_iter().partition(|(at, _)| *at <= now);
-            *deleted_dirs = later;
-            due.into_iter().map(|(_, path): (TimestampMs, PathBuf)| path).collect()
-        };
-        for path in due {
-            if let Err(e) = std::fs::remove_dir_all(&path) {
-                warn!(dir = %path.display(), error = %e, "cannot remove a deleted log");
+        self.delete_pending_dirs(now);
+    }
+
+    /// Like [`Replicas::remove_deleted_dirs`]. Returns the size of their files.
+    pub(crate) fn delete_pending_dirs(&self, now: TimestampMs) -> u64 {
+        let due: Vec<_> = self.deleted_dirs.lock().extract_if(.., |(at, _)| *at <= now).collect();
+        let mut freed = 0;
+        for (_, path) in due {
+            let files = std::fs::read_dir(&path).into_iter().flatten().flatten();
+            let bytes: u64 = files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum();
+            // Otherwise a power cut could bring back the old name with some of the files.
+            let renamed = path.parent().map_or(Ok(()), logbus_removal::sync_dir);
+            match renamed.and_then(|()| logbus_removal::delete_dir(&path, Order::Retired)) {
+                Ok(()) => freed += bytes,
+                Err(error) => warn!(%error, "cannot remove a deleted log"),
             }
         }
+        freed
     }
+}
+
+pub(super) fn has_topic_id(dir: &Path, topic_id: Uuid) -> bool {
+    matches!(files::read_partition_metadata(dir), Ok(Some(id)) if id == topic_id)
 }

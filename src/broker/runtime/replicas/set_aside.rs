@@ -17,3 +17,10 @@ impl Replicas {
         self.set_aside.0.lock().insert(dir.to_owned());
     }
 }
+
+impl Replicas {
+    pub(crate) fn free_set_aside(&self, _: &Path, _: u64) -> u64 {
+        0
+    }
+    pub(crate) fn delete_set_aside_of(&self, _: &std::collections::HashSet<logbus_model::Uuid>) {}
+}

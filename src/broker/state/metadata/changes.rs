@@ -145,6 +145,13 @@ impl MetadataChanges {
         deleted.filter_map(|id| Some((old.topic_by_id(id)?.name.clone(), id))).collect()
     }
 
+    /// Returns the names of all topics that these changes delete, by ID, including those that they also create.
+    #[doc(hidden)]
+    pub fn removed_topics(&self, new: &MetadataImage) -> HashMap<Uuid, TopicName> {
+        let removed = self.topics.iter().filter(|(id, _)| new.topic_by_id(**id).is_none());
+        removed.filter_map(|(id, (name, _))| Some((*id, name.clone()?))).collect()
+    }
+
     /// Returns the actions that take `broker` from `old` to `new`. `self` must be the changes between them. Removals
     /// come first, so that a topic recreated under the same name can reuse its directory name.
     pub fn for_broker(&self, broker: BrokerId, old: &MetadataImage, new: &MetadataImage) -> Vec<LocalChange> {

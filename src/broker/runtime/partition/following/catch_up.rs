@@ -30,6 +30,8 @@ impl Partition {
         }
         warn!(partition = %self.name(), log_end_offset = %end, "copying the log again from the leader, which may have removed tombstones or transaction markers that this replica never received");
         inner.log.clear_for_copy(response.log_start, now)?;
+        inner.log.expect_records_to(inner.state.high_watermark())?;
+        self.note_set_aside(&inner.log);
         Ok(true)
     }
 }

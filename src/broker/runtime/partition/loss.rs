@@ -1,0 +1,81 @@
+//! Notices that committed records are gone, and keeps those that a follower truncates although they may be committed.
+
+use std::path::{Path, PathBuf};
+
+use tracing::{error, info, warn};
+
+use super::{Inner, Partition};
+use logbus_log::files::stray_dir_name;
+use logbus_log::{Log, LogError};
+use logbus_model::{Offset, TimestampMs, TopicPartition};
+use logbus_removal::set_aside::{self, Manifest, Offsets};
+use logbus_removal::{Conclusion, Order};
+
+impl Partition {
+    /// Records the loss of the committed records that the log lacks. Call it once no leader can supply them.
+    pub(super) fn settle_missing_records(&self, inner: &mut Inner) -> Result<(), LogError> {
+        let Some(log) = inner.log.made_mut().filter(|log| log.committed_to().is_some()) else { return Ok(()) };
+        if let Some(lost) = log.settle_expected_records(TimestampMs::now())? {
+            self.report_loss(lost, "this replica's log ends before them, and no other replica can supply them");
+            self.note_set_aside(log);
+        }
+        Ok(())
+    }
+
+    /// Truncates a follower's log where it diverges from the leader's.
+    pub(super) fn truncate_divergence(&self, inner: &mut Inner, to: Offset) -> Result<(), LogError> {
+        let (now, is_uncertain) = (TimestampMs::now(), inner.has_stale_high_watermark);
+        let high_watermark = inner.state.high_watermark();
+        let Some(log) = inner.log.made_mut() else { return inner.log.truncate_to(to, now) };
+        let committed = log.committed_to().map_or(high_watermark, |known| known.max(high_watermark));
+        let lost = Offsets::between(to.max(log.start_offset()), committed).filter(|_| to < log.end_offset());
+        if lost.is_none() && !is_uncertain {
+            return log.delete_from(to, Order::Uncommitted, now).map(drop);
+        }
+        log.forget_expected_records_above(to)?;
+        let end = log.end_offset();
+        if log.set_aside_from(to, Conclusion::Diverged, lost, now)? {
+            match lost {
+                Some(lost) => {
+                    self.report_loss(lost, "the leader does not have them, so this replica has set its copy aside")
+                }
+                None => {
+                    warn!(partition = %self.name, from = %to, to = %end, "set aside records that the leader does not have; they may have been committed before this broker crashed");
+                }
+            }
+            self.note_set_aside(log);
+        }
+        Ok(())
+    }
+
+    fn report_loss(&self, Offsets { first, end }: Offsets, cause: &str) {
+        error!(partition = %self.name, "committed records were lost at offsets {first} to {}: {cause}. See `logbus storage set-aside`", end - 1);
+    }
+
+    /// Has the broker report and expire what the log has set aside.
+    pub(super) fn note_set_aside(&self, log: &Log) {
+        if let Some(owner) = self.background.maintenance.owner().filter(|_| log.has_set_aside()) {
+            owner.records_set_aside(log.dir());
+        }
+    }
+}
+
+/// Renames a log's directory to a stray log, and returns the new path. `None` if there is no directory.
+pub(crate) fn set_replica_aside(
+    name: &TopicPartition,
+    path: &Path,
+    conclusion: Conclusion,
+    log_start: Offset,
+) -> Result<Option<PathBuf>, LogError> {
+    let stray = path.with_file_name(stray_dir_name(name));
+    if !set_aside::replica(path, &stray, name, Manifest::new(conclusion, log_start, TimestampMs::now()))? {
+        return Ok(None);
+    }
+    let (dir, reason) = (stray.display(), conclusion.name());
+    if conclusion == Conclusion::NotAssigned {
+        info!(partition = %name, %dir, reason, "set the log aside as a stray log");
+    } else {
+        warn!(partition = %name, %dir, reason, "set the log aside as a stray log; see `logbus storage set-aside`");
+    }
+    Ok(Some(stray))
+}

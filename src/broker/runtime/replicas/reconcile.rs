@@ -1,0 +1,158 @@
+//! Compares the log directories with the metadata, once, when a starting broker has caught up.
+
+use std::collections::HashSet;
+
+use tracing::{error, info, warn};
+
+use super::Replicas;
+use super::removal::has_topic_id;
+use crate::runtime::log_dirs::LogDir;
+use logbus_log::files::{self, LogOwner, read_log_owner};
+use logbus_log::storage::METADATA_DIR;
+use logbus_log::{FoundLog, LogError};
+use logbus_model::{Offset, TimestampMs, TopicPartition};
+use logbus_removal::set_aside::Manifest;
+use logbus_removal::{Conclusion, Order};
+use logbus_state::reconcile::{Reconciliation, Verdict};
+
+impl Replicas {
+    /// Removes the logs that no replica of this broker will claim, and leaves at most one for each that will. Call it
+    /// before the first partition is placed.
+    pub(crate) fn reconcile(&self, metadata: Reconciliation<'_>) {
+        let online = || self.dirs.iter().filter(|dir| !dir.is_offline());
+        for dir in online() {
+            for name in dir.unclaimed() {
+                self.reconcile_log(dir, &name, metadata)
+                    .unwrap_or_else(|error| self.cannot_reconcile(dir, &name, &error));
+            }
+            for name in dir.unclaimed_futures() {
+                self.reconcile_future(dir, &name, metadata)
+                    .unwrap_or_else(|error| self.cannot_reconcile(dir, &name, &error));
+            }
+        }
+        let mut seen = HashSet::new();
+        let twice = online().flat_map(LogDir::unclaimed).filter_map(|name| seen.replace(name));
+        for name in twice.collect::<Vec<_>>() {
+            self.choose_among_copies(&name, metadata);
+        }
+        self.take_back_strays(metadata);
+    }
+
+    fn cannot_reconcile(&self, dir: &LogDir, name: &TopicPartition, failure: &LogError) {
+        error!(partition = %name, error = %failure, "cannot compare a log with the metadata; leaving it in place");
+        self.handle_dir_error(dir, failure);
+    }
+
+    fn reconcile_log(&self, dir: &LogDir, name: &TopicPartition, metadata: Reconciliation<'_>) -> Result<(), LogError> {
+        let is_assigned = metadata.assigned(name).is_some();
+        // The topic ID of a log is checked when it is opened, so that a start need not read every directory.
+        let is_unambiguous = || metadata.deleted.is_empty() && self.dirs.copies_of(name).nth(1).is_none();
+        if is_metadata_log(name) || (is_assigned && is_unambiguous()) {
+            return Ok(());
+        }
+        let path = dir.partition_path(name);
+        let topic_id = match read_log_owner(&path)? {
+            LogOwner::Topic(id) => id,
+            LogOwner::Unknown if !is_assigned => {
+                warn!(dir = %path.display(), "ignoring a directory that has segments but no topic ID");
+                return Ok(());
+            }
+            LogOwner::Unknown | LogOwner::Unused => return Ok(()),
+        };
+        let log_start = dir.checkpointed(name).0.log_start_offset;
+        match metadata.verdict(name, topic_id) {
+            Verdict::Hosted => return Ok(()),
+            Verdict::TopicDeleted => self.schedule_deletion(name, &path, Order::TopicDeleted, 0),
+            Verdict::NotAssigned => self.set_log_aside(name, &path, Conclusion::NotAssigned, log_start),
+            Verdict::UnknownTopic => self.set_log_aside(name, &path, Conclusion::UnknownTopic, log_start),
+        }
+        dir.claim(name);
+        dir.checkpoints().lock().forget(name);
+        Ok(())
+    }
+
+    fn reconcile_future(
+        &self,
+        dir: &LogDir,
+        name: &TopicPartition,
+        metadata: Reconciliation<'_>,
+    ) -> Result<(), LogError> {
+        let Some(path) = dir.future(name) else { return Ok(()) };
+        let LogOwner::Topic(topic_id) = read_log_owner(&path)? else { return Ok(()) };
+        if metadata.verdict(name, topic_id) == Verdict::TopicDeleted {
+            dir.claim_future(name);
+            self.schedule_deletion(name, &path, Order::TopicDeleted, 0);
+        }
+        Ok(())
+    }
+
+    /// Keeps the copy in the directory that the controller names. Without one, the replica stays offline.
+    fn choose_among_copies(&self, name: &TopicPartition, metadata: Reconciliation<'_>) {
+        let Some((_, state)) = metadata.assigned(name) else { return };
+        let is_named = |dir: &LogDir| state.directory_of(self.broker_id) == Some(dir.id());
+        let has_records = |dir: &LogDir| !matches!(read_log_owner(&dir.partition_path(name)), Ok(LogOwner::Unused));
+        let copies: Vec<_> = self.dirs.copies_of(name).collect();
+        let Some(kept) = copies.iter().find(|dir| is_named(dir) && has_records(dir)) else { return };
+        for dir in copies.iter().filter(|dir| dir.id() != kept.id()) {
+            let log_start = dir.checkpointed(name).0.log_start_offset;
+            self.set_log_aside(name, &dir.partition_path(name), Conclusion::Duplicate, log_start);
+            dir.claim(name);
+            dir.checkpoints().lock().forget(name);
+        }
+    }
+
+    /// Starts tracking the stray logs. One that an older copy of the metadata did not know becomes the replica's log again,
+    /// if the metadata now relies on records that this broker would otherwise lack.
+    fn take_back_strays(&self, metadata: Reconciliation<'_>) {
+        let mut strays: Vec<_> =
+            self.dirs.iter().flat_map(|dir| dir.strays().iter().map(move |log| (dir, log))).collect();
+        strays.sort_by_cached_key(|(_, log)| Manifest::read(&log.path).ok().flatten().map(|manifest| -manifest.at_ms));
+        for (dir, log) in strays {
+            match self.take_back(dir, log, metadata) {
+                Ok(true) => {}
+                Ok(false) => self.note_set_aside(&log.path),
+                Err(failure) => {
+                    self.note_set_aside(&log.path);
+                    self.cannot_reconcile(dir, &log.partition, &failure);
+                }
+            }
+        }
+    }
+
+    fn take_back(&self, dir: &LogDir, stray: &FoundLog, metadata: Reconciliation<'_>) -> Result<bool, LogError> {
+        let Some(manifest) = read_or_repair_manifest(stray)? else { return Ok(false) };
+        let full_name = manifest.partition.as_deref().and_then(files::parse_dir_name);
+        let name = &full_name.map_or_else(|| stray.partition.clone(), |(name, _)| name);
+        let Some((topic_id, state)) = metadata.assigned(name) else { return Ok(false) };
+        let is_needed = matches!(manifest.reason, Conclusion::NotAssigned | Conclusion::UnknownTopic)
+            && state.relies_on(self.broker_id)
+            && state.directory_of(self.broker_id).is_none_or(|id| id == dir.id() || !self.dirs.is_online(id))
+            && self.dirs.all_online()
+            && self.dirs.copies_of(name).next().is_none()
+            && self.dirs.holding_future(name, None).is_none();
+        if !is_needed || !has_topic_id(&stray.path, topic_id) {
+            return Ok(false);
+        }
+        logbus_log::files::distrust_checkpoints(&stray.path, Offset(manifest.log_start))?;
+        logbus_removal::rename(&stray.path, &dir.partition_path(name))?;
+        files::sync_dir(dir.path())?;
+        dir.release(name);
+        info!(partition = %name, dir = %stray.path.display(), "restored a log that was set aside, because the metadata assigns it to this broker again");
+        Ok(true)
+    }
+}
+
+fn is_metadata_log(name: &TopicPartition) -> bool {
+    METADATA_DIR.strip_suffix("-0") == Some(name.topic.as_str())
+}
+
+/// Reads a stray log's manifest. One that a power cut has torn is written again, or the log would never expire.
+fn read_or_repair_manifest(stray: &FoundLog) -> Result<Option<Manifest>, LogError> {
+    match Manifest::read(&stray.path) {
+        Err(error) if error.source.raw_os_error().is_none() => {
+            let manifest = Manifest::new(Conclusion::NotAssigned, Offset::ZERO, TimestampMs::now());
+            Ok(manifest.write(&stray.path).map(|()| Some(manifest))?)
+        }
+        read => Ok(read?),
+    }
+}

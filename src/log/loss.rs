@@ -1,0 +1,66 @@
+//! Remembers that a log lacks committed records, until it has fetched them again or their loss is recorded.
+
+use super::error::{LogError, ignore_disk_full};
+use super::handle::Log;
+use super::markers::Marker;
+use logbus_model::{Offset, TimestampMs};
+use logbus_removal::Conclusion;
+use logbus_removal::set_aside::{Manifest, Offsets, Tail};
+
+impl Log {
+    /// Returns the offset up to which records were committed, if the log has ended below it.
+    #[doc(hidden)]
+    #[inline]
+    pub fn committed_to(&self) -> Option<Offset> {
+        self.markers.get(Marker::CommittedTo)
+    }
+
+    /// Remembers that records were committed up to `offset`, if the log ends below it.
+    ///
+    /// # Errors
+    /// [`LogError`] if the marker cannot be written.
+    #[doc(hidden)]
+    pub fn expect_records_to(&mut self, offset: Offset) -> Result<(), LogError> {
+        if offset <= self.committed_to().map_or(self.end, |known| known.max(self.end)) {
+            return Ok(());
+        }
+        ignore_disk_full(self.ensure_dir().and_then(|()| self.markers.set(&self.dir, Marker::CommittedTo, offset)))
+    }
+
+    /// Stops expecting records. Those that the log still lacks are recorded as lost, and returned.
+    ///
+    /// # Errors
+    /// [`LogError`] if the record of the loss cannot be written.
+    #[doc(hidden)]
+    pub fn settle_expected_records(&mut self, now: TimestampMs) -> Result<Option<Offsets>, LogError> {
+        let lost = self.committed_to().and_then(|committed| Offsets::between(self.end, committed));
+        if lost.is_some() {
+            let manifest = Manifest::new(Conclusion::Missing, self.start, now);
+            self.begin_tail(&Manifest { truncated_to: Some(self.end.0), lost, ..manifest })?;
+        }
+        self.markers.clear(&self.dir, Marker::CommittedTo)?;
+        self.entries.add();
+        Ok(lost)
+    }
+
+    /// Stops expecting records above `offset`, because the caller records their loss itself.
+    ///
+    /// # Errors
+    /// [`LogError`] if the marker cannot be removed.
+    #[doc(hidden)]
+    pub fn forget_expected_records_above(&mut self, offset: Offset) -> Result<(), LogError> {
+        if offset < self.end { self.markers.clear(&self.dir, Marker::CommittedTo) } else { Ok(()) }
+    }
+
+    /// Returns whether the log's directory has records that were set aside, or the record of a loss.
+    #[doc(hidden)]
+    pub const fn has_set_aside(&self) -> bool {
+        self.has_set_aside
+    }
+
+    pub(super) fn begin_tail(&mut self, manifest: &Manifest) -> Result<Tail, LogError> {
+        let tail = Tail::begin(&self.dir, manifest)?;
+        self.has_set_aside |= tail.dir().is_some();
+        Ok(tail)
+    }
+}
