@@ -44,6 +44,7 @@ lint-when-idle:
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
 test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-buckets test-tiering test-alerts test-kerberos test-routes test-restart test-versions test-sql test-ktls test-portable cross-check parity flights sim chaos contract package-test container-test ## Run both tiers, as root (several hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
+	CRASH_STATES=100000 cargo test --profile quick --lib crash_states::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
 	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories a_thousand_sequences_of_unclean_elections
 	@scripts/skip --summary

@@ -12,8 +12,6 @@ pub(crate) mod config_warnings;
 pub mod controller;
 pub mod controller_link;
 pub mod coordinator;
-#[cfg(test)]
-mod crash_tests;
 pub mod directory_reports;
 mod disk_usage;
 pub mod durations;
@@ -51,6 +49,9 @@ pub mod transactions;
 pub mod waiters;
 pub mod workers;
 mod writeback;
+
+#[cfg(test)]
+mod tests;
 
 pub use partition::flusher;
 

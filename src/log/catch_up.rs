@@ -45,6 +45,19 @@ impl CatchUp {
         }
     }
 
+    /// Returns the state of a log that the other replicas have not waited for. They keep its tombstones only for
+    /// `delete_retention_ms`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_waiting(self, delete_retention_ms: i64) -> CatchUp {
+        match self {
+            CatchUp::Behind(since) => {
+                CatchUp::Behind(since + -(MAX_BEHIND_MS - delete_retention_ms.min(MAX_BEHIND_MS)))
+            }
+            CatchUp::Copying(..) | CatchUp::Unverified => CatchUp::Unverified,
+        }
+    }
+
     /// Returns whether offsets that the leader has compacted away can be skipped safely.
     pub fn may_skip_offsets(self, now: TimestampMs) -> bool {
         match self {

@@ -247,6 +247,8 @@ impl Log {
     /// Fences the log because its directory is about to be removed. Another log may then reuse the name.
     pub fn retire(&mut self) {
         self.fence = Some("the partition was removed from this broker".into());
+        // An open file would keep its blocks after the deletion.
+        self.segments.iter().for_each(Segment::release);
     }
 
     /// Fences the log on an error, unless it is already fenced.

@@ -322,6 +322,7 @@ impl Broker {
 
     /// Compares the log directories with the first update after the broker has caught up.
     pub(crate) fn reconcile(&self, first: &MetadataUpdate) {
+        self.replicas.dirs().set_previous_epoch(first.changes.replaced_epoch(self.id));
         let deleted = first.changes.removed_topics(&first.new);
         self.replicas.reconcile(Reconciliation { me: self.id, image: &first.new, deleted: &deleted });
     }

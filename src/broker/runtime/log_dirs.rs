@@ -111,6 +111,8 @@ pub struct LogDir {
     id: Uuid,
     /// The broker epoch from the clean shutdown marker. `None` after an unclean shutdown.
     clean_epoch: Option<i64>,
+    /// Whether the broker ran again after that shutdown, so that this is an older copy of the directory.
+    is_older_copy: AtomicBool,
     /// The error that took the directory offline.
     failure: OnceLock<String>,
     disk_space: Arc<DiskSpace>,
@@ -157,6 +159,7 @@ impl LogDir {
             path: Arc::from(path),
             id: meta.directory_id.unwrap_or(Uuid::ZERO),
             clean_epoch,
+            is_older_copy: AtomicBool::new(false),
             failure: OnceLock::new(),
             disk_space: Arc::default(),
             syncs: Arc::default(),
@@ -254,6 +257,12 @@ impl LogDir {
             only_torn: true,
         };
         (spec, high_watermark)
+    }
+
+    /// Returns whether a log with these checkpoints may be older than the one that the broker last ran with. After a crash,
+    /// only the written offsets show that it is the same disk.
+    pub(super) fn may_be_older_copy(&self, spec: RecoverySpec) -> bool {
+        if spec.clean_shutdown { self.is_older_copy.load(Ordering::Relaxed) } else { spec.written == Offset::ZERO }
     }
 
     /// Returns the directories of deleted partitions that the previous run did not remove.
@@ -403,6 +412,13 @@ impl LogDirs {
             }
         }
         self.allows_writes.store(true, Ordering::Release);
+    }
+
+    /// Compares the clean shutdown markers with the epoch of the broker's previous registration, if that is known.
+    pub(super) fn set_previous_epoch(&self, previous: Option<i64>) {
+        for dir in &self.dirs {
+            dir.is_older_copy.store(dir.clean_epoch != previous, Ordering::Relaxed);
+        }
     }
 
     /// Returns whether records may be appended to the logs.

@@ -165,6 +165,8 @@ pub struct Inner {
     log_start_advanced: bool,
     /// Whether the high watermark is still the checkpoint from before a crash, above which records may be committed.
     has_stale_high_watermark: bool,
+    /// Whether the log may have been restored from a copy, so that the other replicas did not keep tombstones for it.
+    may_be_older_copy: bool,
     is_active: bool,
     mark_requested: bool,
     clients: Option<Box<ClientState>>,
@@ -227,6 +229,7 @@ impl Partition {
             unopened,
             log_start_advanced: false,
             has_stale_high_watermark: unopened_after_crash,
+            may_be_older_copy: false,
             is_active: false,
             mark_requested: false,
             clients: None,

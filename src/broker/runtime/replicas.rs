@@ -273,6 +273,9 @@ impl Replicas {
         let (home, background) = (Arc::clone(&self.dir_contexts[dir.path()]), Arc::clone(&self.background));
         let partition = Partition::new(name, topic_id, presence, state, config, home, background);
         let partition = Arc::new(partition);
+        if is_on_disk && dir.may_be_older_copy(spec) {
+            partition.suspect_older_copy();
+        }
         if self.is_tiered(topic_id) {
             self.set_partition_tiered(&partition, true);
         }

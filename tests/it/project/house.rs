@@ -147,8 +147,10 @@ const MAY_DESTROY: &[(&str, &str, &str)] = &[
 
 #[test]
 fn the_broker_destroys_files_only_through_the_removal_crate() {
-    let stores_records = |file: &&Source| ["log", "broker", "tiering", "removal/"].iter().any(|dir| file.crate_dir.starts_with(dir));
-    let is_test = |file: &Source| file.module.iter().any(|module| module.ends_with("tests") || module == "flipped_bits");
+    let stores_records =
+        |file: &&Source| ["log", "broker", "tiering", "removal/"].iter().any(|dir| file.crate_dir.starts_with(dir));
+    let is_test =
+        |file: &Source| file.module.iter().any(|module| module.ends_with("tests") || module == "flipped_bits");
     let mut found = BTreeSet::new();
     for file in sources().iter().filter(stores_records).filter(|file| !is_test(file)) {
         let calls = DESTRUCTIVE.split_whitespace().filter(|call| file.code.contains(call));

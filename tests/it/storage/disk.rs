@@ -299,7 +299,7 @@ fn disk_usage_limit_spares_compacted_topics_and_first_removes_deleted_ones() {
     assert!(wait_until(|| !has("deleted-0")));
     assert_eq!(client.read("orders", 0, 10).len(), 10);
 
-    write("orders", 15);
+    write("orders", 12);
     broker.wait_for_log("deleted segment because disk usage exceeds");
     assert_eq!(client.read("schemas", 0, 4).len(), 4);
 }

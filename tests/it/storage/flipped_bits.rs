@@ -197,9 +197,7 @@ fn flip_one(dir: &Path, written: &Written, rng: &mut SeededRng, outcomes: &mut O
     };
     let context = format!("bit {bit} of byte {byte} of {} in {name}, {spec:?}", bytes.len());
 
-    for entry in fs::read_dir(dir).unwrap() {
-        fs::remove_file(entry.unwrap().path()).unwrap();
-    }
+    fs::remove_dir_all(dir).and_then(|()| fs::create_dir(dir)).unwrap();
     for (name, bytes) in &written.files {
         fs::write(dir.join(name), bytes).unwrap();
     }

@@ -45,7 +45,8 @@ fn logs_of(log_dir: &Path, topic: &str) -> Vec<PathBuf> {
 /// Returns why the only log of a topic was set aside, and asserts that it still has records.
 fn set_aside_reason(log_dir: &Path, topic: &str) -> Option<String> {
     let [stray] = &logs_of(log_dir, topic)[..] else { return None };
-    let manifest: serde_json::Value = serde_json::from_slice(&fs::read(stray.join("logbus-set-aside.json")).ok()?).ok()?;
+    let manifest: serde_json::Value =
+        serde_json::from_slice(&fs::read(stray.join("logbus-set-aside.json")).ok()?).ok()?;
     assert!(fs::metadata(stray.join(FIRST_SEGMENT)).ok()?.len() > 0);
     manifest["reason"].as_str().filter(|_| stray.to_string_lossy().ends_with("-stray")).map(str::to_owned)
 }
@@ -55,7 +56,7 @@ fn copy_dir(from: &Path, to: &Path) {
 }
 
 fn move_replica(cluster: &NodeCluster, topic: &str, to: i32) {
-    cluster.tool(&format!("partitions reassign move {topic}:0 --onto {to} --execute"));
+    cluster.tool(&format!("partitions reassign move {topic}:0 --replicas {to} --execute"));
     cluster.wait_for_isr(topic, &[to]);
 }
 
@@ -205,7 +206,8 @@ fn a_log_that_older_metadata_does_not_know_is_set_aside_and_returns_with_the_met
 /// Starts a broker with the log directories `a` and `b`. Returns it with the one that holds `orders` first.
 fn with_two_disks(root: &Path, settings: &[&str]) -> (Broker, [PathBuf; 2]) {
     let dirs = format!("log.dirs={0}/a,{0}/b", root.display());
-    let broker = with_orders(&[&[&dirs[..], &format!("metadata.log.dir={}/metadata", root.display())], settings].concat());
+    let broker =
+        with_orders(&[&[&dirs[..], &format!("metadata.log.dir={}/metadata", root.display())], settings].concat());
     let mut disks = ["a", "b"].map(|name| root.join(name));
     disks.sort_by_key(|disk| !disk.join("orders-0").exists());
     (broker, disks)
@@ -225,12 +227,13 @@ fn the_old_log_on_a_repaired_disk_does_not_replace_the_newer_one() {
     ]);
     let probe = first.join("logbus-disk-probe");
     assert!(wait_until(|| {
- let _ = fs::remove_file(&probe);
- fs::create_dir(&probe).is_ok()
-}));
-    assert!(wait_until(|| tool(&broker, "partitions elect orders:0 --unclean --yes").code == 0));
+        let _ = fs::remove_file(&probe);
+        fs::create_dir(&probe).is_ok()
+    }));
+    broker.wait_for_log("log directory failed");
+    let is_given_up = || broker.log().contains("committed records were lost at offsets 0 to 2");
+    assert!(wait_until(|| tool(&broker, "partitions elect orders:0 --unclean --yes").code == 0 && is_given_up()));
     produce(&broker, "orders", &["new"]);
-    broker.wait_for_log("committed records were lost at offsets 0 to 2");
     broker.terminate();
 
     fs::remove_dir(&probe).unwrap();

@@ -237,6 +237,7 @@ impl Partition {
             && let Some(log) = inner.log.made_mut()
         {
             log.set_catch_up(None)?;
+            inner.may_be_older_copy = false;
             // A member of the ISR that has everything from its leader will get no more of the committed records.
             if log
                 .committed_to()

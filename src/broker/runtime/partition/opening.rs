@@ -99,7 +99,7 @@ impl Partition {
         lost_end: Offset,
         replicas: usize,
     ) -> Result<(), LogError> {
-        inner.has_stale_high_watermark = false;
+        (inner.has_stale_high_watermark, inner.may_be_older_copy) = (false, false);
         // Followers would take a higher log start offset for an order, and delete the records that they still have.
         let resumes = lost_end > inner.log.end_offset() && (replicas == 1 || inner.log.is_tiered());
         if resumes {

@@ -163,7 +163,8 @@ impl MetadataImage {
 
     fn register_broker(&mut self, record: &RegisterBrokerRecord, changes: &mut MetadataChanges) {
         let id = BrokerId(record.broker_id);
-        Arc::make_mut(&mut self.brokers).insert(id, Arc::new(BrokerRegistration::from_record(record)));
+        let previous = Arc::make_mut(&mut self.brokers).insert(id, Arc::new(BrokerRegistration::from_record(record)));
+        changes.replaced_epochs.extend(previous.map(|previous| (id, previous.epoch)));
         changes.brokers.insert(id);
     }
 

@@ -11,6 +11,8 @@ use logbus_model::{BrokerId, PartitionId, TopicName, Uuid};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetadataChanges {
     topics: BTreeMap<Uuid, (Option<TopicName>, BTreeSet<PartitionId>)>,
+    /// The epoch that each broker had before its latest registration.
+    pub(super) replaced_epochs: BTreeMap<BrokerId, i64>,
     /// Resources whose dynamic config was changed or removed.
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers that were registered, changed or unregistered.
@@ -101,6 +103,7 @@ impl MetadataChanges {
             entry.0 = name.or(entry.0.take());
             entry.1.extend(partitions);
         }
+        self.replaced_epochs.extend(later.replaced_epochs);
         self.configs.extend(later.configs);
         self.brokers.extend(later.brokers);
         self.controllers |= later.controllers;
@@ -143,6 +146,12 @@ impl MetadataChanges {
     pub fn deleted_topics(&self, old: &MetadataImage, new: &MetadataImage) -> HashMap<TopicName, Uuid> {
         let deleted = self.topics().filter(|id| new.topic_by_id(*id).is_none());
         deleted.filter_map(|id| Some((old.topic_by_id(id)?.name.clone(), id))).collect()
+    }
+
+    /// Returns the epoch that a broker had before its latest registration, if these changes include that record.
+    #[doc(hidden)]
+    pub fn replaced_epoch(&self, broker: BrokerId) -> Option<i64> {
+        self.replaced_epochs.get(&broker).copied()
     }
 
     /// Returns the names of all topics that these changes delete, by ID, including those that they also create.

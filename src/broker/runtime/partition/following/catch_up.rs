@@ -8,6 +8,11 @@ use logbus_log::{BatchToAppend, CatchUp, LogError};
 use logbus_model::{Offset, TimestampMs};
 
 impl Partition {
+    /// Records that the log on disk may be an older copy of the one that this broker last had.
+    pub(crate) fn suspect_older_copy(&self) {
+        self.inner.lock().may_be_older_copy = true;
+    }
+
     /// Records where a lagging follower's records come from, before `batches` are appended. Returns `true` if it cleared the
     /// log instead, because the leader compacted offsets that this replica cannot safely skip.
     pub(super) fn clear_if_stale(
@@ -24,7 +29,10 @@ impl Partition {
         }
         self.ensure_topic_id(inner)?;
         let (now, epoch) = (TimestampMs::now(), inner.state.assignment().leader_epoch);
-        let state = inner.log.catch_up()?.map_or(CatchUp::Copying(now, epoch), |state| state.fetching_in(epoch));
+        let mut state = inner.log.catch_up()?.map_or(CatchUp::Copying(now, epoch), |state| state.fetching_in(epoch));
+        if let Some(rules) = inner.config.compaction.filter(|_| std::mem::take(&mut inner.may_be_older_copy)) {
+            state = state.without_waiting(rules.delete_retention_ms);
+        }
         if !skips || state.may_skip_offsets(now) {
             return inner.log.set_catch_up(Some(state)).map(|()| false);
         }

@@ -10,7 +10,7 @@ mod disk;
 mod node;
 mod oracle;
 mod rng;
-#[path = "../../../tests/skips/skip.rs"]
+#[path = "../../../../tests/skips/skip.rs"]
 mod skip;
 mod trace;
 mod workload;
