@@ -4,8 +4,11 @@
 //! Each message is its own batch, and a compressed message wraps a message set. Inner offsets are absolute in magic 0.
 //! In magic 1 they are relative, and the wrapper has the offset of the *last* inner message (KIP-31).
 
+mod header;
 mod upconvert;
 
+#[doc(hidden)]
+pub use self::header::{equivalent_header, is_legacy};
 #[doc(hidden)]
 pub use self::upconvert::{Upconverted, upconvert};
 use crate::batch::{BatchError, LOG_OVERHEAD, MAGIC_OFFSET, TimestampType};

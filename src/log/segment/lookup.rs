@@ -6,9 +6,13 @@ use super::Segment;
 use crate::error::LogError;
 use crate::files::FileKind;
 use crate::index::{IndexView, OffsetEntry};
-use crate::scan::{LogEntry, Scanner, Step};
+use crate::scan::{LogEntry, Scanner, Step, read_entry};
 use crate::source::Source;
 use logbus_model::Offset;
+use logbus_wire::legacy::equivalent_header;
+
+/// Maximum size of a compressed message of magic 0 or 1 that is read to verify an index entry.
+const MAX_WRAPPER_BYTES: u64 = 16 << 20;
 
 impl Segment {
     /// Returns the last offset index entry for which `predicate` is true. It must be true for a prefix of the index.
@@ -106,11 +110,51 @@ impl Segment {
         }
         let mut scanner = Scanner::for_headers(file, self.lazy_path(), position, self.size, source);
         let expected = self.base + i64::from(entry.offset);
-        if !matches!(scanner.next()?, Step::Entry(found) if found.last_offset == expected) {
-            return Ok(None);
-        }
+        let indexed = match scanner.next()? {
+            Step::Entry(found) if found.last_offset == expected => Some(position),
+            Step::Entry(found) => self.position_in_append(found, expected, &mut scanner, file)?,
+            Step::End | Step::Torn(_) => None,
+        };
+        let Some(position) = indexed else { return Ok(None) };
         scanner.rewind_to(position);
         Ok(Some(scanner))
+    }
+
+    /// Returns the position of the batch that has the offset of an index entry, if older Kafka releases could have
+    /// written that entry. They index a whole append of a follower or the cleaner at the position of its `first` batch,
+    /// with the append's last offset (KAFKA-806) or, in the oldest releases, its first offset.
+    #[cold]
+    fn position_in_append(
+        &self,
+        first: LogEntry,
+        expected: Offset,
+        scanner: &mut Scanner<'_>,
+        file: &File,
+    ) -> Result<Option<u64>, LogError> {
+        if first.last_offset > expected {
+            return Ok((self.first_offset_of(&first, file)? == Some(expected)).then_some(first.position));
+        }
+        // Other bytes can look like one header, but not like a sequence of batches that leads to the offset.
+        let mut last = first;
+        while last.last_offset < expected {
+            match scanner.next()? {
+                Step::Entry(next) if next.base_offset > last.last_offset => last = next,
+                _ => return Ok(None),
+            }
+        }
+        Ok((first.base_offset >= self.base && last.base_offset <= expected).then_some(last.position))
+    }
+
+    /// Returns the first offset of an entry. In a compressed message of magic 0 or 1, only the body has it.
+    fn first_offset_of(&self, entry: &LogEntry, file: &File) -> Result<Option<Offset>, LogError> {
+        match entry.header {
+            Some(header) => Ok(Some(header.base_offset)),
+            None if entry.size > MAX_WRAPPER_BYTES => Ok(None),
+            None => {
+                let bytes = read_entry(file, &self.path(FileKind::Log), entry)?;
+                Ok(equivalent_header(&bytes).ok().map(|header| header.base_offset))
+            }
+        }
     }
 
     pub(crate) fn invalid_batch_error(&self, position: u64, reason: &str) -> LogError {

@@ -59,3 +59,62 @@ fn a_non_blocking_lookup_succeeds_after_warming() {
     });
     assert_eq!(found, Some(vec![2000, 2001, 2002]));
 }
+
+/// Replaces the index of the first segment with entries of a relative offset and a position.
+fn write_index(dir: &Path, entries: impl Iterator<Item = (usize, usize)>) {
+    let bytes = entries.flat_map(|(offset, position)| [offset, position]).flat_map(|n| (n as u32).to_be_bytes());
+    std::fs::write(dir.join("00000000000000000000.index"), bytes.collect::<Vec<u8>>()).unwrap();
+}
+
+/// Makes every lookup fail that scans the first segment from its start.
+fn break_first_batch(dir: &Path) {
+    let file = std::fs::File::options().write(true).open(dir.join("00000000000000000000.log")).unwrap();
+    file.write_all_at(&[9], 16).unwrap();
+}
+
+#[test]
+fn uses_an_index_with_one_entry_for_each_append_of_an_older_kafka() {
+    // An append has ten batches of three records. It is indexed with its last offset, a compacted one, or its first.
+    for indexed in [29, 28, 0] {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut log, size) = (open(dir.path(), LogConfig::default()), batch(3, 100).len());
+        (0..200).for_each(|_| _ = append(&mut log, &batch(3, 100)));
+        log.release_idle().unwrap();
+        write_index(dir.path(), (1..20).map(|n| (30 * n + indexed, 10 * n * size)));
+        break_first_batch(dir.path());
+        for at in 60..600 {
+            let slice = log.read(Offset(at), 25 * size, log.end_offset(), true).unwrap().unwrap();
+            let found = batches_of(&slice);
+            assert_eq!(found[0], at - at % 3, "indexed with offset {indexed}");
+            assert!(slice.len <= 25 * size && slice.upper_bound.0 >= found[found.len() - 1] + 3);
+        }
+    }
+}
+
+#[test]
+fn a_wrong_index_entry_hides_no_batch() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, size) = (open(dir.path(), LogConfig::default()), batch(1, 5000).len());
+    (0..30).for_each(|_| _ = append(&mut log, &batch(1, 5000)));
+    for (offset, position) in (10 * size - 70..10 * size + 70).map(|at| (10, at)).chain([(3, 10 * size), (99, size)]) {
+        log.release_idle().unwrap();
+        write_index(dir.path(), [(offset, position)].into_iter());
+        for at in [3, 10, 11, 29] {
+            let slice = log.read(Offset(at), 1, log.end_offset(), true).unwrap().unwrap();
+            assert_eq!(batches_of(&slice), [at], "entry {offset} at {position}");
+        }
+    }
+}
+
+#[test]
+fn uses_an_index_with_the_first_offset_of_a_compressed_message() {
+    let dir = tempfile::tempdir().unwrap();
+    let segment = include_bytes!("../../../tests/fixtures/old-formats/v1-gzip.log");
+    std::fs::write(dir.path().join("00000000000000000000.log"), segment).unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    log.release_idle().unwrap();
+    let second = logbus_wire::legacy::LegacyMessage::parse(segment).unwrap().size_in_bytes;
+    write_index(dir.path(), [(3, second)].into_iter());
+    break_first_batch(dir.path());
+    assert_eq!(log.read(Offset(3), 1, log.end_offset(), true).unwrap().unwrap().position, second as u64);
+}

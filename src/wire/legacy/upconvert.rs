@@ -2,7 +2,7 @@
 //!
 //! Each message or wrapper becomes one batch, so a batch is the same from whichever offset it is fetched.
 
-use super::{ATTRIBUTES_OFFSET, LegacyMessage, TIMESTAMP_OFFSET, bad, i32_at, i64_at};
+use super::{ATTRIBUTES_OFFSET, LegacyMessage, TIMESTAMP_OFFSET, bad, i32_at, i64_at, is_legacy};
 use crate::batch::{
     BatchBuilder, BatchError, BatchHeader, BuilderOptions, HEADER_LEN, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET,
     RecordToWrite, TimestampType,
@@ -57,10 +57,6 @@ fn entries(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
 fn entry_size(entry: &[u8]) -> Option<usize> {
     let size = usize::try_from(i32_at(entry, LENGTH_OFFSET)?).ok()? + LOG_OVERHEAD;
     (size >= LegacyMessage::MIN_SIZE).then_some(size)
-}
-
-fn is_legacy(entry: &[u8]) -> bool {
-    matches!(entry.get(MAGIC_OFFSET), Some(0 | 1))
 }
 
 fn batch(message: &LegacyMessage<'_>) -> Result<Vec<u8>, BatchError> {
