@@ -6,6 +6,7 @@
 //! 2. [`Compaction::run`] builds the offset map of the dirty range and writes cleaned segments next to the old ones.
 //! 3. [`Log::replace`] swaps each cleaned segment in, unless its source segments have changed in the meantime.
 
+mod batches;
 mod offset_map;
 mod range;
 mod replace;

@@ -6,10 +6,10 @@
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::Write;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::batches::{Throttler, corrupt_batch, for_each_batch};
 use super::offset_map::KeyOffsets;
 use super::replace::Rewritten;
 use super::retain::{BatchFilter, FilterResult, LastRecord, Scratch};
@@ -19,12 +19,12 @@ use crate::config::LogConfig;
 use crate::error::{IoContext, LogError};
 use crate::files::{FileKind, segment_file_name};
 use crate::open_files::OPEN_FILES;
-use crate::scan::{LogEntry, SCAN_CHUNK, Scanner, Step};
+use crate::scan::{LogEntry, SCAN_CHUNK};
 use crate::segment::Segment;
 use crate::txn_index::{AbortedTxn, read_txn_index};
 use logbus_model::{Offset, ProducerId, TimestampMs};
 use logbus_removal::{Order, delete_file};
-use logbus_wire::batch::{BatchHeader, ControlRecordType, RecordsIter, compute_crc, decompressed};
+use logbus_wire::batch::{BatchHeader, ControlRecordType, RecordsIter, decompressed};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 
 /// The compaction configs of a topic.
@@ -76,11 +76,14 @@ pub struct Compacted {
     pub after: u64,
 }
 
-/// A callback that receives the size of each chunk read or written, and returns whether to continue.
-type Throttler<'a> = &'a mut dyn FnMut(usize) -> bool;
-
-/// A callback that receives each batch of a segment, and returns whether to continue.
-type BatchVisitor<'a> = &'a mut dyn FnMut(&LogEntry, &[u8]) -> Result<bool, LogError>;
+/// The outcome of rewriting a group of segments.
+enum Progress {
+    Done(Rewritten),
+    /// A callback aborted the compaction.
+    Aborted,
+    /// The range that counts as compacted has a message of magic 0 or 1 at this offset.
+    DirtyFrom(Offset),
+}
 
 impl Compaction {
     /// Keeps tombstones and transaction markers for [`MAX_REPLICA_WAIT_MS`] beyond their delete horizon, for a replica that
@@ -94,6 +97,9 @@ impl Compaction {
     /// Returns `None` if `pace` or `replace` aborts the compaction by returning `false`. Groups that were already
     /// replaced stay replaced.
     ///
+    /// A message of magic 0 or 1 makes the log dirty from its offset on, so [`Compacted::end`] may be below the previous
+    /// checkpoint. Releases up to 0.4 skipped such messages, and a later tombstone may be all that hides their values.
+    ///
     /// # Errors
     /// [`LogError::Corrupt`] if a batch is corrupt, or [`LogError::Io`].
     pub fn run(
@@ -105,27 +111,35 @@ impl Compaction {
         replace: &mut dyn FnMut(Rewritten) -> Result<bool, LogError>,
     ) -> Result<Option<Compacted>, LogError> {
         let aborted = self.read_aborted_txns()?;
-        if !self.build_offset_map(keys, aborted.clone(), pace)? {
+        if !self.build_offset_map(keys, self.first_dirty, aborted.clone(), pace)? {
             return Ok(None);
         }
         let (producers, delete_retention_ms) = (&self.producers, rules.delete_retention_ms);
         let expired_up_to = now + -self.extra_retention_ms;
-        let batch_filter = BatchFilter { keys, producers, now, expired_up_to, delete_retention_ms };
-        let mut transactions = Transactions::new(aborted);
-        let mut stats = Compacted { end: keys.end(), keys: keys.len(), ..Compacted::default() };
-        for group in self.group_segments(keys.end()) {
-            let before: u64 = self.sources[group.clone()].iter().map(|source| source.size).sum();
-            let Some(rewritten) = self.rewrite(&self.sources[group], &batch_filter, &mut transactions, now, pace)?
-            else {
-                return Ok(None);
-            };
-            stats.before += before;
-            stats.after += rewritten.size;
-            if !rewritten.is_unchanged() && !replace(rewritten)? {
-                return Ok(None);
+        let mut transactions = Transactions::new(aborted.clone());
+        let (mut stats, mut first_dirty, mut next) = (Compacted::default(), self.first_dirty, 0);
+        while let Some(group) = self.next_group(next, keys.end()) {
+            let batch_filter = BatchFilter { keys, producers, now, expired_up_to, delete_retention_ms };
+            let transactions_before = transactions.clone();
+            match self.rewrite(group, first_dirty, &batch_filter, &mut transactions, pace)? {
+                Progress::Aborted => return Ok(None),
+                Progress::DirtyFrom(offset) => {
+                    (first_dirty, transactions) = (offset, transactions_before);
+                    if !self.build_offset_map(keys, first_dirty, aborted.clone(), pace)? {
+                        return Ok(None);
+                    }
+                }
+                Progress::Done(rewritten) => {
+                    next += group.len();
+                    stats.before += group.iter().map(|source| source.size).sum::<u64>();
+                    stats.after += rewritten.size;
+                    if !rewritten.is_unchanged() && !replace(rewritten)? {
+                        return Ok(None);
+                    }
+                }
             }
         }
-        Ok(Some(stats))
+        Ok(Some(Compacted { end: keys.end(), keys: keys.len(), ..stats }))
     }
 
     fn read_aborted_txns(&self) -> Result<Vec<AbortedTxn>, LogError> {
@@ -140,31 +154,32 @@ impl Compaction {
     fn build_offset_map(
         &self,
         keys: &mut KeyOffsets,
+        first_dirty: Offset,
         aborted: Vec<AbortedTxn>,
         pace: Throttler<'_>,
     ) -> Result<bool, LogError> {
-        keys.reset(self.first_dirty);
-        let first_dirty_index = self.sources.partition_point(|source| source.end <= self.first_dirty);
+        keys.reset(first_dirty);
+        let first_dirty_index = self.sources.partition_point(|source| source.end <= first_dirty);
         let mut transactions = Transactions::new(aborted);
         let mut body = Vec::new();
         let mut is_full = false;
         for source in &self.sources[first_dirty_index..] {
             let path = self.dir.join(segment_file_name(source.base, FileKind::Log));
-            let completed = for_each_batch(&path, source, pace, &mut |entry, bytes| {
-                if let Some(header) = entry.header.filter(|header| header.next_offset() > self.first_dirty) {
+            let completed = for_each_batch(&path, source, pace, &mut |entry, header, bytes| {
+                if header.next_offset() > first_dirty {
                     let unreadable =
                         |error: logbus_wire::batch::BatchError| corrupt_batch(&path, entry, &error.to_string());
-                    let records = decompressed(&header, bytes, &mut body, DEFAULT_DECOMPRESSED_LIMIT);
-                    let mut records = RecordsIter::new(&header, records.map_err(unreadable)?);
+                    let records = decompressed(header, bytes, &mut body, DEFAULT_DECOMPRESSED_LIMIT);
+                    let mut records = RecordsIter::new(header, records.map_err(unreadable)?);
                     if header.is_control() {
                         if let Some(record) = records.next() {
                             let kind = record.and_then(|record| ControlRecordType::from_key(record.key));
-                            transactions.on_control_batch(&header, kind.map_err(unreadable)?);
+                            transactions.on_control_batch(header, kind.map_err(unreadable)?);
                         }
-                    } else if !transactions.is_aborted(&header) {
+                    } else if !transactions.is_aborted(header) {
                         for record in records {
                             let record = record.map_err(unreadable)?;
-                            let key = record.key.filter(|_| record.offset >= self.first_dirty);
+                            let key = record.key.filter(|_| record.offset >= first_dirty);
                             if key.is_some_and(|key| !keys.put(key, record.offset)) {
                                 keys.advance_past_gap(record.offset);
                                 is_full = true;
@@ -187,56 +202,47 @@ impl Compaction {
         Ok(true)
     }
 
-    /// Groups the segments below `end` so that each group fits into one segment.
-    fn group_segments(&self, end: Offset) -> Vec<Range<usize>> {
+    /// Returns the segments from index `from` on that start below `end` and fit into one segment together.
+    fn next_group(&self, from: usize, end: Offset) -> Option<&[SourceSegment]> {
         let entries = self.config.max_offset_entries().min(self.config.max_time_entries()) as u64;
         let max_bytes = self.config.segment_bytes.min(entries * u64::from(self.config.index_interval_bytes.max(1)));
-        let mut groups: Vec<Range<usize>> = Vec::new();
-        let mut bytes = 0;
-        for (i, source) in self.sources.iter().enumerate().take_while(|(_, source)| source.base < end) {
-            match groups.last_mut() {
-                Some(group)
-                    if bytes + source.size <= max_bytes
-                        && source.end - self.sources[group.start].base <= i64::from(i32::MAX) =>
-                {
-                    group.end = i + 1;
-                    bytes += source.size;
-                }
-                _ => {
-                    groups.push(i..i + 1);
-                    bytes = source.size;
-                }
-            }
-        }
-        groups
+        let sources = &self.sources[from..];
+        let first = sources.first().filter(|first| first.base < end)?;
+        let mut bytes = first.size;
+        let fits = |source: &&SourceSegment| {
+            bytes += source.size;
+            source.base < end && bytes <= max_bytes && source.end - first.base <= i64::from(i32::MAX)
+        };
+        Some(&sources[..=sources[1..].iter().take_while(fits).count()])
     }
 
     fn rewrite(
         &self,
         sources: &[SourceSegment],
+        first_dirty: Offset,
         batch_filter: &BatchFilter<'_>,
         transactions: &mut Transactions,
-        now: TimestampMs,
         pace: Throttler<'_>,
-    ) -> Result<Option<Rewritten>, LogError> {
+    ) -> Result<Progress, LogError> {
+        let now = batch_filter.now;
         let mut out = CleanedSegmentWriter::create(self, sources[0].base, now)?;
         let mut scratch = Scratch::default();
         let mut modified = None;
         for source in sources {
             let path = self.dir.join(segment_file_name(source.base, FileKind::Log));
             modified = modified.max(fs::metadata(&path).and_then(|file| file.modified()).ok());
-            let mut written = 0;
-            let completed = for_each_batch(&path, source, pace, &mut |entry, bytes| {
-                // Messages older than magic 2 are kept unchanged. Kafka rewrites them, but logbus cannot write that
-                // format.
-                let result = match &entry.header {
-                    None => FilterResult::Keep,
-                    Some(header) => batch_filter
-                        .filter_batch(header, bytes, transactions, &mut scratch)
-                        .map_err(|error| corrupt_batch(&path, entry, &error.to_string()))?,
-                };
-                out.changes_markers |=
-                    result != FilterResult::Keep && entry.header.is_some_and(|header| header.is_control());
+            let (mut written, mut dirty_from) = (0, None);
+            let completed = for_each_batch(&path, source, pace, &mut |entry, header, bytes| {
+                let is_converted = entry.header.is_none();
+                if is_converted && header.base_offset < first_dirty {
+                    dirty_from = Some(header.base_offset);
+                    return Ok(false);
+                }
+                let result = batch_filter
+                    .filter_batch(header, bytes, transactions, &mut scratch)
+                    .map_err(|error| corrupt_batch(&path, entry, &error.to_string()))?;
+                out.is_changed |= is_converted;
+                out.changes_markers |= result != FilterResult::Keep && header.is_control();
                 match result {
                     FilterResult::Keep => written += out.push(entry, bytes)?,
                     FilterResult::Replace(batch) => {
@@ -247,63 +253,20 @@ impl Compaction {
                 }
                 Ok(true)
             })?;
+            if let Some(offset) = dirty_from {
+                return Ok(Progress::DirtyFrom(offset));
+            }
             if !completed || !pace(written) {
-                return Ok(None);
+                return Ok(Progress::Aborted);
             }
         }
         let is_changed = out.is_changed || sources.len() > 1;
         let aborted = transactions.take_retained_aborted();
         if !is_changed {
-            return Ok(Some(out.unchanged(self, sources)));
+            return Ok(Progress::Done(out.unchanged(self, sources)));
         }
-        out.finish(self, sources, &aborted, modified).map(Some)
+        out.finish(self, sources, &aborted, modified).map(Progress::Done)
     }
-}
-
-/// Verifies the CRC of each batch of a segment and passes the batch to `visit`. Returns `false` if `pace` or `visit`
-/// stopped early.
-fn for_each_batch(
-    path: &Path,
-    source: &SourceSegment,
-    pace: Throttler<'_>,
-    visit: BatchVisitor<'_>,
-) -> Result<bool, LogError> {
-    if source.size == 0 {
-        return Ok(true);
-    }
-    let file = OPEN_FILES.open_with_retry(|| File::open(path)).at("open", path)?;
-    let mut scanner = Scanner::new(&file, path, 0, source.size, SCAN_CHUNK.min(source.size as usize));
-    let (mut large, mut reported) = (Vec::new(), 0);
-    loop {
-        let entry = match scanner.next()? {
-            Step::Entry(entry) => entry,
-            Step::End => return Ok(true),
-            Step::Torn(reason) => {
-                return Err(LogError::corrupt(
-                    path,
-                    format!("no valid batch at position {}: {reason}", scanner.position()),
-                ));
-            }
-        };
-        if entry.end() - reported >= SCAN_CHUNK as u64 || entry.end() == source.size {
-            if !pace((entry.end() - reported) as usize) {
-                return Ok(false);
-            }
-            reported = entry.end();
-        }
-        let bytes = scanner.entry_bytes(&entry, &mut large)?;
-        if entry.header.is_some_and(|header| compute_crc(bytes) != header.crc) {
-            return Err(corrupt_batch(path, &entry, "CRC mismatch"));
-        }
-        if !visit(&entry, bytes)? {
-            return Ok(false);
-        }
-    }
-}
-
-fn corrupt_batch(path: &Path, entry: &LogEntry, reason: &str) -> LogError {
-    let (position, offset) = (entry.position, entry.base_offset);
-    LogError::corrupt(path, format!("invalid batch at position {position}, offset {offset}: {reason}"))
 }
 
 /// Writes a cleaned segment next to the segments that it will replace.
@@ -346,7 +309,11 @@ impl CleanedSegmentWriter {
 
     /// Appends `batch`, which is all or part of `entry`. Returns its size.
     fn push(&mut self, entry: &LogEntry, batch: &[u8]) -> Result<usize, LogError> {
-        let header = entry.header.and_then(|_| BatchHeader::parse(batch).ok());
+        // Small messages of magic 0 and 1 grow when they are converted.
+        if self.position + batch.len() as u64 > i32::MAX as u64 {
+            return Err(LogError::corrupt(&self.path, "the cleaned segment would exceed the maximum size of 2 GiB"));
+        }
+        let header = BatchHeader::parse(batch).ok();
         let max_timestamp = header.map_or(entry.max_timestamp, |header| header.max_timestamp);
         let size = batch.len() as u64;
         let entry = LogEntry { position: self.position, size, header, max_timestamp, ..*entry };

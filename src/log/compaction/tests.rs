@@ -2,6 +2,7 @@
 //! values.
 
 mod deletion;
+mod old_formats;
 
 use std::collections::BTreeMap;
 use std::fs;

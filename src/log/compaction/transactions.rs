@@ -9,7 +9,7 @@ use logbus_model::ProducerId;
 use logbus_wire::batch::{BatchHeader, ControlRecordType};
 
 /// The transaction state at the current batch.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Transactions {
     /// Aborted transactions that have not been reached yet, in reverse order.
     aborted: Vec<AbortedTxn>,

@@ -59,7 +59,7 @@ impl Pass<'_> {
             Err(_) if partition.is_gone() || !compaction.is_valid_for(&partition.lock().log) => None,
             result => result?,
         };
-        let compacted = compacted.filter(|compacted| compacted.end > range.first_dirty);
+        let compacted = compacted.filter(|compacted| compacted.end != range.first_dirty);
         if let Some(Compacted { end, .. }) = compacted {
             self.checkpoint(&compaction, end)?;
         }

@@ -12,6 +12,7 @@ use logbus_model::{ErrorCode, Offset, PartitionId};
 use logbus_state::coordinator::Now;
 use logbus_wire::batch::{BatchError, BatchHeader, EndTxnMarker, RecordsIter, batches};
 use logbus_wire::codec::DecodeError;
+use logbus_wire::legacy::{Upconverted, upconvert};
 
 /// Maximum decompressed size of a batch. A coordinator writes batches of up to `message.max.bytes`.
 const DECOMPRESSED_LIMIT: usize = 256 << 20;
@@ -68,10 +69,14 @@ struct Replay<'a, M: Persisted> {
 }
 
 impl<M: Persisted> Replay<'_, M> {
-    /// Replays complete batches and returns the offset after the last one.
+    /// Replays complete batches of any magic, and returns the offset after the last one.
     fn chunk(&mut self, chunk: &Bytes, from: Offset) -> Result<Offset, LoadError> {
+        let converted = match upconvert(chunk) {
+            Some(Upconverted { error: Some((at, cause)), .. }) => return Err(LoadError::Batch { at, cause }),
+            converted => converted.map(|converted| converted.bytes),
+        };
         let mut next = from;
-        for batch in batches(chunk) {
+        for batch in batches(converted.as_deref().unwrap_or(chunk)) {
             let (header, bytes) = batch.map_err(|cause| LoadError::Batch { at: next, cause })?;
             self.batch(&header, bytes)?;
             next = next.max(header.base_offset + i64::from(header.last_offset_delta) + 1);

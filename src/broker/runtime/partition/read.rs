@@ -9,10 +9,9 @@ use tracing::error;
 use super::{Inner, Partition, run_blocking};
 use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::FetchWaiter;
-use logbus_log::{AbortedTxn, FileSlice, LogError, ReadError, Source, warm};
+use logbus_log::{AbortedTxn, FileSlice, LogEntry, LogError, ReadError, Source, warm};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::partition::{FollowerFetch, Isolation, LogEnds, ReplicaEligibility};
-use logbus_wire::batch::batches;
 
 /// Maximum number of positions that one read loads into the page cache outside the lock. This is enough to search a
 /// completely cold index. If pages are evicted as fast as they are loaded, the read then blocks on the disk under the
@@ -344,9 +343,15 @@ impl Partition {
                 self.on_storage_error(&LogError::Io { action: "read the log in", path, source })
             }
         })?;
-        let next = batches(&copy).filter_map(Result::ok).last().map_or(offset, |(header, _)| header.next_offset());
+        let next = last_entry(&copy).map_or(offset, |entry| entry.last_offset.next());
         Ok((copy.into(), next))
     }
+}
+
+/// Returns the last complete entry of any magic.
+fn last_entry(bytes: &[u8]) -> Option<LogEntry> {
+    let at = |position: u64| LogEntry::parse(&bytes[position as usize..], position, bytes.len() as u64 - position).ok();
+    std::iter::successors(at(0), |entry| at(entry.end())).last()
 }
 
 impl Inner {

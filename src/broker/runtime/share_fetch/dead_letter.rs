@@ -21,6 +21,7 @@ use logbus_state::partition::{Acks, Isolation};
 use logbus_state::share_partition::{DeadLetterCause, DeadLetterConfig, DeadLetters};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, HEADER_LEN, RecordToWrite, RecordsIter};
+use logbus_wire::legacy::upconvert;
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
@@ -135,6 +136,7 @@ impl LiveSharePartition {
 
     fn decode_originals(&self, batches: &Batches) -> Option<Originals> {
         let (batch, mut scratch) = (batches.read_at(0, batches.len()).ok()?, Vec::new());
+        let batch = upconvert(&batch).map_or(batch, |converted| converted.bytes);
         let header = BatchHeader::parse(&batch).ok()?;
         let limit = self.partition.config().produce.decompressed_limit;
         let records = RecordsIter::of(&header, &batch, &mut scratch, limit).ok()?.map(|record| {

@@ -1,0 +1,78 @@
+//! Reads the batches of a segment for the cleaner. Messages of magic 0 and 1 are converted to magic 2 (KIP-724).
+
+use std::fs::File;
+use std::path::Path;
+
+use super::rewrite::SourceSegment;
+use crate::error::{IoContext, LogError};
+use crate::open_files::OPEN_FILES;
+use crate::scan::{LogEntry, SCAN_CHUNK, Scanner, Step};
+use logbus_wire::batch::{BatchError, BatchHeader, compute_crc};
+use logbus_wire::legacy::upconvert;
+
+/// A callback that receives the size of each chunk read or written, and returns whether to continue.
+pub(super) type Throttler<'a> = &'a mut dyn FnMut(usize) -> bool;
+
+/// A callback that receives each entry of a segment with its batch of magic 2, and returns whether to continue.
+type BatchVisitor<'a> = &'a mut dyn FnMut(&LogEntry, &BatchHeader, &[u8]) -> Result<bool, LogError>;
+
+/// Verifies the CRC of each batch of a segment and passes the batch to `visit`. Returns `false` if `pace` or `visit`
+/// stopped early.
+pub(super) fn for_each_batch(
+    path: &Path,
+    source: &SourceSegment,
+    pace: Throttler<'_>,
+    visit: BatchVisitor<'_>,
+) -> Result<bool, LogError> {
+    if source.size == 0 {
+        return Ok(true);
+    }
+    let file = OPEN_FILES.open_with_retry(|| File::open(path)).at("open", path)?;
+    let mut scanner = Scanner::new(&file, path, 0, source.size, SCAN_CHUNK.min(source.size as usize));
+    let (mut large, mut reported) = (Vec::new(), 0);
+    loop {
+        let entry = match scanner.next()? {
+            Step::Entry(entry) => entry,
+            Step::End => return Ok(true),
+            Step::Torn(reason) => {
+                return Err(LogError::corrupt(
+                    path,
+                    format!("no valid batch at position {}: {reason}", scanner.position()),
+                ));
+            }
+        };
+        if entry.end() - reported >= SCAN_CHUNK as u64 || entry.end() == source.size {
+            if !pace((entry.end() - reported) as usize) {
+                return Ok(false);
+            }
+            reported = entry.end();
+        }
+        let bytes = scanner.entry_bytes(&entry, &mut large)?;
+        let proceeds = match &entry.header {
+            Some(header) if compute_crc(bytes) == header.crc => visit(&entry, header, bytes)?,
+            Some(_) => return Err(corrupt_batch(path, &entry, "CRC mismatch")),
+            None => {
+                let (header, batch) =
+                    convert(bytes).map_err(|error| corrupt_batch(path, &entry, &error.to_string()))?;
+                visit(&entry, &header, &batch)?
+            }
+        };
+        if !proceeds {
+            return Ok(false);
+        }
+    }
+}
+
+pub(super) fn corrupt_batch(path: &Path, entry: &LogEntry, reason: &str) -> LogError {
+    let (position, offset) = (entry.position, entry.base_offset);
+    LogError::corrupt(path, format!("invalid batch at position {position}, offset {offset}: {reason}"))
+}
+
+/// Verifies a message of magic 0 or 1 and converts it to a batch.
+fn convert(message: &[u8]) -> Result<(BatchHeader, Vec<u8>), BatchError> {
+    let converted = upconvert(message).ok_or(BatchError::BadMagic(2))?;
+    match converted.error {
+        Some((_, error)) => Err(error),
+        None => Ok((BatchHeader::parse(&converted.bytes)?, converted.bytes)),
+    }
+}
