@@ -55,7 +55,7 @@ test-release: setup release ## Run all integration tests, the slow ones included
 
 test-timing: release ## Assert failover times and throttle rates on the release binary; needs an idle machine
 	LOGBUS_BIN=$(RELEASE) LOGBUS_TEST_TIMING=1 cargo test --profile quick --test it -- \
-		--include-ignored --test-threads=1 cluster::failover:: cluster::throttle::
+		--include-ignored --test-threads=1 cluster::failover:: cluster::full_disks:: cluster::throttle::
 
 test-disk-failure: setup release ## Fail disks under leaders and followers, as root; needs an idle machine (DISKS="--role leader" for less)
 	.cache/venv/bin/python tests/chaos/disk_failure.py --logbus $(RELEASE) $(DISKS)

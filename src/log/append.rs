@@ -11,13 +11,15 @@ use super::scan::LogEntry;
 use super::txn_index::AbortedTxn;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_wire::batch::{BatchHeader, EndTxnMarker, HEADER_LEN, RecordsIter, TimestampType};
+use logbus_wire::legacy::is_legacy;
 
 /// A batch to append. The header must match the bytes, and the caller must have checked the CRC.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchToAppend<'a> {
     /// The parsed header.
     pub header: BatchHeader,
-    /// The whole batch. Its first 61 bytes are replaced by the updated header on write.
+    /// The whole batch. Its first 61 bytes are replaced by the updated header on write. A message of magic 0 or 1,
+    /// which only a follower may append, is written unchanged.
     pub bytes: &'a [u8],
 }
 
@@ -112,6 +114,10 @@ impl Log {
             headers.push(header);
         }
         debug_assert_eq!(first.bytes.len(), first.header.size_in_bytes());
+        let (bytes, segment_bytes) = (batches.iter().map(|b| b.bytes.len() as u64).sum(), self.config.segment_bytes);
+        if bytes > segment_bytes {
+            return Err(AppendError::TooLarge { bytes, segment_bytes });
+        }
         let mut info = self.write(batches, &headers, &markers, now)?;
         info.log_append_time = options.log_append_time;
         Ok(info)
@@ -214,7 +220,8 @@ impl Log {
     }
 
     /// Appends batches as a follower, or from another log, keeping their offsets and leader epochs. Offset gaps are
-    /// allowed, because compaction creates them.
+    /// allowed, because compaction creates them. Batches above `segment.bytes` get a segment of their own, because the
+    /// config may have been lowered since the leader accepted them.
     ///
     /// # Errors
     /// [`AppendError`]. After [`AppendError::Log`] the log is fenced.
@@ -250,9 +257,6 @@ impl Log {
         now: TimestampMs,
     ) -> Result<AppendInfo, AppendError> {
         let bytes: u64 = batches.iter().map(|b| b.bytes.len() as u64).sum();
-        if bytes > self.config.segment_bytes {
-            return Err(AppendError::TooLarge { bytes, segment_bytes: self.config.segment_bytes });
-        }
         let (first_offset, last_offset) = (headers[0].base_offset, headers[headers.len() - 1].last_offset());
         let max_timestamp = headers.iter().map(|h| h.max_timestamp).max().unwrap_or(TimestampMs::NONE);
         let end = self.end;
@@ -304,8 +308,13 @@ impl Log {
         let stamped: SmallVec<[StampedHeader; 4]> = headers.iter().map(BatchHeader::encode).collect();
         let mut slices = SmallVec::<[IoSlice<'_>; 8]>::with_capacity(batches.len() * 2);
         for (batch, stamped) in batches.iter().zip(&stamped) {
-            slices.push(IoSlice::new(stamped));
-            slices.push(IoSlice::new(&batch.bytes[HEADER_LEN..]));
+            let (head, body) = if is_legacy(batch.bytes) {
+                (&[][..], batch.bytes)
+            } else {
+                (&stamped[..], &batch.bytes[HEADER_LEN..])
+            };
+            slices.push(IoSlice::new(head));
+            slices.push(IoSlice::new(body));
         }
         let mut position = active.size;
         active.append(&mut slices)?;

@@ -280,7 +280,7 @@ impl Broker {
 
     /// Asks the controller to remove a replica that is out of disk space from the ISR and from leadership, if another
     /// in-sync replica is active. Afterwards the replica's directory is reported again, and it rejoins the ISR once it
-    /// has caught up.
+    /// has space and has caught up.
     pub fn hand_over(&self, (topic_id, index): ReplicaKey) {
         let image = self.metadata.image();
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return };

@@ -27,8 +27,8 @@ const TICK: Duration = Duration::from_millis(500);
 const RELEASE_IDLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum interval between disk usage checks while the limit is enabled.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Minimum interval between leadership handovers of a replica on a full disk. The new leader's disk may be full too.
-const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
+/// Minimum interval between two rounds of handovers, because producers keep retrying on a full disk.
+const HANDOVER_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of logs synced per recovery point checkpoint. Each takes three syncs. Syncing 10,000 logs would keep
 /// the disk and this thread busy most of the time, only to shorten recovery after a system crash.
 const MAX_SYNCS_PER_ROUND: usize = 500;
@@ -87,6 +87,16 @@ pub fn run(broker: &Broker, runtime: &Handle) {
     });
 }
 
+/// Hands over the replicas whose appends a full disk rejects. Producers wait for this, so it does not share a thread with
+/// syncs. Leadership cannot bounce between full disks, because their replicas do not rejoin the ISR.
+pub(crate) fn hand_over_full_replicas(broker: &Broker) {
+    while broker.replicas.maintenance().wait_for_rejection() {
+        let rejected = broker.replicas.dirs().iter().flat_map(|dir| dir.disk_space().take_turned_away());
+        rejected.for_each(|key| broker.hand_over(key));
+        std::thread::sleep(HANDOVER_INTERVAL);
+    }
+}
+
 /// Returns the number of cores, unless `num.recovery.threads.per.data.dir` is set.
 fn recovery_threads(broker: &Broker) -> usize {
     let configured = broker.in_force.load().non_default_u32("num.recovery.threads.per.data.dir");
@@ -111,8 +121,6 @@ struct Housekeeper<'a> {
     disks: Schedule,
     free_space: Schedule,
     idle_check: Schedule,
-    /// Time of each replica's last leadership handover because of a full disk.
-    handed_over: HashMap<PartitionKey, Instant>,
 }
 
 impl<'a> Housekeeper<'a> {
@@ -134,7 +142,6 @@ impl<'a> Housekeeper<'a> {
             producers: Schedule::from_ms(i64::from(config.producer_id_expiration_check_interval_ms()), initial),
             disks: Schedule::new(disk_check, disk_check),
             free_space: Schedule::new(TICK, Duration::ZERO),
-            handed_over: HashMap::new(),
             idle_check: Schedule::new(RELEASE_IDLE_INTERVAL, RELEASE_IDLE_INTERVAL),
         }
     }
@@ -245,12 +252,6 @@ impl<'a> Housekeeper<'a> {
         maintain_reserve(&broker.config.metadata_log_dir());
         if !any_full {
             return;
-        }
-        self.handed_over.retain(|_, at| at.elapsed() < HANDOVER_INTERVAL);
-        let rejected = broker.replicas.dirs().iter().flat_map(|dir| dir.disk_space().take_turned_away());
-        for key in rejected.filter(|key| !self.handed_over.contains_key(key)).collect::<Vec<_>>() {
-            self.handed_over.insert(key, Instant::now());
-            broker.hand_over(key);
         }
         for partition in broker.replicas.all() {
             if broker.replicas.dirs().at(&partition.log_dir()).is_some_and(|dir| dir.disk_space().is_full()) {

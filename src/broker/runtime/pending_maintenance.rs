@@ -29,6 +29,8 @@ pub struct Due {
 struct State {
     due: Due,
     stopping: bool,
+    /// Whether a full disk has rejected an append since the last handover.
+    has_rejection: bool,
 }
 
 /// The owner of the log directories, which handles the events that cannot wait in the queue.
@@ -57,6 +59,7 @@ pub(super) trait LogDirOwner: Debug + Send + Sync {
 pub struct PendingMaintenance {
     state: Mutex<State>,
     wake: Condvar,
+    rejected: Condvar,
     owner: Option<Weak<dyn LogDirOwner>>,
 }
 
@@ -80,6 +83,21 @@ impl PendingMaintenance {
     pub fn unmarked(&self, partition: PartitionKey) {
         self.state.lock().due.unmarked.push(partition);
         self.wake.notify_one();
+    }
+
+    /// Reports that a full disk rejected an append.
+    pub(super) fn append_rejected(&self) {
+        self.state.lock().has_rejection = true;
+        self.rejected.notify_one();
+    }
+
+    /// Waits for [`PendingMaintenance::append_rejected`]. Returns `false` on shutdown.
+    pub(super) fn wait_for_rejection(&self) -> bool {
+        let mut state = self.state.lock();
+        while !state.stopping && !std::mem::take(&mut state.has_rejection) {
+            self.rejected.wait(&mut state);
+        }
+        !state.stopping
     }
 
     /// Takes all pending requests.
@@ -119,6 +137,7 @@ impl PendingMaintenance {
     pub fn stop(&self) {
         self.state.lock().stopping = true;
         self.wake.notify_all();
+        self.rejected.notify_all();
     }
 }
 

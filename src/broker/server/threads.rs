@@ -32,7 +32,9 @@ pub(super) fn follow_metadata(
 /// Starts retention and checkpoints, the cleaner, and moves between log directories.
 pub(super) fn start_maintenance(broker: &Arc<Broker>, health: &Arc<NodeHealth>) -> io::Result<Vec<JoinHandle<()>>> {
     let (housekeeper, cleaned, runtime) = (Arc::clone(broker), Arc::clone(broker), Handle::current());
+    let full = Arc::clone(broker);
     let mut threads = vec![
+        spawn_essential("handover", health, move || housekeeping::hand_over_full_replicas(&full))?,
         spawn_essential("housekeeping", health, move || housekeeping::run(&housekeeper, &runtime))?,
         Builder::new().name("cleaner".to_owned()).spawn(move || cleaner::threads::run(&cleaned))?,
     ];

@@ -275,7 +275,8 @@ impl PartitionState {
     }
 
     /// Handles a follower fetch with a valid epoch and offset. Updates the follower's position, proposes an ISR
-    /// expansion if it has caught up, and advances the high watermark. An error skips the last two.
+    /// expansion if it has caught up or a shrink if its disk is full, and advances the high watermark. An error skips
+    /// the last two.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER for a stale broker epoch (KIP-903). For a broker that is not a known replica,
@@ -294,7 +295,11 @@ impl PartitionState {
         };
         let leader_state = self.leader_state.as_mut().ok_or(unknown_replica)?;
         leader_state.record_fetch(fetch, eligibility, log.end, now).ok_or(unknown_replica)??;
-        let proposal = leader_state.expand(fetch.follower, self.local_id, &self.assignment, self.high_watermark);
+        let proposal = if fetch.log_start == FollowerFetch::OUT_OF_SPACE {
+            leader_state.shrink(self.local_id, &self.assignment, log.end, rules.max_lag_ms, now)
+        } else {
+            leader_state.expand(fetch.follower, self.local_id, &self.assignment, self.high_watermark)
+        };
         let advanced = self.advance(log.counted, rules, now);
         Ok(Fetched { advanced, proposal })
     }
@@ -372,6 +377,6 @@ impl PartitionState {
 pub struct Fetched {
     /// Whether the high watermark advanced.
     pub advanced: bool,
-    /// ISR expansion to send to the controller.
+    /// ISR change to send to the controller.
     pub proposal: Option<IsrProposal>,
 }

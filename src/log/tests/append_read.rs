@@ -116,6 +116,18 @@ fn adds_an_index_entry_once_the_interval_is_exceeded() {
 }
 
 #[test]
+fn a_follower_appends_batches_that_exceed_the_segment_size() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig { segment_bytes: 500, ..LogConfig::default() });
+    for (offset, size) in [(0, 1000), (1, 10), (2, 1000), (3, 1000)] {
+        let bytes = batch(1, size);
+        let header = BatchHeader { base_offset: Offset(offset), ..BatchHeader::parse(&bytes).unwrap() };
+        log.append_as_follower(&[BatchToAppend { header, bytes: &bytes }], NOW).unwrap();
+    }
+    assert_eq!((log.segment_count(), contents(&log)), (4, vec![(0, 1), (1, 1), (2, 1), (3, 1)]));
+}
+
+#[test]
 fn segments_roll_by_size_time_index_and_offset_span() {
     let dir = tempfile::tempdir().unwrap();
     let size = batch(1, 100).len() as u64;

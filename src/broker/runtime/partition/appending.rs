@@ -126,6 +126,7 @@ impl Partition {
         let home = self.home.load();
         home.room.mark_full(&home.log_dir);
         home.room.turned_away(self.key());
+        self.background.maintenance.append_rejected();
         let message = format!(
             "The disk of {} is full. To resume producing, delete topics or old records, or grow the disk.",
             home.log_dir.display()

@@ -8,12 +8,14 @@ use bytes::Bytes;
 use tracing::{info, warn};
 
 use super::{Inner, Partition, run_blocking};
+use crate::runtime::log_limit::limited;
 use crate::runtime::page_cache::REPORT_BYTES;
 use logbus_log::{AppendError, BatchToAppend, CatchUp, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_removal::Conclusion;
 use logbus_state::replication::{Action, AppendFailure, FetchOutcome, FollowerState, Position};
 use logbus_wire::batch::{BatchError, BatchHeader, batches, validate_crc};
+use logbus_wire::legacy::{equivalent_header, is_legacy};
 
 /// Maximum number of batches per write, which is bounded by the kernel's limit for vectored writes.
 const MAX_WRITE_BATCHES: usize = 256;
@@ -137,7 +139,7 @@ impl Partition {
     ) -> Vec<BatchToAppend<'a>> {
         let valid = state.appendable_batches(batches.iter().map(|batch| batch.header.leader_epoch));
         if let Some(BatchToAppend { header, .. }) = batches.get(valid) {
-            info!(partition = %self.name(), from = %header.base_offset, leader_epoch = %header.leader_epoch, "skipping records with an unexpected leader epoch: the leader changed during the fetch");
+            limited!(info, partition = %self.name(), from = %header.base_offset, leader_epoch = %header.leader_epoch, "skipping records with an unexpected leader epoch: the leader changed during the fetch");
             // The new leader epoch will arrive with the metadata.
             state.delay(now, backoff_ms);
             batches.truncate(valid);
@@ -161,7 +163,12 @@ impl Partition {
         }
         let appended = match checked {
             Ok(batches) if !batches.is_empty() && self.check_free_space().is_err() => {
-                return (self.back_off_for_space(state, now, backoff_ms), false);
+                self.back_off_for_space(state, now, backoff_ms);
+                // The leader's log start offset may free space.
+                return match self.update_watermarks(inner, response) {
+                    Ok(()) => (FollowerOutcome::Appended(0), false),
+                    Err(failure) => (self.handle_follower_error(inner, state, &failure, now), false),
+                };
             }
             Ok(batches) if inner.config.compaction.is_some() => match self.clear_if_stale(inner, response, &batches) {
                 Ok(true) => return (self.after_truncation(inner, state), false),
@@ -187,7 +194,7 @@ impl Partition {
             }
             Err(AppendError::Log(failure)) => (self.handle_follower_error(inner, state, &failure, now), false),
             Err(error) => {
-                warn!(partition = %self.name(), offset = %state.position().offset, error = %error, "cannot append the records fetched from the leader; fetching them again");
+                limited!(warn, partition = %self.name(), offset = %state.position().offset, error = %error, "cannot append the records fetched from the leader; fetching them again");
                 // Some of the batches may have been appended.
                 state.appended(&inner.log);
                 state.append_failed(AppendFailure::Records, now, backoff_ms);
@@ -197,8 +204,13 @@ impl Partition {
     }
 
     fn back_off_for_space(&self, state: &mut FollowerState, now: TimestampMs, backoff_ms: i64) -> FollowerOutcome {
-        state.append_failed(AppendFailure::Records, now, backoff_ms);
+        state.disk_full(now, backoff_ms);
         FollowerOutcome::Nothing
+    }
+
+    /// Returns whether the disk of this replica has no space for records.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.home.load().room.is_full()
     }
 
     fn append_batches(
@@ -382,10 +394,30 @@ pub(super) fn validated_batches(records: &[u8]) -> Result<Vec<BatchToAppend<'_>>
                 let header: BatchHeader = validate_crc(bytes)?;
                 checked.push(BatchToAppend { header, bytes });
             }
+            Err(_) => return with_remainder(records, checked),
+        }
+    }
+    Ok(checked)
+}
+
+/// Continues [`validated_batches`] at the first entry that is not a complete batch of magic 2. Messages of magic 0 and 1
+/// are replicated byte for byte, as in Kafka.
+#[cold]
+fn with_remainder<'a>(
+    records: &'a [u8],
+    mut checked: Vec<BatchToAppend<'a>>,
+) -> Result<Vec<BatchToAppend<'a>>, BatchError> {
+    let mut rest = &records[checked.iter().map(|batch| batch.bytes.len()).sum::<usize>()..];
+    while !rest.is_empty() {
+        let header = match if is_legacy(rest) { equivalent_header(rest) } else { validate_crc(rest) } {
+            Ok(header) => header,
             // The response's size limit cut off the last batch.
             Err(BatchError::Truncated { .. }) if !checked.is_empty() => break,
             Err(error) => return Err(error),
-        }
+        };
+        let bytes;
+        (bytes, rest) = rest.split_at(header.size_in_bytes());
+        checked.push(BatchToAppend { header, bytes });
     }
     Ok(checked)
 }

@@ -16,7 +16,7 @@ use super::leader::{FetchFailure, leader_response, list_offset, send_fetch, star
 use super::{Replication, ReplicationSettings, Throttles, request};
 use logbus_client::{ClientConfig, Connection, Security};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, address};
-use logbus_state::replication::{FetcherSession, FollowerState, ReplicaKey, Want};
+use logbus_state::replication::{FetcherSession, FollowerState, ReplicaKey, Throttle, Want};
 use logbus_wire::messages::fetch::{FetchResponse, PartitionData};
 
 /// How long a newly added partition waits for the in-flight fetch before the fetcher disconnects and starts a new
@@ -54,6 +54,14 @@ struct FetchedPartition {
     state: FollowerState,
     /// Whether the log had reached the high watermark of the leader's last response.
     in_sync: bool,
+}
+
+impl FetchedPartition {
+    /// Returns whether a throttle may delay this replica. One in the ISR holds back producers, also before its first
+    /// response from a new leader.
+    fn is_catching_up(&self) -> bool {
+        !self.in_sync && !self.partition.is_in_isr()
+    }
 }
 
 pub(super) struct Fetcher {
@@ -275,7 +283,7 @@ impl Fetcher {
     }
 
     fn update_partition(&mut self, key: ReplicaKey, now: TimestampMs, is_throttled: bool) {
-        let Some(entry) = self.partitions.get(&key) else { return };
+        let Some(entry) = self.partitions.get_mut(&key) else { return };
         if entry.partition.is_offline() {
             // Every request of a session counts as a fetch of all its partitions, including those that it does not name.
             self.leave(&key);
@@ -290,16 +298,19 @@ impl Fetcher {
         } else {
             self.out_of_range.remove(&key);
         }
-        // A replica in the ISR holds back producers, also before its first response from a new leader.
+        let is_full = entry.state.reports_full_disk(entry.partition.is_disk_full(), || entry.partition.is_in_isr());
+        // Producers may be waiting for the report of a full disk.
         let is_paused = || {
             is_throttled
-                && !entry.in_sync
+                && !is_full
                 && entry.partition.is_follower_throttled(self.settings.me)
-                && !entry.partition.is_in_isr()
+                && entry.is_catching_up()
         };
         let want = match want {
             Some(Want::Records(position)) if !is_paused() && !self.checkpoints.blocks_appends(&key) => {
-                Some(request::want(&position, self.checkpoints.durable_log_start(&entry.partition), &self.settings))
+                let want =
+                    request::want(&position, self.checkpoints.durable_log_start(&entry.partition), &self.settings);
+                Some(if is_full { request::without_space(want) } else { want })
             }
             _ => None,
         };
@@ -443,15 +454,16 @@ impl Fetcher {
             entry.partition.apply_fetch_response(&mut entry.state, &sent, &response, now, self.settings.backoff_ms);
         if let FollowerOutcome::Appended(bytes) = outcome {
             if entry.partition.take_raised_start() {
-                self.checkpoints.trimmed(&entry.partition, Offset(want.log_start_offset));
+                self.checkpoints.trimmed(&entry.partition, Offset(want.log_start_offset).max(Offset::NONE));
             }
-            entry.in_sync = entry.state.position().offset >= response.high_watermark;
             if bytes > 0 {
                 self.last_served = Some(key);
                 if entry.partition.is_follower_throttled(self.settings.me) {
-                    self.throttles.follower.lock().record(bytes, now);
+                    let record = if entry.is_catching_up() { Throttle::record } else { Throttle::record_in_sync };
+                    record(&mut self.throttles.follower.lock(), bytes, now);
                 }
             }
+            entry.in_sync = entry.state.position().offset >= response.high_watermark;
         }
         self.handle_outcome(key, outcome);
     }

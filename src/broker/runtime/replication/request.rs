@@ -3,6 +3,7 @@
 use super::ReplicationSettings;
 use logbus_model::{LeaderEpoch, Offset, PartitionId, TopicPartition, Uuid};
 use logbus_state::fetch_session::PartitionFetchParams;
+use logbus_state::partition::FollowerFetch;
 use logbus_state::replication::{Position, ReplicaKey, SessionFetch};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -16,6 +17,11 @@ pub(super) fn want(position: &Position, log_start: Offset, settings: &Replicatio
         log_start_offset: log_start.get(),
         max_bytes: settings.partition_max_bytes,
     }
+}
+
+/// Returns the fetch parameters that report a full disk, and ask for as few records as possible.
+pub(super) const fn without_space(want: PartitionFetchParams) -> PartitionFetchParams {
+    PartitionFetchParams { log_start_offset: FollowerFetch::OUT_OF_SPACE.0, max_bytes: 0, ..want }
 }
 
 /// Returns the position that was sent in a request.

@@ -51,10 +51,17 @@ pub struct FollowerFetch {
     pub broker_epoch: i64,
     /// Fetch offset, which is the follower's log end offset.
     pub offset: Offset,
-    /// The follower's log start offset, or -1.
+    /// The follower's log start offset, -1 if it is unknown, or -2 if the follower's disk is full.
     pub log_start: Offset,
     /// Whether the request has a leader epoch.
     pub knows_epoch: bool,
+}
+
+impl FollowerFetch {
+    /// The log start offset that a follower reports while it has no disk space for records. It keeps fetching, because
+    /// the leader's log start offset may free space. Kafka has no such state, because a full disk stops its broker.
+    #[doc(hidden)]
+    pub const OUT_OF_SPACE: Offset = Offset(-2);
 }
 
 /// The leader's state for one follower.
@@ -127,6 +134,16 @@ impl Follower {
         self.eligibility = eligibility;
         self.last_fetch_leader_end = self.last_fetch_leader_end.max(leader_end);
         self.last_fetch_time = now;
+        if fetch.log_start == FollowerFetch::OUT_OF_SPACE {
+            self.forget_progress();
+        }
+    }
+
+    /// Stops counting on a follower that cannot continue. It does not hold back the high watermark from outside the ISR
+    /// until it has caught up again.
+    fn forget_progress(&mut self) {
+        self.eligibility = ReplicaEligibility::default();
+        (self.caught_up, self.last_fetch_time) = (TimestampMs(0), TimestampMs(0));
     }
 
     fn is_caught_up(&self, leader_end: Offset, max_lag_ms: i64, now: TimestampMs) -> bool {
@@ -180,9 +197,8 @@ impl LeaderState {
                     state.reset(in_sync, log_end, now);
                 }
                 if isr_before.contains(id) && !in_sync {
-                    // The controller removed this follower from the ISR, so it must not hold back the high watermark
-                    // until it fetches again.
-                    state.eligibility = ReplicaEligibility::default();
+                    // The controller removed this follower from the ISR.
+                    state.forget_progress();
                 }
             } else {
                 let mut new = Follower::new(*id);

@@ -63,6 +63,38 @@ fn isr(state: &PartitionState) -> Vec<i32> {
     state.assignment().isr.iter().map(|id| id.get()).collect()
 }
 
+fn fetched_without_space(state: &mut PartitionState, follower: i32, offset: i64, log_end: i64) -> Fetched {
+    let fetch = FollowerFetch { log_start: FollowerFetch::OUT_OF_SPACE, ..fetch(follower, offset) };
+    state.follower_fetched(&fetch, ACTIVE, ends(log_end), rules(1), NOW).unwrap()
+}
+
+#[test]
+fn a_follower_with_a_full_disk_leaves_the_isr_at_once_and_holds_nothing_back() {
+    let mut state = leader(&[1, 2, 3]);
+    fetched(&mut state, 3, 5, 5, 0);
+    fetched(&mut state, 2, 6, 6, 0);
+    let proposal = fetched_without_space(&mut state, 3, 5, 6).proposal.unwrap();
+    assert_eq!(proposal.isr.iter().map(|(id, _)| id.get()).collect::<Vec<_>>(), [1, 2]);
+    assert_eq!(state.altered(&proposal, &accepted(8, &[1, 2])), Altered::Committed);
+    assert!(state.advance(Offset(6), rules(1), NOW));
+    // With free space again, it first has a backlog to copy.
+    fetched(&mut state, 2, 20, 20, 0);
+    fetched(&mut state, 3, 5, 20, 0);
+    assert!(fetched(&mut state, 2, 30, 30, 0).advanced);
+}
+
+#[test]
+fn a_follower_whose_disk_fills_before_it_rejoins_the_isr_holds_nothing_back() {
+    let mut state = leader(&[1, 2]);
+    fetched(&mut state, 2, 5, 5, 0);
+    assert_eq!(fetched_without_space(&mut state, 3, 5, 5).proposal, None);
+    fetched(&mut state, 3, 4, 5, 0);
+    fetched(&mut state, 2, 8, 8, 0);
+    fetched(&mut state, 3, 5, 8, 0);
+    assert!(!fetched(&mut state, 2, 9, 9, 0).advanced, "the follower is about to rejoin");
+    assert!(fetched_without_space(&mut state, 3, 5, 9).advanced);
+}
+
 #[test]
 fn the_high_watermark_is_the_slowest_in_sync_replica() {
     let mut state = leader(&[1, 2]);

@@ -84,6 +84,8 @@ pub struct FollowerState {
     backoff_until: TimestampMs,
     /// Number of consecutive responses saying that the broker is not the leader, or not yet.
     not_leader_count: u8,
+    /// Whether a write has failed since the disk became full.
+    lacks_space: bool,
 }
 
 /// The first backoff for a leader that is not ready is `replica.fetch.backoff.ms` divided by two to this power.
@@ -93,7 +95,13 @@ impl FollowerState {
     /// Starts following from the local log end offset.
     pub fn new(leader_epoch: LeaderEpoch, log: &impl ReplicaLog) -> FollowerState {
         let position = Position { leader_epoch, offset: log.end(), last_epoch: log.latest_epoch() };
-        FollowerState { position, phase: FetchPhase::Fetching, backoff_until: TimestampMs(0), not_leader_count: 0 }
+        FollowerState {
+            position,
+            phase: FetchPhase::Fetching,
+            backoff_until: TimestampMs(0),
+            not_leader_count: 0,
+            lacks_space: false,
+        }
     }
 
     /// Returns the fetch position.
@@ -229,6 +237,23 @@ impl FollowerState {
             AppendFailure::Records => self.delay(now, backoff_ms),
             AppendFailure::Storage => self.phase = FetchPhase::Stopped,
         }
+    }
+
+    /// Handles a write that failed because the disk is full. The first failure is not followed by a backoff, because
+    /// producers wait until the next fetch has reported it to the leader.
+    #[doc(hidden)]
+    pub fn disk_full(&mut self, now: TimestampMs, backoff_ms: i64) {
+        if std::mem::replace(&mut self.lacks_space, true) {
+            self.delay(now, backoff_ms);
+        }
+    }
+
+    /// Returns whether the next fetch tells the leader not to count on this replica. On a full disk, a replica stays in
+    /// the ISR for as long as it has every record, but does not join it.
+    #[doc(hidden)]
+    pub fn reports_full_disk(&mut self, is_disk_full: bool, is_in_isr: impl FnOnce() -> bool) -> bool {
+        self.lacks_space &= is_disk_full;
+        is_disk_full && (self.lacks_space || !is_in_isr())
     }
 
     fn resume(&mut self, log: &impl ReplicaLog) {

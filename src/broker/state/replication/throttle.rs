@@ -6,6 +6,8 @@ use logbus_model::{BrokerId, PartitionId, TimestampMs};
 const BURST_MS: i64 = 100;
 /// Poll interval while the rate is zero.
 const ZERO_RATE_POLL_MS: i64 = 1_000;
+/// How long traffic that the throttle cannot delay counts against it: the default of `replication.quota.window.num`.
+const WINDOW_MS: i64 = 11_000;
 /// The rate that disables throttling.
 const UNBOUNDED: i64 = i64::MAX;
 
@@ -58,6 +60,18 @@ impl Throttle {
         if self.rate != UNBOUNDED {
             self.refill(now);
             self.left = self.left.saturating_sub(i64::try_from(bytes).unwrap_or(i64::MAX).saturating_mul(1_000));
+        }
+    }
+
+    /// Records bytes of an in-sync replica. They leave less for the other replicas, but nothing limits them, so their
+    /// debt is bounded by Kafka's quota window.
+    #[doc(hidden)]
+    pub fn record_in_sync(&mut self, bytes: u64, now: TimestampMs) {
+        if self.rate != UNBOUNDED {
+            self.refill(now);
+            let floor = self.left.min(self.rate.saturating_mul(-WINDOW_MS));
+            self.record(bytes, now);
+            self.left = self.left.max(floor);
         }
     }
 
@@ -139,6 +153,16 @@ mod tests {
         assert!((1_900..1_910).contains(&wait), "{wait}");
         assert!(throttle.is_exceeded(NOW + 2_899));
         assert!(!throttle.is_exceeded(NOW + 1_000 + wait));
+    }
+
+    #[test]
+    fn in_sync_traffic_counts_for_one_window_and_cancels_no_debt() {
+        let mut throttle = throttle(200_000);
+        (0..30).for_each(|_| throttle.record_in_sync(1_000_000, NOW));
+        assert_eq!(throttle.wait_ms(NOW), WINDOW_MS + 1);
+        throttle.record(2_000_000, NOW);
+        throttle.record_in_sync(1, NOW);
+        assert_eq!(throttle.wait_ms(NOW), WINDOW_MS + 10_001);
     }
 
     #[test]
