@@ -16,6 +16,7 @@ mod read_ahead;
 mod stopwatch;
 mod tls;
 mod transport;
+mod unsent_range;
 
 pub use buffers::BufferPool;
 pub use in_process::{ClientIdentity, connect as connect_in_process, connect_for, connect_remote_for};

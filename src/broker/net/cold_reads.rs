@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use tokio::sync::{Semaphore, oneshot};
 
+use super::unsent_range::UnsentRange;
 use crate::runtime::page_cache::PageCacheBound;
 use crate::runtime::workers::Workers;
 use logbus_log::{CachedRange, FileSlice};
@@ -69,7 +70,7 @@ impl ColdReads {
 fn read(job: Job) {
     // A closed channel means that the client disconnected.
     if !job.done.is_closed() {
-        let _ = job.done.send(warm(&job.slice));
+        let _ = job.done.send(warm(&job.slice).map_err(|error| UnsentRange::attach(&job.slice, error)));
     }
 }
 

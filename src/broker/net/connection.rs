@@ -24,6 +24,7 @@ use super::outbox::{Outbox, Progress};
 use super::read_ahead::ReadAhead;
 use super::stopwatch::{RequestTiming, Stopwatch};
 use super::transport::Transport;
+use super::unsent_range::UnsentRange;
 use crate::api::call::{Dispatched, Reply};
 use crate::api::pipeline::{CompletedRequest, Session};
 use crate::api::response::{Chunk, Response};
@@ -55,9 +56,9 @@ pub(super) enum CloseReason {
 }
 
 impl CloseReason {
-    /// Returns whether the records of a response could not be read from their file.
-    pub(super) fn is_disk_error(&self) -> bool {
-        matches!(self, CloseReason::Io(error) if rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO))
+    /// Returns the file range that could not be sent, if that was the reason.
+    pub(super) fn into_unsent_range(self) -> Option<UnsentRange> {
+        if let CloseReason::Io(error) = self { error.downcast().ok() } else { None }
     }
 
     /// Returns whether to log a warning, because the peer violated the protocol.

@@ -377,10 +377,6 @@ impl Acceptor {
         let ended = connection.serve(self.stop.clone()).await;
         let client_id = connection.client_id();
         drop(connection);
-        if ended.is_disk_error() {
-            // No append may follow to find the failure, because producers wait for the followers that cannot fetch.
-            self.broker.replicas.report_read_error();
-        }
         let cause = || (peer.ip(), &client_id, ended.to_string());
         let line = if ended.is_notable() {
             self.protocol_violations.lock().record_once(cause(), Instant::now())
@@ -391,6 +387,10 @@ impl Acceptor {
             Some(0) => warn!(%peer, client_id, reason = %ended, "connection closed"),
             Some(unreported) => warn!(%peer, client_id, reason = %ended, left_out = unreported, "connection closed"),
             None => debug!(%peer, client_id, reason = %ended, "connection closed"),
+        }
+        if let Some(unsent) = ended.into_unsent_range() {
+            let replicas = Arc::clone(&self.broker.replicas);
+            tokio::task::spawn_blocking(move || unsent.report(&replicas));
         }
     }
 

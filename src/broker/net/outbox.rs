@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
+use super::unsent_range::UnsentRange;
 use crate::api::response::{Chunk, Response};
 use logbus_log::FileSlice;
 use logbus_platform::socket;
@@ -59,7 +60,7 @@ impl Outbox {
         for chunk in response.chunks {
             match chunk {
                 Chunk::File(slice) if slice.len <= MAX_COPIED_RANGE => {
-                    let copy = slice.read_if_resident()?;
+                    let copy = slice.read_if_resident().map_err(|e| UnsentRange::attach(&slice, e))?;
                     self.queue(copy.map_or(Chunk::File(slice), |copy| Chunk::Bytes(copy.into())));
                 }
                 Chunk::Bytes(bytes) if bytes.is_empty() => {}
@@ -138,7 +139,7 @@ impl Outbox {
                         return Ok((taken, (taken == 0).then_some(cold)));
                     }
                     let n = self.warm.min(slice.len).min(buf.len());
-                    slice.read_exact_at(&mut buf[..n], 0)?;
+                    slice.read_exact_at(&mut buf[..n], 0).map_err(|e| UnsentRange::attach(slice, e))?;
                     n
                 }
             };
@@ -150,7 +151,12 @@ impl Outbox {
 
     fn send_file(stream: &TcpStream, slice: &FileSlice) -> io::Result<usize> {
         let mut position = slice.position;
-        stream.try_io(Interest::WRITABLE, || socket::send_file(stream.as_fd(), &slice.file, &mut position, slice.len))
+        let send = || socket::send_file(stream.as_fd(), &slice.file, &mut position, slice.len);
+        match stream.try_io(Interest::WRITABLE, send) {
+            Ok(0) => Err(UnsentRange::attach(slice, io::ErrorKind::UnexpectedEof.into())),
+            Ok(sent) => Ok(sent),
+            Err(error) => Err(UnsentRange::attach(slice, error)),
+        }
     }
 
     fn send_bytes(&self, stream: &TcpStream) -> io::Result<usize> {

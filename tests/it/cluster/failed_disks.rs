@@ -214,3 +214,34 @@ fn a_blocked_checkpoint_for_delete_records_delays_no_produce() {
         assert_eq!(deletion.join().unwrap().topics[0].partitions[0].low_watermark, 1);
     });
 }
+
+#[test]
+#[cfg_attr(feature = "portable", ignore = "Linux only: zero-copy sends")]
+fn a_segment_that_cannot_be_sent_fails_its_directory_and_no_other() {
+    let cluster = NodeCluster::start(2, TWO_DISKS);
+    let node = &cluster.nodes[0];
+    for (topic, replicas) in [("unreadable", "0"), ("truncated", "1"), ("healthy", "0:1")] {
+        cluster.tool(&format!("topics create {topic} --assignment {replicas}"));
+        cluster.produce(usize::from(topic == "truncated"), topic, &[b'x'; 100_000]);
+    }
+    let segment = |node: &Node, topic: &str| {
+        let files = ["a", "b"].map(|dir| node.path(&format!("{dir}/{topic}-0/{FIRST_SEGMENT}")));
+        files.into_iter().find(|file| file.exists()).unwrap()
+    };
+    let consume = |id: usize, topic: &str| {
+        let mut command = logbus(["consume", topic, "--from-beginning", "--until", "end", "--timeout", "1s"]);
+        command.args(["-b", cluster.address(id)]).output().unwrap()
+    };
+    let file = segment(node, "unreadable");
+    let Some(_fault) = InjectedFault::always("an unreadable segment", node.pid(), "sendfile", &file) else { return };
+    consume(0, "unreadable");
+    node.wait_for_log(&format!("send records from {}", file.display()));
+    cluster.wait_for_isr("unreadable", &[]);
+    cluster.produce(0, "healthy", b"replicated");
+    assert_eq!(cluster.isr(0, "healthy"), [0, 1]);
+
+    let file = segment(&cluster.nodes[1], "truncated");
+    fs::File::options().write(true).open(&file).unwrap().set_len(50_000).unwrap();
+    consume(1, "truncated");
+    cluster.nodes[1].wait_for_log(&format!("send records from {}", file.display()));
+}

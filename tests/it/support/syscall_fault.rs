@@ -15,6 +15,11 @@ impl InjectedFault {
         InjectedFault::inject(test, pid, call, file, "error=EIO:when=1")
     }
 
+    /// Makes every call fail with EIO.
+    pub fn always(test: &str, pid: u32, call: &str, file: &Path) -> Option<InjectedFault> {
+        InjectedFault::inject(test, pid, call, file, "error=EIO")
+    }
+
     /// Blocks every call for longer than any test runs.
     pub fn hang(test: &str, pid: u32, call: &str, file: &Path) -> Option<InjectedFault> {
         InjectedFault::inject(test, pid, call, file, "delay_enter=1000000000")

@@ -1,11 +1,17 @@
 //! What an error of a partition's log leads to. An I/O error takes the whole log directory offline, and corruption only
 //! the partition.
 
+use std::fs::{self, Metadata};
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+
 use tracing::error;
 
 use super::condition::Event;
 use super::{Inner, Partition};
-use logbus_log::LogError;
+use logbus_log::files::{FileKind, segment_file_name};
+use logbus_log::{FileSlice, LogError};
 use logbus_model::ErrorCode;
 
 impl Partition {
@@ -37,6 +43,31 @@ impl Partition {
         }
         error!(partition = %self.name, error = %failure, "the log is corrupt; cannot look up an offset by timestamp");
         ErrorCode::CorruptMessage
+    }
+
+    /// Returns whether `range` is in a current segment of this partition.
+    pub(crate) fn has_file_of(&self, range: &FileSlice) -> bool {
+        let identity = |file: io::Result<Metadata>| file.ok().map(|file| (file.dev(), file.ino()));
+        identity(fs::metadata(self.path_of(range))).is_some_and(|own| Some(own) == identity(range.file.metadata()))
+    }
+
+    /// Handles an error while a range of one of this partition's segments was sent, like that of any other read.
+    pub(crate) fn on_send_error(&self, range: &FileSlice, source: io::Error) {
+        let mut inner = self.inner.lock();
+        let segment = inner.log.made().and_then(|log| log.segments().find(|(base, _)| *base == range.segment_base));
+        // A follower truncates files that are being sent. Only a file that is shorter than its segment has failed.
+        let is_short = || {
+            let has_lost_bytes = |(_, size)| range.file.metadata().is_ok_and(|file| file.len() < size);
+            segment.is_some_and(has_lost_bytes) && self.has_file_of(range)
+        };
+        if !self.is_offline() && (source.kind() != io::ErrorKind::UnexpectedEof || is_short()) {
+            let failure = LogError::Io { action: "send records from", path: self.path_of(range), source };
+            self.on_storage_error_locked(&mut inner, &failure);
+        }
+    }
+
+    fn path_of(&self, range: &FileSlice) -> PathBuf {
+        self.log_dir().join(self.name.to_string()).join(segment_file_name(range.segment_base, FileKind::Log))
     }
 
     /// Takes this partition and its log directory offline. The errors of a removed or corrupt log say nothing about
