@@ -1,6 +1,7 @@
 //! `logbus quorum`.
 
 mod change;
+mod checks;
 mod describe;
 
 use clap::Subcommand;

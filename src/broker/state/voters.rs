@@ -31,7 +31,7 @@ pub enum VoterSetChange {
 pub struct QuorumView<'a> {
     /// The committed voter set.
     pub voters: &'a [ReplicaKey],
-    /// The voters that responded recently, including the leader.
+    /// The voters that have responded since the change was requested, including the leader.
     pub live_voters: &'a [BrokerId],
     /// The observers that recently fetched up to the end of the log.
     pub caught_up_observers: &'a [ReplicaKey],
@@ -97,14 +97,17 @@ fn remove(quorum: &QuorumView<'_>, key: ReplicaKey) -> Result<Vec<ReplicaKey>, R
         let text = "The last voter cannot be removed: the quorum needs at least one voter.";
         return Err(Refusal::new(ErrorCode::InvalidRequest, text));
     }
-    let live = remaining.iter().filter(|voter| quorum.live_voters.contains(&voter.id)).count();
+    let is_silent = |voter: &&ReplicaKey| !quorum.live_voters.contains(&voter.id);
+    let silent: Vec<String> = remaining.iter().filter(is_silent).map(|voter| voter.id.to_string()).collect();
+    let live = remaining.len() - silent.len();
     if live * 2 <= remaining.len() {
         // Kafka appends such a change and then times out, so clients already expect this error code.
         let text = format!(
             "Removing voter {} would leave the quorum without a majority: only {live} of {} remaining voters would \
-             be reachable. Start or remove the unreachable voters first.",
+             be reachable. Start or remove the unreachable voters first: {}.",
             key.id,
-            remaining.len()
+            remaining.len(),
+            silent.join(", ")
         );
         return Err(Refusal::new(ErrorCode::RequestTimedOut, text));
     }

@@ -2,12 +2,14 @@
 
 use std::path::PathBuf;
 
+use super::checks::{check_addition, check_dynamic, check_majority, is_static};
 use crate::actions::Actions;
 use crate::connect::{Connect, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_client::Properties;
-use logbus_model::{Uuid, plural};
+use logbus_model::{ErrorCode, Uuid, plural};
+use logbus_ops::OpsError;
 use logbus_ops::cluster::{Side, unregister};
 use logbus_ops::quorum;
 
@@ -49,12 +51,13 @@ impl AddArgs {
         );
         let mut actions = Actions::new(&self.output, "add", "controller", !self.execute)?;
         let name = voter.id.to_string();
+        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         if !self.execute {
+            block_on(check_addition(&cluster, side, &voter))??;
             actions.succeeded(&name, &format!("would add {description}"))?;
             return actions.finish("add --execute to apply the change");
         }
-        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
-        block_on(quorum::add_voter(&cluster, side, &voter))??;
+        block_on(quorum::add_voter(&cluster, side, &voter))?.map_err(with_unknown_outcome)?;
         actions.succeeded(&name, &format!("added {description}"))?;
         actions.finish("")
     }
@@ -107,6 +110,13 @@ impl RemoveArgs {
                 let hint = "add another controller first: `logbus quorum add`";
                 return Err(CliError::failed(format!("controller {id} is the only voter")).with_hint(hint));
             }
+            if !self.execute {
+                check_dynamic(&quorum, &format!("remove controller {id}"))?;
+            }
+            if !is_static(&quorum) {
+                // Apache Kafka's leader does not check this, and would stop the quorum.
+                check_majority(&cluster, side, &quorum, id).await?;
+            }
             let left = plural(left, "voter");
             let description = format!("controller {id} with directory ID {}, leaving {left}", voter.directory_id);
             let mut actions = Actions::new(&self.output, "remove", "controller", !self.execute)?;
@@ -117,7 +127,7 @@ impl RemoveArgs {
                 }
                 return actions.finish("add --execute to apply the change");
             }
-            quorum::remove_voter(&cluster, side, id, voter.directory_id).await?;
+            quorum::remove_voter(&cluster, side, id, voter.directory_id).await.map_err(with_unknown_outcome)?;
             actions.succeeded(&id.to_string(), &format!("removed {description}"))?;
             if self.unregister {
                 unregister(&cluster, side, Side::Controllers, id).await?;
@@ -126,4 +136,12 @@ impl RemoveArgs {
             actions.finish("")
         })?
     }
+}
+
+/// Converts the error of a change. A leader that timed out or lost its role may already have appended it.
+fn with_unknown_outcome(error: OpsError) -> CliError {
+    let is_interrupted = |code| matches!(code, ErrorCode::RequestTimedOut | ErrorCode::NotLeaderOrFollower);
+    let is_unknown = matches!(&error, OpsError::Client(e) if e.is_transport() || e.code().is_some_and(is_interrupted));
+    let line = "check with `logbus quorum describe` whether the change took effect";
+    if is_unknown { CliError::from(error).with_extra_detail(line.to_owned()) } else { error.into() }
 }

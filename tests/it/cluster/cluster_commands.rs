@@ -156,3 +156,14 @@ fn a_voter_that_was_removed_while_it_was_down_follows_the_quorum_and_can_be_adde
     cluster.run_ok("stop 1");
     eventually("topics create needs-the-vote-of-3 -r 1 --if-not-exists");
 }
+
+#[test]
+fn the_preview_of_a_voter_change_fails_in_a_static_quorum() {
+    let cluster = LocalCluster::start(3, &[]);
+    for command in
+        ["quorum remove 3".to_owned(), format!("quorum add -c {}/server.properties", cluster.node(3).display())]
+    {
+        let preview = cluster.try_tool(&command);
+        assert!(preview.code == 1 && preview.err.contains("the quorum is static"), "{preview:?}");
+    }
+}

@@ -8,6 +8,7 @@ use std::process::{Child, Stdio};
 
 use logbus::model::{ErrorCode, Uuid};
 use logbus::wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
+use logbus::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{
@@ -160,6 +161,7 @@ fn voters_join_move_and_leave_while_an_observer_follows() {
     assert!(wait_until(|| is_voter(ports[0])), "node 2 auto-joins: {}", voters(broker));
     assert!(!is_voter(ports[1]), "node 3 does not auto-join");
     let config = three.config().display().to_string();
+    assert!(wait_until(|| tool(broker, &format!("quorum add --config {config}")).code == 0));
     let shown = done(broker, &format!("quorum add --config {config}"));
     assert!(shown.starts_with("would add controller 3 with directory ID "), "{shown}");
     // A controller must catch up before it can become a voter.
@@ -300,4 +302,32 @@ fn a_leader_that_returns_at_once_with_an_empty_disk_becomes_a_listed_observer() 
     let directory_id = logbus::log::files::MetaProperties::read(&empty.data()).unwrap().unwrap().directory_id.unwrap();
     let quorum: serde_json::Value = serde_json::from_str(&done(broker, "quorum describe -o json")).unwrap();
     assert_eq!(quorum["data"]["observers"][0]["directory_id"], directory_id.to_string(), "{quorum}");
+}
+
+#[test]
+fn a_voter_that_was_killed_a_moment_ago_does_not_count_towards_the_remaining_majority() {
+    let (broker, ports) = (free_port(), [free_port(), free_port(), free_port()]);
+    let mut one = Node::format(1, Roles::Both { broker, controller: ports[0] }, ports[0]);
+    let [mut two, mut three] =
+        [1, 2].map(|n| Node::format(n as i32 + 1, Roles::Controller { port: ports[n], joins: true }, ports[0]));
+    [&mut one, &mut two, &mut three].into_iter().for_each(Node::start);
+    assert!(wait_until(|| voters(broker).matches("CONTROLLER://").count() == 3), "{}", voters(broker));
+    assert!(wait_until(|| tool(broker, "quorum remove 2").code == 0));
+    done(broker, "topics create before");
+    let again = tool(broker, &format!("quorum add --config {}", two.config().display()));
+    assert!(again.code == 1 && again.err.contains("controller 2 is already a voter"), "{again:?}");
+
+    let directory_id = logbus::log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
+    let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: 2, voter_directory_id: directory_id };
+    let client = TestClient::connect(&format!("127.0.0.1:{broker}"));
+    drop(three);
+    std::thread::scope(|scope| {
+        let preview = scope.spawn(|| tool(broker, "quorum remove 2"));
+        let message = client.send(&request).error_message.unwrap_or_default();
+        assert!(message.ends_with("unreachable voters first: 3."), "{message}");
+        let preview = preview.join().unwrap();
+        assert!(preview.code == 1 && preview.err.contains("(not responding: 3)"), "{preview:?}");
+    });
+    done(broker, "quorum remove 3 --execute");
+    done(broker, "topics create after");
 }

@@ -366,7 +366,7 @@ impl Quorum for RaftQuorum {
                 return voters::upgrade_to_dynamic(&self.raft, &reported, dry_run).await;
             }
             let caught_up = self.observers.lock().caught_up(TimestampMs::now());
-            let (stored, voters) = voters::validate(&self.raft, &change, &caught_up)?;
+            let (stored, voters) = voters::validate(&self.raft, &change, &caught_up).await?;
             if let VoterChange::Add(voter) | VoterChange::Update(voter) = change {
                 self.peers.verify_endpoint(&voter).await.map_err(|why| {
                     let text = format!("Voter {} cannot be reached: {why}. Check its controller listener.", voter.id);

@@ -1,7 +1,7 @@
 //! Changes to the voter set, one voter at a time (KIP-853).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{ChangeMembers, EntryPayload, Instant as _, Precondition, Raft};
@@ -13,8 +13,10 @@ use logbus_state::voters::{QuorumView, ReplicaKey, VoterSetChange, validate_vote
 use logbus_wire::records::control::KRaftVersionRecord;
 use logbus_wire::schema::Message as _;
 
-/// A voter that responded within this time counts as live.
-const LIVE_WITHIN: Duration = Duration::from_secs(2);
+/// How long a removal waits for the remaining voters to respond.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval for checking which voters have responded.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A change to the voter set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,11 +59,34 @@ const fn key_of(voter: &Voter) -> ReplicaKey {
     ReplicaKey { id: voter.id, directory_id: voter.directory_id }
 }
 
-/// Validates a change against the leader's current state, and returns the voters after it.
-pub(super) fn validate(
+/// Validates a change against the leader's current state, and returns the voters after it. Only a voter that responds to
+/// a later heartbeat counts as live: one that responded a moment ago may have just been killed.
+pub(super) async fn validate(
     raft: &Raft<Types, StateMachine>,
     change: &VoterChange,
     caught_up_observers: &[ReplicaKey],
+) -> Result<(StoredMembership, Vec<Voter>), VoterRefusal> {
+    let requested = Instant::now();
+    let is_removal = matches!(change, VoterChange::Remove { .. });
+    loop {
+        match validate_since(raft, change, caught_up_observers, requested) {
+            Err(refusal)
+                if is_removal
+                    && refusal.code == ErrorCode::RequestTimedOut
+                    && requested.elapsed() < RESPONSE_TIMEOUT =>
+            {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+fn validate_since(
+    raft: &Raft<Types, StateMachine>,
+    change: &VoterChange,
+    caught_up_observers: &[ReplicaKey],
+    since: Instant,
 ) -> Result<(StoredMembership, Vec<Voter>), VoterRefusal> {
     let stored = committed_membership(raft)?;
     let mut voters = voters_of(stored.membership());
@@ -73,7 +98,9 @@ pub(super) fn validate(
     };
     let metrics = raft.metrics().borrow_watched().clone();
     let responded = metrics.heartbeat.iter().flatten();
-    let live = responded.filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < LIVE_WITHIN)).map(|(id, _)| *id);
+    // The metric is the time at which the acknowledged request was sent.
+    let waited = since.elapsed();
+    let live = responded.filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < waited)).map(|(id, _)| *id);
     let live_voters: Vec<BrokerId> = live.chain([metrics.id]).map(BrokerId).collect();
     let keys: Vec<ReplicaKey> = voters.iter().map(key_of).collect();
     let quorum = QuorumView { voters: &keys, live_voters: &live_voters, caught_up_observers };
@@ -149,7 +176,10 @@ pub(super) async fn append(
     } else {
         raft.append_membership(next, EntryPayload::Blank, [unchanged]).await
     };
-    appended.map(drop).map_err(|e| VoterRefusal::new(ErrorCode::NotLeaderOrFollower, e.to_string()))
+    appended.map(drop).map_err(|e| {
+        let text = format!("The new voter set was not committed, but the next leader may still commit it: {e}");
+        VoterRefusal::new(ErrorCode::NotLeaderOrFollower, text)
+    })
 }
 
 #[cfg(test)]
