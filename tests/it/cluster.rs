@@ -2,10 +2,13 @@
 
 mod chaos;
 mod cluster_commands;
+mod crash_of_all_nodes;
 mod dynamic_quorum;
 mod failed_disks;
 mod failover;
+mod full_disks;
 mod no_controller;
+mod old_formats;
 mod readiness;
 mod rolling_restart;
 mod share_state;

@@ -25,10 +25,11 @@ impl Elections {
             if !is_elected || new.recovery != RecoveryState::Recovering || eligible.clone().any(|id| *id == leader) {
                 continue;
             }
-            // KIP-966 falls back on the last known leader whatever the config says. The same decision may empty the ELR.
+            // KIP-966 falls back on the last known leader whatever the config says. The same decision may empty
+            // the ISR and the ELR.
             let epoch = |image: &MetadataImage, id| image.broker(id).map(|broker| broker.epoch);
-            let leaves_elr = |id: &BrokerId| epoch(before, *id) != epoch(after, *id) || !new.has_replica(*id);
-            if old.isr.is_empty() && old.elr().iter().all(leaves_elr) && old.last_known_elr() == [leader] {
+            let is_dropped = |id: &BrokerId| epoch(before, *id) != epoch(after, *id) || !new.has_replica(*id);
+            if eligible.clone().all(is_dropped) && old.last_known_elr() == [leader] {
                 continue;
             }
             let can_lead = |id| after.is_active(id) && new.has_replica(id) && !is_offline(after, new, id);

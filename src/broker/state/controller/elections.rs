@@ -224,6 +224,9 @@ impl PartitionEdit<'_> {
         if (loses_leader || becomes_empty) && *before.last_known_elr() != [before.leader] {
             if before.leader != BrokerId::NONE {
                 record.last_known_elr = Some(vec![before.leader.get()]);
+            } else if !before.last_known_elr().iter().any(|id| before.has_replica(*id)) {
+                // The last leader was cleared or reassigned while the ISR waited for an election.
+                record.last_known_elr = before.isr.first().map(|id| vec![id.get()]);
             }
         } else if keeps_leader && !before.last_known_elr().is_empty() {
             record.last_known_elr = Some(Vec::new());
@@ -329,6 +332,13 @@ mod tests {
         let before = partition(&[1, 2], &[1], 1);
         let record = edit(&before, &|_, _| false).record(ids(&[1])).unwrap();
         assert_eq!((record.leader, record.isr, record.last_known_elr), (-1, None, Some(vec![1])));
+    }
+
+    #[test]
+    fn last_isr_member_stands_in_for_a_last_leader_that_was_cleared() {
+        let before = partition(&[1, 2], &[2], -1);
+        let lost = PartitionEdit { unclean_shutdown: Some(BrokerId(2)), ..edit(&before, &|_, _| false) };
+        assert_eq!(lost.record(ids(&[])).unwrap().last_known_elr, Some(vec![2]));
     }
 
     #[test]

@@ -4,14 +4,15 @@ use std::cell::LazyCell;
 
 use super::decision::Context;
 use super::edits::{TopicEdits, is_acceptable_leader};
-use super::elections::PartitionEdit;
+use super::elections::{Election, PartitionEdit};
+use super::sessions::BrokerSessions;
 use crate::metadata::{ELR_FEATURE, PartitionImage};
 use logbus_model::BrokerId;
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// Reason why a broker leaves its ISRs and gives up leadership.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Departure {
+#[derive(Clone, Copy)]
+pub(super) enum Departure<'a> {
     /// The broker is fenced or unregistered.
     Fenced,
     /// The broker requested a controlled shutdown.
@@ -20,14 +21,22 @@ pub(super) enum Departure {
     Replaced {
         /// Whether the previous incarnation shut down cleanly.
         clean: bool,
+        /// The sessions of the other brokers.
+        sessions: &'a BrokerSessions,
     },
 }
 
 /// Removes a broker from all ISRs and elects new leaders for the partitions that it led.
-pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure) -> Vec<MetadataRecord> {
-    let is_unclean = departure == Departure::Replaced { clean: false } && ctx.image.features().level(ELR_FEATURE) > 0;
-    let acceptable =
-        |partition: &PartitionImage, other: BrokerId| other != id && is_acceptable_leader(ctx.image, partition, other);
+pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure<'_>) -> Vec<MetadataRecord> {
+    let is_unclean =
+        matches!(departure, Departure::Replaced { clean: false, .. }) && ctx.image.features().level(ELR_FEATURE) > 0;
+    let is_awaited = |partition: &PartitionImage, other: BrokerId| match departure {
+        Departure::Replaced { sessions, .. } => other != id && is_awaited(ctx, sessions, partition, other),
+        Departure::Fenced | Departure::ControlledShutdown => false,
+    };
+    let acceptable = |partition: &PartitionImage, other: BrokerId| {
+        other != id && is_acceptable_leader(ctx.image, partition, other) && !is_awaited(partition, other)
+    };
     let mut records = Vec::new();
     let is_affected = |p: &PartitionImage| p.isr.contains(&id) || (is_unclean && p.elr().contains(&id));
     for (topic, partitions) in ctx.image.partitions_on(id) {
@@ -35,7 +44,7 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure) ->
         for (index, partition) in partitions.filter(|(_, p)| is_affected(p)) {
             let edit = PartitionEdit {
                 unclean_shutdown: is_unclean.then_some(id),
-                ..edits.edit(index, partition, &acceptable)
+                ..clean_while_awaiting(edits.edit(index, partition, &acceptable), is_awaited)
             };
             let isr = partition.isr.iter().copied().filter(|other| *other != id).collect();
             records.extend(edit.record(isr).map(MetadataRecord::PartitionChangeRecord));
@@ -44,17 +53,37 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure) ->
     records
 }
 
-/// Elects leaders for the leaderless partitions of broker `id` after it is unfenced.
-pub(super) fn elect_leaderless(ctx: &Context<'_>, id: BrokerId) -> Vec<MetadataRecord> {
+/// Returns whether a broker could become the leader once it has contacted this controller.
+///
+/// After a crash of all nodes, the log still lists every broker as active. If each registration passed leadership to the
+/// next of them, the broker that starts last would count as the last leader, whatever its log has lost.
+fn is_awaited(ctx: &Context<'_>, sessions: &BrokerSessions, partition: &PartitionImage, id: BrokerId) -> bool {
+    id != partition.leader && sessions.is_unheard(id) && is_acceptable_leader(ctx.image, partition, id)
+}
+
+/// Rules out an unclean election while a replica with all committed records may only be late with its heartbeat.
+fn clean_while_awaiting(
+    edit: PartitionEdit<'_>,
+    is_awaited: impl Fn(&PartitionImage, BrokerId) -> bool,
+) -> PartitionEdit<'_> {
+    let partition = edit.partition;
+    let awaits = partition.isr.iter().chain(partition.elr()).any(|id| is_awaited(partition, *id));
+    PartitionEdit { election: if awaits { Election::Online } else { edit.election }, ..edit }
+}
+
+/// Elects leaders for the leaderless partitions of broker `id`, after it is unfenced or first contacts this controller.
+pub(super) fn elect_leaderless(ctx: &Context<'_>, sessions: &BrokerSessions, id: BrokerId) -> Vec<MetadataRecord> {
+    let is_awaited =
+        |partition: &PartitionImage, other: BrokerId| other != id && is_awaited(ctx, sessions, partition, other);
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
         (other == id && ctx.image.is_replica_online(partition, other))
-            || is_acceptable_leader(ctx.image, partition, other)
+            || (is_acceptable_leader(ctx.image, partition, other) && !is_awaited(partition, other))
     };
     let mut records = Vec::new();
     for (topic, partitions) in ctx.image.partitions_on(id) {
         let edits = LazyCell::new(|| TopicEdits::new(ctx, topic));
         for (index, partition) in partitions.filter(|(_, p)| p.leader == BrokerId::NONE) {
-            let edit = edits.edit(index, partition, &acceptable);
+            let edit = clean_while_awaiting(edits.edit(index, partition, &acceptable), is_awaited);
             records.extend(edit.record(partition.isr.clone()).map(MetadataRecord::PartitionChangeRecord));
         }
     }

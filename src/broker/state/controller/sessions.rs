@@ -72,6 +72,11 @@ impl BrokerSessions {
         self.sessions.get(&id).is_some_and(|s| s.contacted && now - s.last_contact < self.timeout_ms)
     }
 
+    /// Returns whether this controller knows a broker only from the log. It may have crashed with the last controller.
+    pub(super) fn is_unheard(&self, id: BrokerId) -> bool {
+        self.sessions.get(&id).is_some_and(|session| !session.contacted)
+    }
+
     /// Records the log end offset at the start of a controlled shutdown. Later calls are ignored.
     pub fn begin_shutdown(&mut self, id: BrokerId, log_end: Offset) {
         if let Some(session) = self.sessions.get_mut(&id) {
