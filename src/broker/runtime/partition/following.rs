@@ -357,7 +357,7 @@ impl Partition {
         if let Err(error) = result {
             return Some(self.handle_follower_error(inner, state, &error, now));
         }
-        warn!(partition = %self.name(), %from, to = %before, "truncating to offset {from} to remove corrupt records; they are set aside, and will be fetched from the leader again");
+        warn!(partition = %self.name(), %from, to = %before, "truncating to offset {from} to set corrupt records aside; they will be fetched from the leader again");
         Some(self.after_truncation(inner, state))
     }
 
