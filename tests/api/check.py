@@ -18,7 +18,7 @@ from rustdoc import Workspace
 
 HERE = Path(__file__).resolve().parent
 # Types without a public path that moved to another crate since the release. Their old crate re-exports them.
-MOVED = {"(logbus_admin)::Role": "(logbus_grants)::Role"}
+MOVED: dict[str, str] = {}
 ADVICE = {
     "break": "Restore it; a renamed item keeps a #[deprecated] alias in its crate's compat.rs.",
     "new": "Keep it private, mark it #[doc(hidden)], or add `new PATH` to tests/api/changes.txt.",
@@ -106,7 +106,10 @@ def main() -> int:
     library = Library(Workspace.build(HERE.parent.parent, "quick"))
     stored = list(HERE.glob("*.txt.gz"))
     if version:
-        listing = list_api(library, "logbus", set())
+        earlier = {fact for file in stored for fact in read(file)}
+        listing = list_api(library, "logbus", earlier)
+        # An item stays in the API once it was released, even if it is hidden by now.
+        listing.hidden -= earlier
         for file in stored:
             file.unlink()
         write(HERE / f"{version}.txt.gz", listing)
