@@ -12,7 +12,7 @@ export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
 export AWS_EC2_METADATA_DISABLED := true
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-buckets test-tiering test-alerts test-kerberos test-routes test-restart test-versions versions-smoke test-sql test-ktls test-portable cross-check screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-suites lint-when-idle test-full test-release test-timing test-disk-failure test-api test-build test-console test-schemas test-json-schema test-groups test-migration test-mirror test-buckets test-tiering test-alerts test-kerberos test-routes test-restart test-versions versions-smoke test-sql test-ktls test-portable cross-check screenshots parity-stored lint check unit soak flights parity parity-record runbooks contract sim chaos chaos-xfs histories nightly golden dist package package-test container-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## List the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -42,7 +42,7 @@ lint-when-idle:
 	nice -n 19 $(MAKE) --no-print-directory test-api lint
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-buckets test-tiering test-alerts test-kerberos test-routes test-restart test-versions test-sql test-ktls test-portable cross-check parity flights sim chaos contract package-test container-test ## Run both tiers, as root (several hours)
+test-full: test test-release test-timing test-disk-failure test-schemas test-groups test-migration test-mirror test-buckets test-tiering test-alerts test-kerberos test-routes test-restart test-versions test-sql test-ktls test-portable cross-check parity flights sim chaos chaos-xfs histories contract package-test container-test ## Run both tiers, as root (several hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	CRASH_STATES=100000 cargo test --profile quick --lib crash_states::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
@@ -196,6 +196,13 @@ sim: release ## Simulate a million faults: 1,000 seeds of 1,000 steps (SIM="--se
 
 chaos: setup release ## Inject faults into three brokers under load, as root; SEED=… MINUTES=… repeat a run
 	tests/chaos/run.py --logbus $(RELEASE) --minutes $(or $(MINUTES),5) $(if $(SEED),--seed $(SEED)) $(CHAOS)
+
+chaos-xfs: setup release ## Inject each kind of fault once on XFS, as root; installs xfsprogs
+	scripts/setup-test-env xfs
+	tests/chaos/run.py --logbus $(RELEASE) --file-system xfs --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(CHAOS)
+
+histories: setup release ## Play 50 histories of an operator's steps, as root (HISTORIES=5 SEED=… for others)
+	tests/chaos/history.py --logbus $(RELEASE) --histories $(or $(HISTORIES),50) --seed $(or $(SEED),1) --jobs $$(nproc)
 
 nightly: ## Run the benchmark smoke test, and five minutes of chaos with a new seed
 	$(MAKE) bench-smoke

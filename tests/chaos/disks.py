@@ -1,8 +1,9 @@
-"""The disks of a node: ext4 images on loop devices, kept in memory. They can be full, slow, fail, lose power and go bad."""
+"""The disks of a node: images on loop devices, kept in memory. They can be full, slow, fail, lose power and go bad."""
 
 import fcntl
 import os
 import re
+import shutil
 import struct
 import subprocess
 import time
@@ -16,24 +17,37 @@ MIB = 1 << 20
 SHUTDOWN = 0x8004587D
 WITHOUT_LOG_FLUSH = 2
 MARKS = "logbus-written-offset-checkpoint"
+# The command that makes each file system, its mount options, and its minimum size in MiB.
+FILE_SYSTEMS = {
+    "ext4": (["mkfs.ext4", "-q", "-m", "0", "-N", "32768"], "loop,commit=60", 0),
+    "xfs": (["mkfs.xfs", "-q"], "loop", 300),
+}
+
+
+def missing_file_system(name):
+    """Returns why disks cannot have this file system here, or None if they can."""
+    program = FILE_SYSTEMS[name][0][0]
+    return None if shutil.which(program) else f"no {program}: `scripts/setup-test-env{' xfs' if name == 'xfs' else ''}` installs it"
 
 
 class Disk:
-    """An ext4 image, mounted with a long commit interval: what is not synced stays off the image for long."""
+    """An image whose journal is committed rarely, so that what is not synced stays off the image for long."""
 
-    def __init__(self, path, image, mib):
+    def __init__(self, path, image, mib, file_system="ext4"):
+        make, self.mount_options, min_mib = FILE_SYSTEMS[file_system]
         self.path = path
+        self.name = os.path.basename(path)
         self.ballast = os.path.join(path, "ballast")
         self.image = image
         with open(image, "wb") as made:
-            made.truncate(mib * MIB)
-        run(["mkfs.ext4", "-q", "-m", "0", "-N", "32768", image])
+            made.truncate(max(mib, min_mib) * MIB)
+        run([*make, image])
         os.makedirs(path)
         self.mount()
-        os.rmdir(os.path.join(path, "lost+found"))
+        shutil.rmtree(os.path.join(path, "lost+found"), ignore_errors=True)
 
     def mount(self):
-        run(["mount", "-o", "loop,commit=60", self.image, self.path])
+        run(["mount", "-o", self.mount_options, self.image, self.path])
         self.has_failed = False
 
     def close(self):
@@ -139,9 +153,9 @@ class Disk:
 class DetachableDisk(Disk):
     """A disk whose block device can fail. Its image is on another file system, which the test shuts down."""
 
-    def __init__(self, path, image, mib):
+    def __init__(self, path, image, mib, file_system="ext4"):
         self.backing = Disk(f"{image}-backing", image, 2 * mib)
-        super().__init__(path, os.path.join(self.backing.path, "image"), mib)
+        super().__init__(path, os.path.join(self.backing.path, "image"), mib, file_system)
 
     def detach(self):
         """Fails every request to the loop device. The page cache hides that until a writeback or a sync."""

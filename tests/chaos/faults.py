@@ -10,6 +10,7 @@ from failed_disks import failed_disk, failed_last_disk, failed_metadata_disk
 from internal_topics import below_min_isr
 from moves import moves
 from network_faults import cut_off, cut_one_way, lossy_link, slow_link
+from operator_faults import OPERATOR_FAULTS
 from process_faults import (
     clock_jump,
     kill_all,
@@ -41,6 +42,9 @@ KINDS = {
     "failed metadata disk": failed_metadata_disk,
     "wiped controller": wiped_controller,
     "below min ISR": below_min_isr,
+    "power cut": power_cut,
+    "power cut of all": power_cut_of_all,
+    **OPERATOR_FAULTS,
 }
 
 # Not in every run: they take long, need more of the system, or take away what must be elsewhere.
@@ -49,8 +53,6 @@ MORE_KINDS = {
     "lossy link": lossy_link,
     "slow disk": slow_disk,
     "clock jump": clock_jump,
-    "power cut": power_cut,
-    "power cut of all": power_cut_of_all,
     "wiped node": wiped_node,
     "torn tail": torn_tail,
     "flipped bit": flipped_bit,

@@ -16,6 +16,7 @@ from network import namespace
 from shell import wait_until
 
 if TYPE_CHECKING:
+    from compacted import CompactedTopic
     from nodes import Node
 
 START_SECONDS = 180
@@ -35,7 +36,7 @@ class Kafka:
         home = os.path.join(node.home, "kafka")
         copies = {disk: os.path.join(home, os.path.basename(disk.path)) for disk in node.disks}
         for disk, copy in copies.items():
-            shutil.copytree(os.path.join(disk.path, "data"), copy)
+            shutil.copytree(os.path.join(disk.path, "data"), copy, ignore_dangling_symlinks=True)
         config = os.path.join(home, "server.properties")
         shutil.copy(node.config, config)
         with open(config, "a") as file:
@@ -109,7 +110,7 @@ def compare(kafka: Cluster, records: Records, offsets: Offsets) -> list[str]:
     return problems
 
 
-def hand_back(logbus: Cluster, records: Records, class_path: str) -> list[str]:
+def hand_back(logbus: Cluster, records: Records, compacted: CompactedTopic, class_path: str) -> list[str]:
     """Stops logbus, starts Apache Kafka in its place, and returns every problem."""
     offsets = committed_offsets(logbus)
     if not wait_until(lambda: all(has_snapshot(node) for node in logbus.nodes), 30):
@@ -134,7 +135,10 @@ def hand_back(logbus: Cluster, records: Records, class_path: str) -> list[str]:
 
         if not wait_until(lambda: failures() or is_serving(), START_SECONDS, pause=1):
             return [f"Apache Kafka does not bring every partition in sync: see {servers[0].log_path}"]
-        return failures() or compare(kafka, records, offsets) + failures()
+        if failures():
+            return failures()
+        problems = compare(kafka, records, offsets)
+        return problems + [f"on Apache Kafka, {problem}" for problem in compacted.check(kafka)[1]] + failures()
     finally:
         for server in servers:
             server.process.kill()

@@ -19,10 +19,12 @@ LAYOUTS = {
     "separate-metadata": (("metadata", "logs"), slice(1, 2)),
     "one-dir": (("only",), slice(0, 1)),
 }
+# Only for history.py, whose steps take either log directory away.
+ALL_LAYOUTS = {**LAYOUTS, "three-disks": (("metadata", "first", "second"), slice(1, 3))}
 
 
 class Node:
-    def __init__(self, number, count, home, images, binary, settings, mib, layout, disk_type=Disk):
+    def __init__(self, number, count, home, images, binary, settings, mib, layout, disk_type=Disk, file_system="ext4"):
         self.id = number
         self.home = home
         self.binary = binary
@@ -31,9 +33,11 @@ class Node:
         self.clock = None
         os.makedirs(home)
         self.layout = layout
-        names, for_logs = LAYOUTS[layout]
+        names, for_logs = ALL_LAYOUTS[layout]
         size = 2 * mib // len(names[for_logs])
-        self.disks = [disk_type(os.path.join(home, name), os.path.join(images, f"{number}-{name}"), size) for name in names]
+        self.disks = [
+            disk_type(os.path.join(home, name), os.path.join(images, f"{number}-{name}"), size, file_system) for name in names
+        ]
         self.log_disks = self.disks[for_logs]
         self.has_dynamic_quorum = "controller.quorum.bootstrap.servers" in settings
         self.log_path = os.path.join(home, "broker.log")

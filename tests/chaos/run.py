@@ -22,6 +22,7 @@ import tempfile
 import time
 from collections import Counter
 
+from disks import FILE_SYSTEMS, missing_file_system
 from nodes import CONTROLLER, LAYOUTS
 from red import Red
 
@@ -33,18 +34,24 @@ IN_SYNC_SECONDS = 90
 READ_SECONDS = 180
 SYNC_SECONDS = 5
 EMPTIED_SECONDS = 90
+# The only fault that may lose records, and the share of the time that it gets at the end of a run with other faults.
+LOSSY, LOSSY_SHARE = "power cut of all", 0.15
+NAMESPACES = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+
+
+def can_isolate():
+    return subprocess.run([*NAMESPACES, "true"], capture_output=True).returncode == 0
 
 
 def isolate():
     """Runs this program again in namespaces of its own, which end with it."""
     if os.environ.get(INSIDE):
         return
-    spaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    if subprocess.run([*spaces, "true"], capture_output=True).returncode != 0:
+    if not can_isolate():
         print("chaos: namespaces are not allowed here: run it as root", file=sys.stderr)
         sys.exit(CANNOT)
     words = [sys.executable, os.path.abspath(sys.argv[0]), *sys.argv[1:]]
-    os.execvpe("unshare", [*spaces, *words], {**os.environ, INSIDE: "1", "AWS_EC2_METADATA_DISABLED": "true"})
+    os.execvpe("unshare", [*NAMESPACES, *words], {**os.environ, INSIDE: "1", "AWS_EC2_METADATA_DISABLED": "true"})
 
 
 def options():
@@ -54,6 +61,7 @@ def options():
     parser.add_argument("--logbus", default=os.path.join(ROOT, "target/quick/logbus"), help="the binary")
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--layout", nargs="+", choices=LAYOUTS, default=list(LAYOUTS), help="log directories of the nodes, in turn (default: one node of each)")
+    parser.add_argument("--file-system", choices=FILE_SYSTEMS, default="ext4", help="of the disks (default: %(default)s)")
     parser.add_argument("--dynamic-quorum", action="store_true", help="use a dynamic quorum (KIP-853) instead of a static one")
     parser.add_argument("--canary", action="store_true", help="the nodes run Apache Kafka, and one logbus broker joins them")
     parser.add_argument("--tiered", action="store_true", help="tier the topics into SeaweedFS, which also fails; no hand-back to Apache Kafka")
@@ -76,8 +84,8 @@ def options():
     given.seed = int(time.time()) if given.seed is None else given.seed
     given.nodes += given.canary
     given.copies = given.rate if given.copies is None else given.copies
-    if "power cut of all" in (given.only or []) and not given.synced:
-        # What a copy was made of may be gone, and the copy not.
+    if given.only == [LOSSY] and not given.synced:
+        # They would end before the first fault.
         given.copies = 0
         given.groups = ""
     given.groups = given.groups.split(",") if given.groups and not given.without_java else []
@@ -118,6 +126,7 @@ class Run:
             "broker.heartbeat.interval.ms": session // 6,
             "log.segment.bytes": 1 << 20,
             "log.retention.check.interval.ms": 1000,
+            "log.cleaner.backoff.ms": 1000,
             "log.flush.offset.checkpoint.interval.ms": 1000 * self.unsynced_seconds,
             "log.initial.task.delay.ms": 500 * self.unsynced_seconds,
             "replica.lag.time.max.ms": 10000 if given.minutes >= 5 else 4000,
@@ -137,7 +146,7 @@ class Run:
         self.nodes = [
             (KafkaNode if given.canary and n < given.nodes else Node)(
                 n, given.nodes, os.path.join(home, f"node-{n}"), images, given.logbus, settings, given.mib,
-                given.layout[(n - 1) % len(given.layout)],
+                given.layout[(n - 1) % len(given.layout)], file_system=given.file_system,
             )
             for n in range(1, given.nodes + 1)
         ]
@@ -151,6 +160,9 @@ class Run:
         self.copies = None
         self.groups = None
         self.brief = None
+        self.compacted = None
+        # Whether the copies and the groups are still running.
+        self.has_exact_load = True
         # What clients cannot know and their histories must tell: power cuts.
         self.events = Recorder(os.path.join(home, "run.events"))
         self.probe = Probe(self.cluster, probed, self.events)
@@ -205,6 +217,7 @@ class Run:
         import brief
         from clients import Clients
         from clock import Clock
+        from compacted import CompactedTopic
         from copies import Copies
         from group_load import GroupLoad
 
@@ -222,6 +235,8 @@ class Run:
             for node in self.nodes[1:]:
                 self.add_voter(node)
         self.cluster.create_topics({brief.TOPIC: brief.CONFIG})
+        # Apache Kafka removes tombstones that an absent replica still needs.
+        self.compacted = CompactedTopic(self.cluster, self.given.seed, cleans_tombstones=not self.given.canary)
         self.wait_until_in_sync()
         self.brief = brief.Brief(self.cluster, self.events)
         self.say(f"{len(self.nodes)} nodes, {len(self.topics)} topics of {self.given.partitions} partitions")
@@ -254,7 +269,8 @@ class Run:
         from clients import stand_still
 
         self.probe.check(f"after {after}")
-        stuck = stand_still(lambda: {**self.clients.progress(), **(self.copies.progress() if self.copies else {}), **self.groups.progress()})
+        loads = [self.clients, *([self.copies, self.groups] if self.has_exact_load else [])]
+        stuck = stand_still(lambda: {name: count for load in loads if load for name, count in load.progress().items()})
         if stuck:
             self.clients.ask_where()
             time.sleep(1)
@@ -274,11 +290,26 @@ class Run:
             raise Red(f"a client gave up: {given_up[:3]}")
         if self.groups.problems:
             raise Red(self.groups.problems[0])
+        if self.compacted.problems:
+            raise Red(self.compacted.problems[0])
 
     def faults(self, kinds):
+        """Injects the fault that may lose records last: what a copy was made of could be gone, and the copy not."""
+        if self.given.synced or LOSSY not in kinds:
+            self.inject_rounds(kinds, self.seconds)
+            return
+        others = [kind for kind in kinds if kind != LOSSY]
+        if others:
+            self.inject_rounds(others, (1 - LOSSY_SHARE) * self.seconds)
+            self.end_exact_load()
+            # Their records must outlive the power cuts.
+            subprocess.run(["sync", "--file-system", *(disk.path for node in self.nodes for disk in node.disks)], check=True)
+        self.inject_rounds([LOSSY], LOSSY_SHARE * self.seconds if others else self.seconds)
+
+    def inject_rounds(self, kinds, seconds):
         from faults import rounds
 
-        end = time.monotonic() + self.seconds
+        end = time.monotonic() + seconds
         for number, order in enumerate(rounds(kinds, self.dice)):
             for kind in order:
                 if number > 0 and time.monotonic() >= end:
@@ -290,19 +321,47 @@ class Run:
                 else:
                     self.pause(0, 2)
 
-    def finish(self):
-        """Everything healed: sends end, readers come to the end, and all is read once more."""
+    def end_exact_load(self):
+        """Lets the groups and the copies catch up on a healthy cluster, and ends them."""
         self.network.heal()
         self.wait_until_in_sync()
         self.wait_for_progress("everything had healed")
+        if not self.has_exact_load:
+            return
+        self.has_exact_load = False
         for problem in self.groups.finish():
             self.red(problem)
         if self.copies:
             if not self.copies.drain():
                 self.red(f"not everything was copied: {self.copies.progress()} of {self.copies.acked}")
             self.copies.end()
+
+    def check_compacted_topic(self):
+        self.compacted.stop()
+        count, problems = self.compacted.check(self.cluster)
+        self.say(f"the compacted topic has {count:,} of its {self.compacted.acked:,} records")
+        if self.seconds >= 30 and count >= self.compacted.acked:
+            problems.append("the cleaner has removed nothing from the compacted topic")
+        for problem in self.compacted.problems + problems:
+            self.red(problem)
+
+    def compare_replicas(self):
+        import brief
+        from replica_files import compare_replicas
+
+        complete = set() if self.tiered else self.cluster.topics.keys() - {brief.TOPIC}
+        count, differences = compare_replicas(self.cluster, complete)
+        self.say(f"compared the files of {count:,} replicas")
+        if differences:
+            self.red(f"the replicas of {len(differences)} partitions differ: {'; '.join(differences[:3])}")
+
+    def finish(self):
+        """Everything healed: sends end, readers come to the end, and all is read once more."""
+        self.end_exact_load()
         if not self.clients.stop_sending():
             self.red("some sends have no outcome two minutes after the last")
+        self.check_compacted_topic()
+        self.compare_replicas()
         if not self.brief.rest(EMPTIED_SECONDS):
             self.red("retention does not empty a topic that nobody writes to")
         self.brief.end()
@@ -338,11 +397,19 @@ class Run:
         if verdict.returncode != 0:
             self.red(f"the checker says no (exit code {verdict.returncode})\n{verdict.stderr.strip()[:2000]}")
 
+    def set_data_aside(self):
+        from operator_faults import missing_set_aside_data, set_data_aside
+
+        self.say("setting data aside for the hand-back")
+        set_data_aside(self)
+        for pattern in missing_set_aside_data(self.nodes):
+            self.red(f"no node has set aside {pattern}")
+
     def hand_back(self, finals, java):
         from hand_back import hand_back
 
         self.say("starting Apache Kafka on copies of the directories")
-        problems = hand_back(self.cluster, finals, java)
+        problems = hand_back(self.cluster, finals, self.compacted, java)
         for problem in problems:
             self.red(problem)
         if not problems:
@@ -371,6 +438,8 @@ class Run:
         """Ends every process and unmounts every disk; what is on it is kept when the run is red."""
         if self.tiered:
             self.tiered.close()
+        if self.compacted:
+            self.compacted.close()
         if self.copies:
             self.copies.end()
         if self.groups:
@@ -386,7 +455,7 @@ class Run:
                     disk.mount_again()
                 disk.throttle(0)
                 if self.reds:
-                    shutil.copytree(disk.path, f"{disk.path}-kept", ignore_dangling_symlinks=True, dirs_exist_ok=True)
+                    shutil.copytree(disk.path, f"{disk.path}-kept", symlinks=True, dirs_exist_ok=True)
                 disk.close()
         subprocess.run(["umount", "-l", os.path.join(self.home, "images")], capture_output=True)
 
@@ -413,6 +482,9 @@ def main():
     if not given.without_java and java is None:
         print("chaos: no Java client: scripts/setup-test-env installs it, --without-java goes without", file=sys.stderr)
         return CANNOT
+    if problem := missing_file_system(given.file_system):
+        print(f"chaos: {problem}", file=sys.stderr)
+        return CANNOT
     if given.tiered:
         # Before the namespaces, which have no route to the package registry.
         sys.path.append(os.path.join(ROOT, "tests/launcher"))
@@ -432,6 +504,8 @@ def main():
     if not given.tiered and (needs_store := [kind for kind in kinds if kind in STORE_FAULTS]):
         print(f"chaos: the fault `{needs_store[0]}` needs --tiered", file=sys.stderr)
         return 2
+    if not given.only and "two-dirs" not in given.layout[: given.nodes]:
+        kinds = [kind for kind in kinds if kind != "move between disks"]
     unknown = [kind for kind in kinds if kind not in {**KINDS, **MORE_KINDS}]
     if unknown:
         print(f"chaos: no such fault: {unknown[0]}; there are {', '.join({**KINDS, **MORE_KINDS})}", file=sys.stderr)
@@ -443,6 +517,8 @@ def main():
     try:
         run.prepare(java)
         run.faults(kinds)
+        if java and not run.tiered and not given.canary:
+            run.set_data_aside()
         finals = run.finish()
         run.judge(finals)
         if run.tiered:

@@ -14,7 +14,10 @@ import java.util.Random;
 import java.util.TreeMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
+import org.apache.kafka.clients.consumer.ConsumerRecords;
+import org.apache.kafka.clients.consumer.InvalidOffsetException;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.NoOffsetForPartitionException;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
@@ -144,7 +147,7 @@ public class ChaosClient {
         Properties settings = common();
         settings.put("group.id", "chaos-java");
         settings.put("isolation.level", "read_committed");
-        settings.put("auto.offset.reset", "earliest");
+        settings.put("auto.offset.reset", "none");
         settings.put("enable.auto.commit", "false");
         settings.put("session.timeout.ms", "10000");
         settings.put("heartbeat.interval.ms", "1000");
@@ -163,7 +166,7 @@ public class ChaosClient {
             });
             long committed = 0;
             while (!end.get()) {
-                var polled = consumer.poll(Duration.ofMillis(200));
+                var polled = poll(consumer, name);
                 for (var partition : polled.partitions()) {
                     StringBuilder records = new StringBuilder();
                     for (var record : polled.records(partition)) {
@@ -184,6 +187,18 @@ public class ChaosClient {
             }
         } catch (RuntimeException e) {
             lost(name, e);
+        }
+    }
+
+    /** Polls, and records each reset of a position, which the client would otherwise make silently after a power cut. */
+    static ConsumerRecords<String, String> poll(KafkaConsumer<String, String> consumer, String name) {
+        try {
+            return consumer.poll(Duration.ofMillis(200));
+        } catch (InvalidOffsetException reset) {
+            if (!(reset instanceof NoOffsetForPartitionException)) count(errors, named(reset), 1);
+            for (var partition : reset.partitions()) note("assigned", "\"consumer\":\"" + name + "\"" + at(partition));
+            consumer.seekToBeginning(reset.partitions());
+            return ConsumerRecords.empty();
         }
     }
 

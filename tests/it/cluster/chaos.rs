@@ -1,4 +1,4 @@
-//! Runs `tests/chaos/run.py` with real clients and checks its verdict.
+//! Runs `tests/chaos/run.py` with real clients, and `tests/chaos/history.py`, and checks their verdicts.
 //!
 //! Set `LOGBUS_CHAOS_SEED` to use a seed other than the default, which every change must pass.
 
@@ -21,21 +21,29 @@ fn a_killed_leader_loses_duplicates_and_reorders_no_record() {
     run_chaos(&["--minutes", "0.05", "--partitions", "2", "--only", "kill -9 leader", "--without-java"]);
 }
 
+#[test]
+fn an_operators_history_destroys_only_what_was_ordered() {
+    run_script("history", "history.py", &["--seed", "7", "--histories", "2", "--jobs", "2"]);
+}
+
 fn run_chaos(options: &[&str]) {
     let seed = std::env::var("LOGBUS_CHAOS_SEED").unwrap_or_else(|_| "1".to_owned());
     // The load does not back off on a busy machine, so concurrent test runs would starve each other of CPU.
     let lock_file = File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/chaos.lock")).unwrap();
     lock_file.lock().unwrap();
-    let mut chaos = Command::new("python3");
-    chaos.arg(repository().join("tests/chaos/run.py")).arg("--logbus").arg(logbus_bin());
-    chaos.args(options).args(["--rate", "25", "--seed", &seed]);
-    let Ok(output) = chaos.stdin(Stdio::null()).output() else { return skip("chaos", "no python3") };
+    run_script("chaos", "run.py", &[options, &["--rate", "25", "--seed", &seed]].concat());
+}
+
+fn run_script(name: &str, script: &str, options: &[&str]) {
+    let mut command = Command::new("python3");
+    command.arg(repository().join("tests/chaos").join(script)).arg("--logbus").arg(logbus_bin()).args(options);
+    let Ok(output) = command.stdin(Stdio::null()).output() else { return skip(name, "no python3") };
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     match output.status.code() {
-        Some(EXIT_SKIPPED) if stderr.contains("run it as root") => skip_privileged("chaos", "cannot create namespaces"),
-        Some(EXIT_SKIPPED) => skip("chaos", stderr.trim()),
-        Some(0) => assert!(stdout.contains("chaos: green"), "{stdout}{stderr}"),
+        Some(EXIT_SKIPPED) if stderr.contains("run it as root") => skip_privileged(name, "cannot create namespaces"),
+        Some(EXIT_SKIPPED) => skip(name, stderr.trim()),
+        Some(0) => assert!(stdout.contains(&format!("{name}: green")), "{stdout}{stderr}"),
         code => panic!("exit code {code:?}\n{stdout}{stderr}"),
     }
 }

@@ -1,0 +1,1 @@
+"""An operator's history: seeded steps on real nodes, checked against what clients were acknowledged."""

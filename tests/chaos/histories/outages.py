@@ -1,0 +1,464 @@
+"""Steps that take nodes or disks away. Each starts on a healthy cluster, and brings everything back before it ends.
+
+Only these steps may allow a loss, and only of records whose every copy they have taken away.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import signal
+import time
+from pathlib import Path
+
+from disks import Disk
+from nodes import Node
+from shell import run, wait_until
+
+from . import online, wire
+from .checks import check_leader, stored_values
+from .online import Step, meanwhile, write_to
+from .oracle import Expected, Violation
+from .world import CLUSTER_ID, World, data, disks_with
+
+MOVE_THROTTLE = "replica.alter.log.dirs.io.max.bytes.per.second"
+# Longer than any timer after which a broker could take the absence of a topic for its deletion.
+LINGER_SECONDS = 65
+
+
+def _take_down(world: World, node: Node, how: str | None = None) -> None:
+    how = how or world.dice.choice(("stop", "stop", "kill"))
+    if how == "stop":
+        world.stop(node)
+    else:
+        node.kill()
+    world.did(how, f"node {node.id}")
+    if world.has_quorum_without(node) and world.running():
+        online.wait_for_ejection(world, node, world.partitions())
+
+
+def _bring_up(world: World, *nodes: Node) -> None:
+    world.say(f"start node {', '.join(str(node.id) for node in nodes)}")
+    world.start(*nodes)
+
+
+def _victim(world: World) -> tuple[Node, Disk]:
+    """Chooses a log directory. A single broker has its internal topics in the first, so that one is spared."""
+    node = world.dice.choice(world.brokers)
+    return node, world.dice.choice(node.log_disks[len(world.brokers) == 1 :])
+
+
+def _stored_on(world: World, node: Node, disk: Disk) -> list[Expected]:
+    return [p for p in world.partitions() if node.id in p.replicas and disk in disks_with(node, p)]
+
+
+def _only_on(world: World, node: Node, disk: Disk) -> list[Expected]:
+    return [partition for partition in _stored_on(world, node, disk) if partition.replicas == [node.id]]
+
+
+def _allow_loss(world: World, partition: Expected, since: int = 0, is_evident: bool = True) -> None:
+    """Allows a loss. It is evident if some broker or the controller can still tell that there were more records."""
+    if is_evident and any(record.offset >= since for record in partition.required):
+        world.unreported.append(partition)
+    world.may_report_loss = True
+    partition.allow_loss(since)
+
+
+def _elect_unclean(world: World, partition: Expected) -> None:
+    def has_leader() -> bool:
+        if world.state(partition.key).leader < 0:
+            world.tool("partitions", "elect", f"{partition.topic}:{partition.index}", "--unclean", "--yes")
+        return world.state(partition.key).leader > 0
+
+    if world.state(partition.key).leader < 0:
+        world.wait(f"an unclean election gives {partition} a leader", has_leader)
+        world.did("unclean election", str(partition))
+
+
+def _accept_loss(world: World, partitions: list[Expected]) -> None:
+    """Gets partitions back into service after their only copy was taken away, as docs/broker.md describes."""
+    for partition in partitions:
+        _elect_unclean(world, partition)
+        write_to(world, partition, world.dice.randint(1, 4))
+
+
+def _fail(disk: Disk) -> None:
+    """Fails a disk that will return with everything that was written to it."""
+    run(["sync", "--file-system", disk.path])
+    disk.fail()
+
+
+def _replace(node: Node, disk: Disk) -> None:
+    disk.wipe()
+    node.format(CLUSTER_ID)
+
+
+def _copy(world: World, directory: Path) -> Path:
+    """Copies a directory with its attributes, and with the contents of linked partitions."""
+    copy = world.home / "images" / f"copy-{next(world.numbers)}"
+    run(["cp", "-a", "--dereference", directory, copy])
+    return copy
+
+
+def _hot_copy(world: World, node: Node, directory: Path) -> Path:
+    """Copies a directory of a running node at one instant, as a snapshot of its volume would."""
+    node.signal(signal.SIGSTOP)
+    world.wait(f"node {node.id} is paused", lambda: node.state() == "T")
+    copy = _copy(world, directory)
+    node.signal(signal.SIGCONT)
+    return copy
+
+
+def _put_back(copy: Path, directory: Path) -> None:
+    run(["rm", "-rf", directory])
+    run(["cp", "-a", copy, directory])
+
+
+def restart(world: World, node: Node | None = None) -> None:
+    node = node or world.dice.choice(world.nodes)
+    _take_down(world, node)
+    if world.has_quorum_without(node):
+        meanwhile(world, 0)
+    _bring_up(world, node)
+
+
+def restart_all(world: World) -> None:
+    if world.dice.random() < 0.6:
+        world.stop_all()
+        world.did("stop all")
+    else:
+        for node in world.nodes:
+            node.signal(signal.SIGSTOP)
+        for node in world.nodes:
+            node.kill()
+        world.did("kill all")
+    _bring_up(world, *world.nodes)
+
+
+def cut_power(world: World) -> None:
+    """All nodes lose what they have not synced. With `flush.messages=1`, that includes no acknowledged record."""
+    if not world.is_synced:
+        return
+    with world.indented():
+        online.delete_key(world)
+        online.offload(world)
+        # Each of these syncs also commits the renames and removals on its disk.
+        online.write(world)
+    for node in world.nodes:
+        node.signal(signal.SIGSTOP)
+    for node in world.nodes:
+        for disk in node.disks:
+            disk.fail()
+        node.kill()
+        for disk in node.disks:
+            disk.reboot()
+    world.did("power cut of all")
+    _bring_up(world, *world.nodes)
+
+
+def drain_and_undo(world: World) -> None:
+    """Drains a broker for maintenance, undoes that, and restarts."""
+    if len(world.brokers) < 2:
+        return
+    node = world.dice.choice(world.brokers)
+    # A large cluster writes that much metadata for the reassignments themselves.
+    is_large = world.dice.random() < 0.7
+    if is_large:
+        online.churn_metadata(world)
+    undo = online.drain(world, node)
+    meanwhile(world, 0, 2)
+    if is_large:
+        online.churn_metadata(world)
+    online.undo_drain(world, undo)
+    online.maybe_churn(world)
+    if world.dice.random() < 0.5:
+        restart(world, node)
+    else:
+        restart_all(world)
+
+
+def drain_while_down(world: World) -> None:
+    """Drains a broker that is down, and undoes that before or after it returns."""
+    candidates = [node for node in world.brokers if world.has_quorum_without(node)]
+    if len(world.brokers) < 2 or not candidates:
+        return
+    node = world.dice.choice(candidates)
+    _take_down(world, node)
+    undo = online.drain(world, node)
+    with world.indented():
+        online.delete_key(world)
+    meanwhile(world, 0, 2)
+    if world.dice.random() < 0.5:
+        # Decision 11 tells operators that this can bring back the deleted keys of a compacted topic.
+        online.undo_drain(world, [move for move in undo if not move[0].is_compacted], "undo while the broker is down")
+        undo = [move for move in undo if move[0].is_compacted]
+    _bring_up(world, node)
+    world.settle()
+    online.undo_drain(world, undo)
+
+
+def span_transaction(world: World) -> None:
+    """Keeps a transaction open across other steps."""
+    with online.open_transaction(world):
+        steps: list[Step] = [restart, restart_all, meanwhile]
+        world.dice.choice(steps)(world)
+        world.settle()
+
+
+def link_directory(world: World) -> None:
+    """Moves a partition's directory to the metadata disk, and leaves a symbolic link."""
+    if not (candidates := online.movable(world)):
+        return
+    node, partition, disk, _ = world.dice.choice(candidates)
+    _take_down(world, node)
+    directory, target = data(disk) / str(partition), Path(node.disks[0].path, f"linked-{next(world.numbers)}")
+    if not directory.is_symlink():
+        run(["mv", directory, target])
+        directory.symlink_to(target)
+        run(["sync", "--file-system", target, disk.path])
+        world.did("link a directory", f"{partition} of broker {node.id}")
+    _bring_up(world, node)
+
+
+def fail_disk(world: World) -> None:
+    """A disk fails and later returns. In between, the operator may give up the partitions that only it has."""
+    node, disk = _victim(world)
+    stored, only = _stored_on(world, node, disk), _only_on(world, node, disk)
+    world.degraded.add(node.id)
+    if stored and world.dice.random() < 0.5:
+        _fail(disk)
+        world.did("fail a disk", f"{disk.name} of broker {node.id}, with {', '.join(map(str, stored))}")
+        # Without a write, the broker needs up to five seconds to notice.
+        with contextlib.suppress(wire.Refused):
+            pairs: list[wire.Pair] = [(b"probe", b"probe")]
+            stored[0].unacknowledged.update(pairs)
+            wire.produce(world.leader(stored[0].key), stored[0].key, pairs, None, 0)
+    else:
+        _take_down(world, node)
+        _fail(disk)
+        world.did("start without a disk", f"{disk.name} of broker {node.id}, with {', '.join(map(str, stored))}")
+        _bring_up(world, node)
+    online.wait_for_ejection(world, node, stored)
+    world.settle([partition for partition in world.partitions() if partition not in stored])
+    given_up = [partition for partition in only if world.dice.random() < 0.7]
+    for partition in given_up:
+        _allow_loss(world, partition)
+    _accept_loss(world, given_up)
+    meanwhile(world, 0, 2)
+    _take_down(world, node)
+    disk.mount_again()
+    world.degraded.clear()
+    world.did("a failed disk returns")
+    _bring_up(world, node)
+
+
+def replace_disk(world: World) -> None:
+    node, disk = _victim(world)
+    only = _only_on(world, node, disk)
+    _take_down(world, node)
+    _replace(node, disk)
+    world.did("replace a disk", f"{disk.name} of broker {node.id}")
+    for partition in only:
+        _allow_loss(world, partition)
+        partition.forget_trims()
+    _bring_up(world, node)
+    _accept_loss(world, only)
+
+
+def restore_older_disk(world: World) -> None:
+    """A log directory comes back as an older copy."""
+    node, disk = _victim(world)
+    copy = _hot_copy(world, node, data(disk))
+    world.say(f"copy {disk.name} of broker {node.id}")
+    meanwhile(world, 2, 4)
+    world.settle()
+    only = _only_on(world, node, disk)
+    _take_down(world, node)
+    _put_back(copy, data(disk))
+    run(["sync", "--file-system", disk.path])
+    world.did("restore an older disk")
+    for partition in only:
+        # The checkpoints are as old as the segments, so nothing shows what came later.
+        _allow_loss(world, partition, is_evident=False)
+        partition.forget_trims()
+    _bring_up(world, node)
+    _accept_loss(world, only)
+
+
+def remove_directory(world: World) -> None:
+    """A partition's directory disappears from a broker that was stopped cleanly, so its checkpoints remain."""
+    if not (candidates := online.movable(world)):
+        return
+    node, partition, disk, _ = world.dice.choice(candidates)
+    _take_down(world, node, "stop")
+    run(["rm", "-rf", data(disk) / str(partition)])
+    world.did("remove a directory", f"{partition} of broker {node.id}")
+    only = [partition] if partition.replicas == [node.id] else []
+    if only:
+        _allow_loss(world, partition)
+    _bring_up(world, node)
+    _accept_loss(world, only)
+
+
+def interrupt_move(world: World) -> None:
+    """Stops a broker during a move between its disks. The source may then be unavailable, or gone for good."""
+    if not (candidates := online.movable(world)):
+        return
+    node, partition, source, target = world.dice.choice(candidates)
+    write_to(world, partition, 10)
+
+    def throttle(rate: int | None) -> None:
+        world.retry("throttle", lambda: wire.set_configs(node.id, wire.BROKER, str(node.id), {MOVE_THROTTLE: rate}))
+
+    def copied() -> set[bytes | None]:
+        return stored_values(list(data(target).glob(f"{partition}.*-future")))
+
+    throttle(500)
+    online.start_move(world, node, partition.key, target)
+    world.wait("the move has begun", lambda: copied() or disks_with(node, partition) == [target])
+    world.say(f"start a throttled move of {partition} on broker {node.id} to {target.name}")
+    can_lose_source = len(world.brokers) > 1 or source is node.log_disks[1]
+    fate = world.dice.choice(("intact", "unavailable", "gone")) if can_lose_source else "intact"
+    if fate == "gone" and world.min_isr > 1:
+        # With a minimum of one, only the last broker to stop is known to have everything.
+        world.stop_all()
+        world.did("stop all")
+    else:
+        _take_down(world, node)
+    stopped = [other for other in world.nodes if not other.expected_up]
+    saved = copied() & {record.value for record in partition.required}
+    if not saved or disks_with(node, partition) != [source]:
+        fate = "intact"
+    else:
+        world.did(f"interrupt a move, source {fate}")
+    only = _only_on(world, node, source)
+    if fate == "unavailable":
+        _fail(source)
+    elif fate == "gone":
+        _replace(node, source)
+    _bring_up(world, *stopped)
+    if fate != "intact" and partition in only:
+        time.sleep(0.3)
+        with world.unless_ignored():
+            if missing := saved - stored_values([data(target), world.bucket]):
+                raise Violation("destroyed", f"{len(missing)} records of {partition} are gone from the unfinished copy")
+    throttle(None)
+    if fate == "unavailable":
+        _take_down(world, node, "stop")
+        source.mount_again()
+        _bring_up(world, node)
+    elif fate == "gone":
+        for lost in only:
+            _allow_loss(world, lost)
+            lost.forget_trims()
+        _accept_loss(world, only)
+    # The next step must know which disk has the replica.
+    world.settle()
+    world.wait("the move has ended", lambda: not any(any(data(d).glob("*-future")) for d in node.log_disks))
+
+
+def elect_stale_replica(world: World) -> None:
+    """Elects a replica that has missed writes. The former leader then returns, and must discard them."""
+    candidates = [p for p in world.partitions() if len(p.replicas) == 2 and not set(p.replicas) & set(world.voters)]
+    if world.min_isr > 1 or not candidates:
+        return
+    partition = world.dice.choice(candidates)
+    stale, current = (world.node(number) for number in world.dice.sample(partition.replicas, 2))
+    since = partition.end
+    _take_down(world, stale)
+    write_to(world, partition, 3)
+    _take_down(world, current, "stop")
+    _bring_up(world, stale)
+    _allow_loss(world, partition, since)
+    _accept_loss(world, [partition])
+    world.did("elect a stale replica", f"broker {stale.id} for {partition}")
+    _bring_up(world, current)
+
+
+def _metadata_log(node: Node) -> Path:
+    return data(node.disks[0]) / "__cluster_metadata-0"
+
+
+def restore_older_metadata(world: World) -> None:
+    """One node's metadata log comes back as an older copy, while the quorum has the current one."""
+    if not (candidates := [node for node in world.nodes if world.has_quorum_without(node)]):
+        return
+    node = world.dice.choice(candidates)
+    copy = _hot_copy(world, node, _metadata_log(node))
+    world.say(f"copy the metadata log of node {node.id}")
+    meanwhile(world, 2, 4)
+    world.settle()
+    _take_down(world, node)
+    _put_back(copy, _metadata_log(node))
+    run(["sync", "--file-system", node.disks[0].path])
+    world.did("restore a node's older metadata")
+    _bring_up(world, node)
+
+
+def roll_back_metadata(world: World) -> None:
+    """The whole cluster runs on older metadata that lacks a topic, until the operator puts the right one back."""
+    if "late" in world.topics:
+        return
+    world.stop_all()
+    older = [_copy(world, _metadata_log(node)) for node in world.nodes]
+    world.say("stop all, and copy their metadata logs")
+    _bring_up(world, *world.nodes)
+    world.settle()
+    with world.indented():
+        topic = online.create_topic(world, "late", "tiered" if world.has_tiering else "plain")
+        if world.has_tiering:
+            write_to(world, topic.partitions[0], 10)
+            wait_until(lambda: any(world.bucket.glob("late-*/*/*.rsm-manifest")), online.BACKGROUND_SECONDS)
+    world.stop_all()
+    current = [_copy(world, _metadata_log(node)) for node in world.nodes]
+    for node, copy in zip(world.nodes, older, strict=True):
+        _put_back(copy, _metadata_log(node))
+    world.did("roll back the cluster's metadata")
+    world.may_report_loss = True
+    _bring_up(world, *world.nodes)
+    seconds = LINGER_SECONDS if world.has_tiering and world.dice.random() < 0.15 else 0.5
+    world.say(f"wait {seconds} s")
+    time.sleep(seconds)
+    world.stop_all()
+    for partition in topic.partitions:
+        for node in map(world.node, partition.replicas):
+            values = stored_values([world.bucket, *map(data, node.log_disks)])
+            if missing := [record for record in partition.required if record.value not in values]:
+                raise Violation(
+                    "destroyed", f"broker {node.id} and the bucket lack {len(missing)} records of {partition}"
+                )
+            for stray in (path for disk in node.log_disks for path in data(disk).glob(f"{partition}.*-stray")):
+                shutil.move(stray, stray.with_name(str(partition)))
+    for node, copy in zip(world.nodes, current, strict=True):
+        _put_back(copy, _metadata_log(node))
+        run(["sync", "--file-system", *(disk.path for disk in node.disks)])
+    world.say("stop all, put the right metadata back, and rename the topic's stray directories")
+    _bring_up(world, *world.nodes)
+
+
+def let_every_replica_lead(world: World) -> None:
+    """Reads each partition from each of its replicas, which also covers their indexes and their view of the bucket."""
+    for partition in world.partitions():
+        leader = world.leader(partition.key)
+        for number in [number for number in partition.replicas if number != leader]:
+            online.lead(world, partition, number)
+            check_leader(world, partition)
+
+
+STEPS: dict[Step, int] = {
+    restart: 2,
+    restart_all: 2,
+    cut_power: 4,
+    drain_and_undo: 5,
+    drain_while_down: 6,
+    span_transaction: 2,
+    link_directory: 2,
+    fail_disk: 4,
+    replace_disk: 2,
+    restore_older_disk: 3,
+    remove_directory: 2,
+    interrupt_move: 7,
+    elect_stale_replica: 8,
+    restore_older_metadata: 2,
+    roll_back_metadata: 2,
+}

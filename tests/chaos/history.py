@@ -1,0 +1,126 @@
+#!/usr/bin/env python3
+"""Plays seeded histories of an operator's steps on real nodes, and checks every replica after each outage.
+
+It needs root for namespaces and loop devices. Exit code: 0 if all histories pass, 1 if not, 77 if it cannot run here.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from disks import FILE_SYSTEMS, missing_file_system
+from run import CANNOT, NAMESPACES, ROOT, can_isolate
+
+VENV = Path(ROOT, ".cache/venv")
+# Fewer histories than this can miss a kind of step by chance.
+ENOUGH_FOR_EVERY_STEP = 50
+
+
+def options() -> argparse.Namespace:
+    from histories.oracle import KINDS
+
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--logbus", default=f"{ROOT}/target/quick/logbus", type=os.path.abspath, help="the binary")
+    parser.add_argument("--seed", type=int, default=int(time.time()), help="the first seed (default: the time)")
+    parser.add_argument("--histories", type=int, default=1, help="the number of consecutive seeds (default: 1)")
+    parser.add_argument("--jobs", type=int, default=1, help="the number of histories that run at once (default: 1)")
+    parser.add_argument("--outages", type=int, default=4, help="the number of outages in each history (default: 4)")
+    parser.add_argument("--file-system", choices=FILE_SYSTEMS, default="ext4", help="of the disks (default: ext4)")
+    parser.add_argument(
+        "--ignore",
+        action="append",
+        default=[],
+        choices=("leftover", "destroyed", "silent-loss", "false-alarm"),
+        help="continue after this kind of failure, to see what it leads to; may be repeated",
+    )
+    parser.add_argument("--verbose", action="store_true", help="also print the histories that pass")
+    parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
+    parser.epilog = "kinds of failure:\n" + "\n".join(f"  {kind:16} {text}" for kind, text in KINDS.items())
+    return parser.parse_args()
+
+
+def play_inside(given: argparse.Namespace) -> int:
+    """Plays one history in the namespaces that `play_isolated` has created."""
+    from histories.oracle import Violation
+    from histories.play import play
+    from histories.world import World
+
+    world = World(given.seed, given.logbus, given.inside, given.file_system, given.ignore)
+    has_failed = True
+    try:
+        play(world, given.outages)
+        has_failed = False
+    except Violation as violation:
+        print(f"FAILED: {violation}")
+    finally:
+        (given.inside / "effects.json").write_text(json.dumps(world.effects))
+        world.close(keep_disks=has_failed)
+    return int(has_failed)
+
+
+def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[str]]:
+    """Returns whether a history passed, and what took effect in it."""
+    home, began = Path(tempfile.mkdtemp(prefix=f"logbus-history-{seed}-")), time.monotonic()
+    words = ["--logbus", given.logbus, "--seed", str(seed), "--outages", str(given.outages)]
+    words += ["--file-system", given.file_system, *(word for kind in given.ignore for word in ("--ignore", kind))]
+    command = [*NAMESPACES, sys.executable, os.path.abspath(__file__), *words, "--inside", str(home)]
+    environment = {**os.environ, "AWS_EC2_METADATA_DISABLED": "true"}
+    with open(home / "history.txt", "w") as output:
+        code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment)
+    counted = home / "effects.json"
+    effects = Counter[str](json.loads(counted.read_text()) if counted.exists() else {})
+    report = f"seed {seed}: {'FAILED' if code else 'passed'} in {time.monotonic() - began:.1f}s\n"
+    if code or given.verbose:
+        report += (home / "history.txt").read_text()
+    if code:
+        report += f"logs and disks: {home}\nrepeat it: tests/chaos/history.py {' '.join(words)}\n\n"
+    else:
+        shutil.rmtree(home)
+    print(report, end="", flush=True)
+    return code == 0, effects
+
+
+def main() -> int:
+    if Path(sys.prefix).resolve() != VENV.resolve():
+        if not (python := VENV / "bin/python").exists():
+            print("history: no Python environment: scripts/setup-test-env installs it", file=sys.stderr)
+            return CANNOT
+        os.execv(python, [str(python), os.path.abspath(__file__), *sys.argv[1:]])
+    from histories.play import EFFECTS
+
+    given = options()
+    if given.inside:
+        return play_inside(given)
+    if not can_isolate():
+        print("history: namespaces are not allowed here: run it as root", file=sys.stderr)
+        return CANNOT
+    if problem := missing_file_system(given.file_system):
+        print(f"history: {problem}", file=sys.stderr)
+        return CANNOT
+    seeds = range(given.seed, given.seed + given.histories)
+    with ThreadPoolExecutor(given.jobs) as pool:
+        results = list(pool.map(lambda seed: play_isolated(given, seed), seeds))
+    effects = sum((counted for _, counted in results), Counter[str]())
+    print("\n| step | took effect |\n|---|---:|")
+    print("\n".join(f"| {effect} | {effects[effect]} |" for effect in EFFECTS))
+    problems = []
+    if failed := [str(seed) for seed, (passed, _) in zip(seeds, results, strict=True) if not passed]:
+        problems.append(f"failed seeds: {' '.join(failed)}")
+    if given.histories >= ENOUGH_FOR_EVERY_STEP:
+        problems += [f"`{effect}` never took effect" for effect in EFFECTS if not effects[effect]]
+    print(f"\nhistory: {'; '.join(['red', *problems]) if problems else f'green, seeds {seeds[0]} to {seeds[-1]}'}")
+    return int(bool(problems))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
