@@ -19,7 +19,7 @@ from . import online, wire
 from .checks import check_leader, stored_values
 from .online import Step, meanwhile, write_to
 from .oracle import Expected, Violation
-from .world import CLUSTER_ID, World, data, disks_with
+from .world import World, data, disks_with
 
 MOVE_THROTTLE = "replica.alter.log.dirs.io.max.bytes.per.second"
 # Longer than any timer after which a broker could take the absence of a topic for its deletion.
@@ -65,14 +65,18 @@ def _allow_loss(world: World, partition: Expected, since: int = 0, is_evident: b
 
 
 def _elect_unclean(world: World, partition: Expected) -> None:
-    def has_leader() -> bool:
-        if world.state(partition.key).leader < 0:
-            world.tool("partitions", "elect", f"{partition.topic}:{partition.index}", "--unclean", "--yes")
-        return world.state(partition.key).leader > 0
+    """Runs an unclean election unless the partition is served. Its leader may only just have found out that it cannot."""
 
-    if world.state(partition.key).leader < 0:
-        world.wait(f"an unclean election gives {partition} a leader", has_leader)
-        world.did("unclean election", str(partition))
+    def is_served() -> None:
+        if world.state(partition.key).leader < 0:
+            done = world.tool("partitions", "elect", f"{partition.topic}:{partition.index}", "--unclean", "--yes")
+            if done.returncode != 0:
+                raise Violation("stuck", f"the unclean election for {partition} fails: {done.stdout}{done.stderr}")
+            world.did("unclean election", str(partition))
+            world.wait(f"{partition} has a leader", lambda: world.state(partition.key).leader > 0)
+        wire.log_end(world.leader(partition.key), partition.key)
+
+    world.retry(f"give {partition} a leader", is_served)
 
 
 def _accept_loss(world: World, partitions: list[Expected]) -> None:
@@ -88,9 +92,24 @@ def _fail(disk: Disk) -> None:
     disk.fail()
 
 
-def _replace(node: Node, disk: Disk) -> None:
+def _discard(world: World, node: Node, disk: Disk) -> None:
+    """Replaces a stopped node's disk with an empty one, or only removes it from `log.dirs` until `_add_disk`."""
     disk.wipe()
-    node.format(CLUSTER_ID)
+    if world.dice.random() < 0.5:
+        world.format(node)
+        world.did("replace a disk", f"{disk.name} of broker {node.id}")
+    else:
+        world.unlisted.add(disk)
+        world.did("remove a disk from log.dirs", f"{disk.name} of broker {node.id}")
+
+
+def _add_disk(world: World, node: Node) -> None:
+    if world.unlisted:
+        world.settle()
+        _take_down(world, node, "stop")
+        world.format(node)
+        world.say("add an empty disk")
+        _bring_up(world, node)
 
 
 def _copy(world: World, directory: Path) -> Path:
@@ -256,13 +275,13 @@ def replace_disk(world: World) -> None:
     node, disk = _victim(world)
     only = _only_on(world, node, disk)
     _take_down(world, node)
-    _replace(node, disk)
-    world.did("replace a disk", f"{disk.name} of broker {node.id}")
+    _discard(world, node, disk)
     for partition in only:
         _allow_loss(world, partition)
         partition.forget_trims()
     _bring_up(world, node)
     _accept_loss(world, only)
+    _add_disk(world, node)
 
 
 def restore_older_disk(world: World) -> None:
@@ -318,9 +337,11 @@ def interrupt_move(world: World) -> None:
     world.wait("the move has begun", lambda: copied() or disks_with(node, partition) == [target])
     world.say(f"start a throttled move of {partition} on broker {node.id} to {target.name}")
     can_lose_source = len(world.brokers) > 1 or source is node.log_disks[1]
-    fate = world.dice.choice(("intact", "unavailable", "gone")) if can_lose_source else "intact"
-    if fate == "gone" and world.min_isr > 1:
-        # With a minimum of one, only the last broker to stop is known to have everything.
+    # With a minimum ISR of one, only the last broker to stop is known to have everything.
+    can_stop_all = world.min_isr > 1
+    fates = world.dice.choices(("intact", "unavailable", "gone"), (1, 1, 4 if can_stop_all else 1))
+    fate = fates[0] if can_lose_source else "intact"
+    if fate == "gone" and can_stop_all:
         world.stop_all()
         world.did("stop all")
     else:
@@ -335,7 +356,7 @@ def interrupt_move(world: World) -> None:
     if fate == "unavailable":
         _fail(source)
     elif fate == "gone":
-        _replace(node, source)
+        _discard(world, node, source)
     _bring_up(world, *stopped)
     if fate != "intact" and partition in only:
         time.sleep(0.3)
@@ -352,6 +373,7 @@ def interrupt_move(world: World) -> None:
             _allow_loss(world, lost)
             lost.forget_trims()
         _accept_loss(world, only)
+        _add_disk(world, node)
     # The next step must know which disk has the replica.
     world.settle()
     world.wait("the move has ended", lambda: not any(any(data(d).glob("*-future")) for d in node.log_disks))

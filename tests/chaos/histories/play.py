@@ -5,7 +5,7 @@ from __future__ import annotations
 from probe_requests import metadata
 
 from . import checks, online, outages, wire
-from .world import CLUSTER_ID, World, disks_with
+from .world import World, disks_with
 
 # A run of many histories fails unless each of these has taken effect.
 EFFECTS = (
@@ -44,6 +44,7 @@ EFFECTS = (
     "start without a disk",
     "a failed disk returns",
     "replace a disk",
+    "remove a disk from log.dirs",
     "restore an older disk",
     "restore a node's older metadata",
     "roll back the cluster's metadata",
@@ -56,7 +57,7 @@ EFFECTS = (
 
 def set_up(world: World) -> None:
     for node in world.nodes:
-        node.format(CLUSTER_ID)
+        world.format(node)
     world.start(*world.nodes)
     online.create_topic(world, "orders", "plain")
     online.create_topic(world, "users", "compacted")

@@ -48,8 +48,6 @@ SETTINGS = {
     "replica.fetch.wait.max.ms": 200,
     "rlmm.config.remote.log.metadata.topic.num.partitions": 1,
     "transaction.state.log.num.partitions": 1,
-    "transaction.state.log.min.isr": 1,
-    "rlmm.config.remote.log.metadata.topic.min.isr": 1,
 }
 # Each start draws these again, so a node can have no snapshot or checkpoint, a current one, or an old one.
 INTERVALS: dict[str, tuple[int, ...]] = {
@@ -79,8 +77,10 @@ class World:
         self.effects: Counter[str] = Counter()
         self.topics: dict[str, Topic] = {}
         self.numbers = itertools.count()
-        # Brokers with a log directory that has failed or is being replaced.
+        # Brokers with a log directory that has failed.
         self.degraded: set[int] = set()
+        # Disks that the operator has taken out of `log.dirs`.
+        self.unlisted: set[Disk] = set()
         self.has_open_transaction = False
         # The partitions whose loss must be reported after the current step.
         self.unreported: list[Expected] = []
@@ -104,7 +104,9 @@ class World:
             **SETTINGS,
             "controller.quorum.voters": ",".join(f"{n}@{address(n)}:{CONTROLLER}" for n in self.voters),
             "min.insync.replicas": self.min_isr,
+            "transaction.state.log.min.isr": self.min_isr,
             "transaction.state.log.replication.factor": count,
+            "rlmm.config.remote.log.metadata.topic.min.isr": self.min_isr,
             "rlmm.config.remote.log.metadata.topic.replication.factor": count,
             "remote.log.storage.system.enable": str(self.has_tiering).lower(),
             "logbus.remote.storage.url": self.bucket.as_uri(),
@@ -242,6 +244,7 @@ class World:
         for node in nodes:
             drawn = {name: self.dice.choice(values) for name, values in INTERVALS.items()}
             lines = "".join(f"{name}={value}\n" for name, value in drawn.items())
+            lines += f"log.dirs={','.join(str(data(disk)) for disk in node.log_disks if disk not in self.unlisted)}\n"
             Path(node.config).write_text(self._configs[node.id] + lines)
             with open(node.log_path, "a") as log:
                 log.write(f"--- start at {time.monotonic() - self.began:.1f}s with {drawn}\n")
@@ -249,15 +252,21 @@ class World:
         for node in nodes:
             self.wait(f"node {node.id} is ready", node.is_ready)
 
+    def format(self, node: Node) -> None:
+        """Formats a stopped node's empty disks, and lists all of them in `log.dirs`."""
+        self.unlisted.difference_update(node.disks)
+        Path(node.config).write_text(self._configs[node.id])
+        node.format(CLUSTER_ID)
+
     def stop(self, node: Node) -> None:
         has_failed_disk = any(disk.has_failed for disk in node.disks)
         if (code := node.stop()) is None or (code != 0 and not has_failed_disk):
             raise Violation("crash", f"node {node.id} ended its shutdown with {code}\n{node.log_tail(5)}")
 
-    def stop_all(self, first: Node | None = None) -> None:
+    def stop_all(self) -> None:
         """Stops the brokers one after another, and then the controllers."""
         order = self.dice.sample(self.nodes, len(self.nodes))
-        order.sort(key=lambda node: (node.id in self.voters, node is not first))
+        order.sort(key=lambda node: node.id in self.voters)
         for node in order:
             if len(self.voters) > 1 and node is order[-2]:
                 # The last voter has no quorum, and would wait for one.
