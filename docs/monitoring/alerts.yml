@@ -46,6 +46,12 @@ groups:
         annotations:
           summary: "A log directory on {{ $labels.instance }} is offline"
           next: logbus brokers log-dirs
+      - alert: RecordsLost
+        expr: logbus_log_lost_records > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Replicas on {{ $labels.instance }} have lost committed records: {{ $value }}"
+          next: logbus health
       - alert: DiskFills
         expr: 1 - logbus_log_dir_free_bytes{job!="logbus-admin"} / logbus_log_dir_size_bytes{job!="logbus-admin"} > 0.85
         for: 5m

@@ -81,6 +81,7 @@ impl<'a> Evidence<'a> {
             (Kind::LogDirOffline | Kind::DiskFull | Kind::DiskFilling, _) => self.has(Part::Sizes),
             (Kind::ReplicasLagging | Kind::PartitionsOffline | Kind::UnderMinIsr, _) => self.trust.is_vouched,
             (kind, _) if kind.is_about_tiers() => self.cluster.current_tiers().is_some(),
+            (kind, _) if kind.is_from_notices() => self.cluster.has_current_notices(),
             (Kind::CoordinatorUnavailable | Kind::QuorumDegraded, _) if !has_controller => false,
             // Workers stop responding when they cannot reach their topics.
             (Kind::ConnectUnreachable, _) => has_controller && !self.has_unavailable_partitions(),
@@ -103,6 +104,7 @@ impl<'a> Evidence<'a> {
             (Kind::ClusterUnreachable | Kind::NoController, _) => true,
             (Kind::ConnectUnreachable, _) => self.cluster.connect_outages().is_empty(),
             (kind, _) if kind.is_about_tiers() => self.cluster.are_uploads_known(),
+            (kind, _) if kind.is_from_notices() => self.trust.is_vouched && self.cluster.are_notices_known(),
             (kind, Subject::Broker(broker)) => self.trust.is_vouched && self.clears_broker(kind, *broker),
             // Another finding may have taken over the partitions.
             (Kind::PartitionsOffline, _) => self.trust.is_vouched && self.impacts.iter().all(|(_, i)| i.offline == 0),

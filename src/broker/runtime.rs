@@ -43,6 +43,7 @@ pub mod response_cache;
 pub mod session_changes;
 pub mod share_fetch;
 pub(crate) mod share_state;
+pub(crate) mod storage_notices;
 #[doc(hidden)]
 pub mod tiering;
 pub mod transactions;

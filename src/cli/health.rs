@@ -13,7 +13,7 @@ use super::partial_result;
 use super::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
-use logbus_findings::{Finding, Options};
+use logbus_findings::{CheckId, Finding, Options};
 use logbus_model::plural;
 use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
 
@@ -134,6 +134,10 @@ impl Args {
         if failed.is_empty() {
             if let Some(gap) = health::hidden(checks) {
                 return Err(partial_result::hidden(gap, "check your own topics with `logbus isr` and `logbus lag`"));
+            }
+            if let Some(unknown) = report.unknown_about(CheckId::LostRecords) {
+                let error = CliError::failed(format!("it is unknown whether records were lost: {}", unknown.reason));
+                return Err(error.with_exit(Exit::Partly).with_hint("`logbus doctor` checks each broker"));
             }
             return Ok(if report.connect_errors.is_empty() { Exit::Done } else { Exit::Partly });
         }

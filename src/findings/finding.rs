@@ -5,6 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::forecasts::{ExpiringBacklog, FillingDisk};
+use crate::notices::{LostRecords, SetAsideRecords};
 use crate::remote_metadata::MissingMetadata;
 use crate::uploads::UploadBacklog;
 use crate::{FindingId, Kind, Subject};
@@ -141,6 +142,10 @@ pub enum Evidence {
         /// The effects.
         impact: Impact,
     },
+    /// Committed records that are gone.
+    LostRecords(LostRecords),
+    /// Records that a broker has set aside.
+    SetAside(SetAsideRecords),
     /// A broker's fullest disk.
     Disk {
         /// The usage.

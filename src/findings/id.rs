@@ -35,6 +35,10 @@ kinds! {
     BrokerDown = "broker-down",
     /// A broker has an offline log directory.
     LogDirOffline = "log-dir-offline",
+    /// A partition has lost committed records.
+    RecordsLost = "records-lost",
+    /// A broker has set records aside for a reason that needs attention.
+    RecordsSetAside = "records-set-aside",
     /// A broker's disk usage is above the limit.
     DiskFull = "disk-full",
     /// A broker's disk is forecast to be full.
@@ -104,6 +108,11 @@ kinds! {
 }
 
 impl Kind {
+    /// Returns whether findings of this kind come from the brokers' storage notices.
+    pub const fn is_from_notices(self) -> bool {
+        matches!(self, Kind::RecordsLost | Kind::RecordsSetAside)
+    }
+
     /// Returns whether findings of this kind come from the poll of the tiered topics.
     pub const fn is_about_tiers(self) -> bool {
         crate::uploads::is_about_uploads(self) || matches!(self, Kind::RemoteMetadataMissing)

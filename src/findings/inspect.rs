@@ -1,6 +1,7 @@
 //! Samples a cluster once and applies the rules. This is the only module that sends requests.
 
 mod retention;
+mod storage_notices;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,10 +9,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 pub use self::retention::expiring_backlogs;
+pub use self::storage_notices::{fetch_notices, notices_after_checks};
 
 use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
 use crate::{Condition, Finding, GroupVerdict, Outage, Report, Unknown};
-use crate::{connectors, group, remote_metadata, sampled, uploads};
+use crate::{connectors, group, notices, remote_metadata, sampled, uploads};
 use logbus_client::{At, Cluster};
 use logbus_connect::ConnectClusters;
 use logbus_model::{SortRows as _, TimestampMs};
@@ -60,6 +62,9 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
     };
     let Inspection { facts, mut checks, .. } = inspection;
     checks.push(groups_check);
+    let received = notices_after_checks(cluster, &facts).await;
+    checks.extend(notices::checks(&received));
+    findings.extend(notices::evaluate(&received));
     checks.extend(Box::pin(check_tiers(cluster, facts.evidence.is_complete(), &mut findings)).await);
     let mut connect_errors = Vec::new();
     if let Some(clusters) = connect {

@@ -12,6 +12,7 @@
 //! | [`forecasts`] | Disks that will be full, and unread records that retention will delete |
 //! | [`uploads`] | Tiered topics whose uploads are behind |
 //! | [`remote_metadata`] | Remote records that the metadata topic does not locate |
+//! | [`notices`] | Records that a logbus broker has lost or set aside |
 //! | [`sampled`] | What only the health checks measure, such as latency and transactions |
 
 pub mod cluster;
@@ -22,6 +23,7 @@ pub mod forecasts;
 pub mod group;
 mod id;
 mod inspect;
+pub mod notices;
 pub mod remote_metadata;
 mod report;
 pub mod sampled;
@@ -30,6 +32,8 @@ pub mod uploads;
 pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
-pub use inspect::{GROUP_SAMPLE, Options, confirm_lags, expiring_backlogs, inspect, inspect_group};
+pub use inspect::{
+    GROUP_SAMPLE, Options, confirm_lags, expiring_backlogs, fetch_notices, inspect, inspect_group, notices_after_checks,
+};
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};

@@ -54,10 +54,11 @@ impl Report {
         self.unknown.iter().find(|unknown| unknown.check == id)
     }
 
-    /// Returns the level of the worst check. It is not `Ok` if ACLs, an outage of Connect or unknown uploads may hide a problem.
+    /// Returns the level of the worst check. It is not `Ok` if ACLs, an outage of Connect, unknown uploads or a
+    /// broker that did not report its losses may hide a problem.
     pub fn level(&self) -> Level {
         let worst = self.checks.iter().map(|check| check.level).min().unwrap_or(Level::Unknown);
-        let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads];
+        let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads, CheckId::LostRecords];
         let may_hide = may_hide.into_iter().any(|id| self.unknown_about(id).is_some());
         if worst == Level::Ok && may_hide { Level::Unknown } else { worst }
     }
@@ -77,6 +78,8 @@ fn check_of(finding: &Finding) -> CheckId {
         }
         (Kind::BrokerDown, _) => CheckId::FencedBrokers,
         (Kind::LogDirOffline, _) => CheckId::OfflineDirs,
+        (Kind::RecordsLost, _) => CheckId::LostRecords,
+        (Kind::RecordsSetAside, _) => CheckId::SetAside,
         (Kind::DiskFull, _) => CheckId::Disk,
         (Kind::ReplicasLagging, _) => CheckId::UnderReplicated,
         (Kind::PartitionsOffline, _) => CheckId::Offline,

@@ -66,13 +66,14 @@ pub(super) async fn poll_twice(
         tokio::time::sleep_until(second_poll).await;
     }
     model = update(model, Event::Tick(now_ms()));
-    // Without tiered storage, only forecasts need the inventory, so the frame does not wait for it.
+    // Without tiered storage, only forecasts need the whole inventory, so the frame does not wait for it.
     let limit = if model.picture.uses_tiered_storage() { TIERS_TIMEOUT } else { Duration::ZERO };
     let polled = tokio::time::timeout(limit, &mut inventory).await;
     inventory.abort();
     if let Ok(Ok(Some(inventory))) = polled {
         model.picture.take_inventory(inventory, model.picture.now);
     }
+    model.picture.take_notices(source.notices().await);
     for (cluster, connectors) in connect_polls {
         let result = connectors.await.unwrap_or_else(|error| Err(error.to_string()));
         // The frame keeps its time, so that a slow Connect does not make the brokers' data look stale.

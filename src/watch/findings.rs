@@ -74,7 +74,12 @@ fn broker_poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
             format::plural(n, "partition", "partitions")
         )
     });
-    failing.chain(gaps).chain(hidden_groups).chain(snapshot.uploads_missing()).collect()
+    failing
+        .chain(gaps)
+        .chain(hidden_groups)
+        .chain(snapshot.uploads_missing())
+        .chain(snapshot.notices_missing())
+        .collect()
 }
 
 /// Describes the failed poll and the gaps of one on-demand part.
@@ -143,6 +148,7 @@ pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
     found.extend(connect::findings(cluster));
     found.extend(cluster.forecasts());
     found.extend(cluster.tier_findings());
+    found.extend(cluster.notice_findings());
     found.sort_rows_by_key(rules::Finding::urgency);
     found
 }

@@ -16,6 +16,7 @@ use super::inventory::Inventory;
 use super::load::LoadState;
 use super::redaction;
 use super::samples::{GroupSample, PartitionSample, TopicSample};
+use logbus_findings::notices::Notices;
 use logbus_grants::{Grants, Resource};
 use logbus_model::Uuid;
 use logbus_ops::reassign::progress::Progress;
@@ -51,6 +52,7 @@ pub struct History {
     pub(super) backlogs: BacklogHistory,
     pub(super) forecasts: Forecasts,
     pub(super) tiers: Option<Arc<Tiers>>,
+    pub(super) notices: Option<Arc<Notices>>,
 }
 
 /// The growth of a topic since polling started.

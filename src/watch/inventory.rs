@@ -1,5 +1,5 @@
-//! The slowly changing state of a cluster: configs, ACLs, disk trends and remote tiers. It is polled beside the
-//! [parts](crate::parts).
+//! The slowly changing state of a cluster: configs, ACLs, disk trends, remote tiers and storage notices. It is polled
+//! beside the [parts](crate::parts).
 //!
 //! An inventory is the whole known state rather than a list of changes, so a reader that skips one misses nothing.
 
@@ -17,6 +17,7 @@ use crate::parts::Part;
 use crate::poller::{Source, now_ms};
 use logbus_connect::mask_inline;
 use logbus_findings::forecasts::FillingDisk;
+use logbus_findings::notices::Notices;
 use logbus_forecast::RetentionPolicy;
 use logbus_model::Uuid;
 use logbus_ops::acls::Acl;
@@ -34,6 +35,7 @@ pub struct Inventory {
     pub(crate) absent: BTreeMap<String, Absence>,
     pub(crate) filling_disks: Vec<FillingDisk>,
     pub(crate) tiers: Option<Arc<Tiers>>,
+    pub(crate) notices: Option<Arc<Notices>>,
 }
 
 /// The ID and the configs of a topic. Topics with equal configs share them.

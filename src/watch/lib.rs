@@ -22,6 +22,7 @@ pub mod inventory;
 #[doc(hidden)]
 pub mod load;
 mod merge;
+mod notices;
 pub mod on_demand;
 mod open_transactions;
 pub mod partition;

@@ -13,6 +13,7 @@ use super::inventory::Inventory;
 use super::parts::{Part, PartData, PollResult};
 use super::search::{Progress, SearchRequest};
 use logbus_connect::ConnectClient;
+use logbus_findings::notices::Notices;
 use logbus_load::LoadSource;
 use logbus_model::SortRows as _;
 
@@ -49,6 +50,12 @@ pub trait Source: Send + Sync + 'static {
     /// Polls configs and ACLs. Returns `None` if the source never has them.
     #[doc(hidden)]
     fn inventory(&self) -> impl Future<Output = Option<Inventory>> + Send {
+        async { None }
+    }
+
+    /// Polls only the storage notices, which an inventory includes. Returns `None` if the brokers are unknown.
+    #[doc(hidden)]
+    fn notices(&self) -> impl Future<Output = Option<Arc<Notices>>> + Send {
         async { None }
     }
 

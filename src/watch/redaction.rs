@@ -144,7 +144,11 @@ impl Redact for Inventory {
             let topics = visible.map(|(name, partitions)| (name.clone(), partitions.clone())).collect();
             Arc::new(Tiers { topics, is_incomplete: all.is_incomplete })
         });
-        Inventory { topics, absent, filling_disks, tiers, ..Inventory::default() }
+        let mut notices = self.notices.clone();
+        if let Some(notices) = &mut notices {
+            Arc::make_mut(notices).received.retain(|notice| !notice.topic.is_empty() && shows(&notice.topic));
+        }
+        Inventory { topics, absent, filling_disks, tiers, notices, ..Inventory::default() }
     }
 }
 

@@ -63,6 +63,7 @@ impl ClusterSnapshot {
     pub fn take_inventory(&mut self, inventory: Inventory, at: i64) {
         self.now = self.now.max(at);
         self.history.tiers.clone_from(&inventory.tiers);
+        self.take_notices(inventory.notices.clone());
         self.update_forecasts(&inventory);
         self.report_inventory(&inventory, at);
         self.history.inventory = Some(inventory);

@@ -22,6 +22,7 @@ use super::tiers::TierPoller;
 use super::waiting::WaitingPoller;
 use logbus_client::{ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
+use logbus_findings::notices::Notices;
 use logbus_load::LoadSource;
 use logbus_model::{SortRows as _, Uuid};
 use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
@@ -450,7 +451,13 @@ impl Source for ClusterSource {
                 Some(self.tiers.lock().await.poll(&self.cluster, &poller.known, &metadata.topics).await);
         }
         let filling_disks = self.disk_trends.lock().forecasts(&poller.known, now_ms());
-        Some(Inventory { filling_disks, ..poller.known.clone() })
+        Some(Inventory { filling_disks, notices: self.notices().await, ..poller.known.clone() })
+    }
+
+    async fn notices(&self) -> Option<Arc<Notices>> {
+        let metadata = self.metadata.last()?;
+        let silent = self.unreachable_nodes.lock().silent.clone();
+        Some(Arc::new(logbus_findings::fetch_notices(&self.cluster, &metadata.brokers, silent).await))
     }
 
     async fn look(&self, part: Part) -> Result<PartData, String> {

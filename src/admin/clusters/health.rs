@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use logbus_client::Cluster;
-use logbus_findings::{Finding, FindingId, Kind, group, sampled};
+use logbus_findings::{Finding, FindingId, Kind, group, notices, notices_after_checks, sampled};
 use logbus_model::SortRows as _;
 use logbus_ops::health::{self, Check, Inspection, Limits, Sampling};
 use logbus_ops::transactions::HeldBack;
@@ -147,6 +147,13 @@ impl Shared {
         }
     }
 
+    async fn inspect(&self) -> logbus_ops::Result<Inspection> {
+        let mut inspection = health::inspect(&self.client, SAMPLING, &Limits::default()).await?;
+        let received = notices_after_checks(&self.client, &inspection.facts).await;
+        inspection.checks.extend(notices::checks(&received));
+        Ok(inspection)
+    }
+
     async fn run(self: Arc<Self>, mut snapshots: watch::Receiver<ClusterSnapshot>) {
         // The first polls take no turns, because the size of the cluster is not known yet. This part is the last.
         let is_polled =
@@ -155,8 +162,7 @@ impl Shared {
         while self.is_wanted() {
             let turn = timeout(TURN_TIMEOUT, self.turn.lock()).await;
             let before = problems(&snapshots.borrow());
-            let result = match timeout(CHECK_TIMEOUT, health::inspect(&self.client, SAMPLING, &Limits::default())).await
-            {
+            let result = match timeout(CHECK_TIMEOUT, self.inspect()).await {
                 Ok(result) => result.map_err(|error| error.to_string()),
                 Err(_) => Err(format!("the checks did not finish within {} s", CHECK_TIMEOUT.as_secs())),
             };

@@ -224,8 +224,14 @@ fn partitions(broker: &Broker, page: &mut Page) {
     page.add(&metrics::ISR_SHRINKS, &[], shrunk as f64);
     page.add(&metrics::ISR_EXPANDS, &[], expanded as f64);
     let dirs = broker.replicas.dirs();
+    let notices = broker.storage_notices();
+    let losses = notices.iter().filter(|notice| notice.kind == "records-lost");
+    let lost = losses.fold(0.0, |sum, notice| sum + notice.end_offset.saturating_sub(notice.first_offset) as f64);
+    page.add(&metrics::LOST_RECORDS, &[], lost);
     for dir in dirs.iter() {
         let path = dir.path().display().to_string();
+        let set_aside = notices.iter().filter(|notice| notice.location == path).map(|notice| notice.bytes.max(0));
+        page.add(&metrics::SET_ASIDE_BYTES, &[("dir", &path)], set_aside.sum::<i64>() as f64);
         if let Some((size, free)) = disk_space(dir.path()) {
             page.add(&metrics::DIR_SIZE, &[("dir", &path)], size as f64);
             page.add(&metrics::DIR_FREE, &[("dir", &path)], free as f64);

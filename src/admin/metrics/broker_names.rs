@@ -68,6 +68,10 @@ metrics! {
     SYNC_DURATION Histogram "logbus_log_dir_sync_duration_seconds" "Time to sync a log to disk, by log directory.";
     DIR_SIZE Gauge "logbus_log_dir_size_bytes" "Size of a log directory's file system.";
     DIR_FREE Gauge "logbus_log_dir_free_bytes" "Free space in a log directory's file system.";
+    #[doc(hidden)]
+    LOST_RECORDS Gauge "logbus_log_lost_records" "Committed offsets that this broker's replicas have lost, until the loss expires or is discarded.";
+    #[doc(hidden)]
+    SET_ASIDE_BYTES Gauge "logbus_log_dir_set_aside_bytes" "Size of the records that are set aside in a log directory.";
     GROUPS Gauge "kafka_coordinator_group_groupmetadatamanager_numgroups" "Groups coordinated by this broker.";
     GROUPS_BY_STATE Untyped "kafka_server_group_coordinator_metrics_group_count" "Groups coordinated by this broker, by protocol and state.";
     GROUP_REBALANCES Counter "logbus_group_rebalances_total" "Rebalances that a group has started since this broker became its coordinator.";

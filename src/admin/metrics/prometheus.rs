@@ -76,8 +76,8 @@ impl Metric {
 
 /// Defines a constant for each metric, and `ALL`. `Metric` and `Kind` must be in scope.
 macro_rules! metrics {
-    ($($id:ident $kind:ident $name:literal $help:literal;)*) => {
-        $(#[doc = $help] pub const $id: Metric =
+    ($($(#[$attribute:meta])* $id:ident $kind:ident $name:literal $help:literal;)*) => {
+        $(#[doc = $help] $(#[$attribute])* pub const $id: Metric =
             Metric { name: $name, help: $help, kind: Kind::$kind };)*
 
         /// All metrics of this module, in output order.

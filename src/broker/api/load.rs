@@ -1,10 +1,12 @@
-//! DescribeCluster (60), with the tagged fields through which tools read this broker's load and its client table.
+//! DescribeCluster (60), with the tagged fields through which tools read this broker's load, its client table and its
+//! storage notices.
 
 use std::sync::Arc;
 
 use super::call::Call;
 use super::cluster;
 use crate::runtime::broker::Broker;
+use crate::runtime::storage_notices::bounded;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
@@ -12,6 +14,9 @@ use logbus_wire::messages::describe_load::{DescribeLoadRequest, DescribeLoadResp
 
 /// Handles DescribeCluster. The load needs Describe on the cluster, and replaces the list of brokers.
 pub(super) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeLoadRequest) -> DescribeLoadResponse {
+    if request.include_storage_notices && !request.include_load {
+        return describe_storage_notices(&broker, &call);
+    }
     if !request.include_load {
         return describe_cluster(broker, call, &request).await;
     }
@@ -26,6 +31,23 @@ pub(super) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeL
         client.has_other_topics |= client.topics.len() < count;
     }
     DescribeLoadResponse { cluster_id: broker.cluster_id.clone(), load: Some(load), ..Default::default() }
+}
+
+/// Returns the notices about the topics that the caller may describe. Locations, and notices without a topic, need
+/// Describe on the cluster.
+fn describe_storage_notices(broker: &Broker, call: &Call) -> DescribeLoadResponse {
+    let permissions = broker.permissions(&call.origin);
+    let sees_cluster = permissions.allow_cluster(Operation::Describe);
+    let mut notices = broker.storage_notices();
+    notices.retain(|notice| match &*notice.topic {
+        "" => sees_cluster,
+        topic => permissions.allow(Operation::Describe, ResourceType::Topic, topic),
+    });
+    if !sees_cluster {
+        notices.iter_mut().for_each(|notice| notice.location.clear());
+    }
+    let storage_notices = Some(bounded(notices));
+    DescribeLoadResponse { cluster_id: broker.cluster_id.clone(), storage_notices, ..Default::default() }
 }
 
 /// Handles the request as Kafka defines it.

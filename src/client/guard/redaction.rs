@@ -34,6 +34,9 @@ pub(super) fn apply(grants: &Grants, request: &dyn Any, response: &mut dyn Any) 
         r: m::describe_log_dirs::DescribeLogDirsResponse => {
             r.results.iter_mut().for_each(|dir| dir.topics.retain(|t| shows(&t.name)));
         },
+        r: m::describe_load::DescribeLoadResponse => {
+            r.storage_notices.iter_mut().for_each(|all| all.retain(|n| !n.topic.is_empty() && shows(&n.topic)));
+        },
         r: m::list_partition_reassignments::ListPartitionReassignmentsResponse => r.topics.retain(|t| shows(&t.name)),
         r: m::offset_fetch::OffsetFetchResponse => {
             r.topics.retain(|t| shows(&t.name));

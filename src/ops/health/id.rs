@@ -38,6 +38,8 @@ check_ids! {
     LeaderImbalance = "leader imbalance",
     Quorum = "quorum voters not following",
     OfflineDirs = "offline log directories",
+    LostRecords = "partitions with lost records",
+    SetAside = "records set aside",
     Uncleanable = "replicas not compacted",
     Tombstones = "compacted partitions missing a replica",
     Disk = "disk",

@@ -31,7 +31,7 @@ pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, b
     if wanted > 0 {
         let affects_partitions = found
             .iter()
-            .filter(|f| !f.id.kind.is_about_tiers())
+            .filter(|f| !f.id.kind.is_about_tiers() && !f.id.kind.is_from_notices())
             .any(|f| f.forecast_ms().is_none() && matches!(f.id.subject, Subject::Cluster | Subject::Broker(_)));
         let hint = if affects_partitions { "press 3 then ! for the partitions" } else { "" };
         causes::draw(&lines, found.len(), hint, theme, problems_area, buf);

@@ -36,7 +36,7 @@ impl Storage {
             } else if let Some(loss) = loss_of(cluster, id) {
                 let change = state.observe(false, batch.at, Hold::Other(PROBLEM_HOLD_MS));
                 started.extend(change.map(|_| (id.to_string(), loss)));
-            } else if is_measured(cluster, &id.subject) && !has_filled(id) {
+            } else if is_measured(cluster, id) && !has_filled(id) {
                 let change = state.observe(false, batch.at, Hold::Other(RECOVERY_HOLD_MS));
                 ended.extend(change.zip(end_of(id)).map(|(change, text)| (id.to_string(), change.dated(text))));
             } else {
@@ -53,6 +53,8 @@ impl Storage {
 fn end_of(FindingId { kind, subject }: &FindingId) -> Option<String> {
     Some(match kind {
         Kind::LogDirOffline => format!("all log directories of broker {subject} are online"),
+        Kind::RecordsLost => format!("the loss in {subject} is no longer reported"),
+        Kind::RecordsSetAside => format!("broker {subject} no longer reports records that were set aside"),
         Kind::DiskFull => format!("the disk usage of broker {subject} is below the limit"),
         Kind::DiskFilling => format!("no disk of broker {subject} is forecast to fill up any more"),
         Kind::UnreadExpiring => format!("group {subject} is no longer forecast to lose records"),
@@ -73,9 +75,10 @@ fn loss_of(cluster: &ClusterSnapshot, id: &FindingId) -> Option<String> {
     (lost > 0).then(|| format!("group {group} lost {}", plural(grouped(lost), "unread record")))
 }
 
-/// Returns whether the absence of a finding about the subject is evidence.
-fn is_measured(cluster: &ClusterSnapshot, subject: &Subject) -> bool {
-    match subject {
+/// Returns whether the absence of the finding is evidence.
+fn is_measured(cluster: &ClusterSnapshot, id: &FindingId) -> bool {
+    match &id.subject {
+        _ if id.kind.is_from_notices() => cluster.are_notices_known(),
         Subject::Cluster => cluster.are_uploads_known(),
         Subject::Broker(id) => {
             let mut brokers = cluster.snapshot.brokers.iter();

@@ -117,6 +117,11 @@ fn apply_line(snapshot: &mut ClusterSnapshot, line: Line) -> serde_json::Result<
                 change(&mut tiers, patch)?;
                 snapshot.history.tiers = tiers.map(std::sync::Arc::new);
             }
+            "notices" => {
+                let mut notices = snapshot.history.notices.as_deref().cloned();
+                change(&mut notices, patch)?;
+                snapshot.history.notices = notices.map(std::sync::Arc::new);
+            }
             // Ignore fields added by later versions.
             _ => {}
         }

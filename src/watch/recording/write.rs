@@ -17,6 +17,7 @@ use crate::forecasts::Forecasts;
 use crate::inventory::Inventory;
 use crate::parts::{Part, PollResult, PollStatus};
 use crate::samples::Snapshot;
+use logbus_findings::notices::Notices;
 use logbus_ops::tiering::Tiers;
 
 /// Minimum duration of a chapter, because each chapter repeats the full state.
@@ -63,6 +64,7 @@ pub struct Recorder {
     connect: Option<ConnectState>,
     forecasts: Forecasts,
     tiers: Option<Tiers>,
+    notices: Option<Notices>,
     /// Parts polled successfully since offsets were last written.
     updated_parts: BTreeSet<Part>,
     encoder: Encoder<'static, Vec<u8>>,
@@ -93,6 +95,7 @@ impl Recorder {
             connect: None,
             forecasts: Forecasts::default(),
             tiers: None,
+            notices: None,
             updated_parts: BTreeSet::new(),
             encoder: encoder()?,
             chapter: None,
@@ -128,7 +131,7 @@ impl Recorder {
         self.write_line(None)
     }
 
-    /// Records the events, forecasts and remote tiers that follow from an inventory, but not the inventory itself.
+    /// Records the events, forecasts, remote tiers and notices that follow from an inventory, but not the inventory.
     #[doc(hidden)]
     pub fn take_inventory(&mut self, inventory: Inventory, at: i64) -> io::Result<Vec<u8>> {
         self.snapshot.take_inventory(inventory, at);
@@ -220,10 +223,12 @@ impl Recorder {
         let (old, new) = (&mut self.written, &self.snapshot.snapshot);
         let connect = self.snapshot.connectors().map(ConnectState::summary);
         let tiers = self.snapshot.tiers().cloned();
+        let notices = self.snapshot.history.notices.as_deref().cloned();
         let rest = [
             ("connect", changed(&self.connect, &connect)?),
             ("forecasts", changed(&self.forecasts, &self.snapshot.history.forecasts)?),
             ("tiers", changed(&self.tiers, &tiers)?),
+            ("notices", changed(&self.notices, &notices)?),
             ("cluster_id", changed(&old.cluster_id, &new.cluster_id)?),
             ("controller", changed(&old.controller, &new.controller)?),
             ("leaderless", changed(&old.leaderless, &new.leaderless)?),
@@ -242,7 +247,7 @@ impl Recorder {
         old.quorum.clone_from(&new.quorum);
         old.transactions.clone_from(&new.transactions);
         self.seen.clone_from(&self.snapshot.seen);
-        (self.connect, self.tiers) = (connect, tiers);
+        (self.connect, self.tiers, self.notices) = (connect, tiers, notices);
         self.forecasts.clone_from(&self.snapshot.history.forecasts);
         Ok(())
     }
@@ -263,7 +268,7 @@ impl Recorder {
         let ended = std::mem::replace(&mut self.encoder, encoder()?).finish()?;
         *self.encoder.get_mut() = ended;
         (self.written, self.seen, self.flushed_at) = (Snapshot::default(), PollStatus::default(), 0);
-        (self.connect, self.forecasts, self.tiers) = Default::default();
+        (self.connect, self.forecasts, self.tiers, self.notices) = Default::default();
         Ok(())
     }
 }
