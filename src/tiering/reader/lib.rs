@@ -18,11 +18,11 @@ mod window;
 mod tests;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
 
 use self::cache::{Cache, Key, Priority};
 pub use self::loading::{Loading, Stall, until_ready};
@@ -36,8 +36,8 @@ use logbus_tiering::{RemotePartition, RemoteSegment};
 
 /// Number of windows that are loaded ahead of a consumer.
 const READ_AHEAD: usize = 3;
-/// How soon a fetch tries again while earlier responses hold all the memory for responses.
-const RESPONSE_RETRY: Duration = Duration::from_millis(20);
+/// What a response may carry while earlier ones hold all the memory for responses.
+const MIN_RESPONSE_BYTES: usize = 1 << 20;
 
 /// The reason why records cannot be read.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -102,26 +102,31 @@ pub struct Batches {
 pub struct RemoteReader {
     store: SegmentStore,
     cache: Arc<Cache>,
-    /// The bytes of results that may be alive at once. A result is a copy, so a slow client cannot pin a whole window.
-    responses: Arc<Semaphore>,
+    /// The bytes of results that are alive. A result is a copy, so a slow client cannot pin a whole window.
+    unsent: Arc<AtomicUsize>,
+    /// The memory for results.
     response_bytes: usize,
 }
 
 impl RemoteReader {
     /// Creates a reader that holds about `memory_bytes` at most, and sends up to `requests` at once on `runtime`.
     pub fn new(store: SegmentStore, runtime: Handle, memory_bytes: usize, requests: usize) -> RemoteReader {
-        let response_bytes = (memory_bytes / 4).min(u32::MAX as usize);
+        let response_bytes = memory_bytes / 4;
         RemoteReader {
             store,
             cache: Cache::new(runtime, memory_bytes - response_bytes, requests),
-            responses: Arc::new(Semaphore::new(response_bytes)),
+            unsent: Arc::default(),
             response_bytes,
         }
     }
 
     /// Returns how many bytes of remote records one response should carry at most.
-    pub const fn max_response_bytes(&self) -> usize {
-        self.response_bytes / 2
+    ///
+    /// Responses shrink when their memory runs out, but never wait for it, because a client that does not read its
+    /// socket would stop all others. The limit on each connection's unsent bytes bounds the excess.
+    pub fn max_response_bytes(&self) -> usize {
+        let free = self.response_bytes.saturating_sub(self.unsent.load(Ordering::Relaxed));
+        free.max(MIN_RESPONSE_BYTES).min(self.response_bytes / 2)
     }
 
     /// Returns the size of the cache.
@@ -155,15 +160,15 @@ impl RemoteReader {
                 continue;
             };
             self.read_ahead(view, &open, &window, valid_end);
-            let Some(slice) = window.slice(offset..valid_end.min(limits.end), limits.max_bytes, limits.at_least_one)
-            else {
+            let max_bytes = limits.max_bytes.min(self.max_response_bytes());
+            let Some(slice) = window.slice(offset..valid_end.min(limits.end), max_bytes, limits.at_least_one) else {
                 return Ok(Read::Batches(Batches::default()));
             };
             let mut batches = Batches { end: slice.end, ..Batches::default() };
             if limits.lists_aborted && window.is_transactional {
                 self.find_aborted(view, offset, &mut batches)?;
             }
-            batches.bytes = self.copy(slice.bytes)?;
+            batches.bytes = self.copy(slice.bytes);
             if slice.is_last {
                 self.cache.finish(Key::Window(segment.id, window.position));
             }
@@ -220,20 +225,26 @@ impl RemoteReader {
         }
     }
 
-    fn copy(&self, bytes: &[u8]) -> Result<Bytes, Stall> {
-        struct Counted {
-            bytes: Bytes,
-            _permit: tokio::sync::OwnedSemaphorePermit,
-        }
-        impl AsRef<[u8]> for Counted {
-            fn as_ref(&self) -> &[u8] {
-                &self.bytes
-            }
-        }
-        let permits = bytes.len().min(self.max_response_bytes()) as u32;
-        match Arc::clone(&self.responses).try_acquire_many_owned(permits) {
-            Ok(permit) => Ok(Bytes::from_owner(Counted { bytes: BUFFERS.copy(bytes), _permit: permit })),
-            Err(_) => Err(Stall::Loading(self.pause(RESPONSE_RETRY))),
-        }
+    fn copy(&self, bytes: &[u8]) -> Bytes {
+        self.unsent.fetch_add(bytes.len(), Ordering::Relaxed);
+        Bytes::from_owner(Counted { bytes: BUFFERS.copy(bytes), unsent: Arc::clone(&self.unsent) })
+    }
+}
+
+/// The bytes of a result, which count as unsent until they are dropped.
+struct Counted {
+    bytes: Bytes,
+    unsent: Arc<AtomicUsize>,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.unsent.fetch_sub(self.bytes.len(), Ordering::Relaxed);
     }
 }

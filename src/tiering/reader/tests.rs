@@ -151,6 +151,29 @@ async fn more_consumers_than_windows_all_finish_within_the_memory_limit() {
 }
 
 #[tokio::test]
+async fn results_that_are_never_sent_shrink_later_ones_but_do_not_stop_them() {
+    let mut remote = Remote::new();
+    remote.add((0, 40), &range(0, 40), 80_000, Some).await;
+    let (reader, mut unsent) = (remote.reader(), Vec::new());
+    let limits = ReadLimits {
+        offset: Offset(0),
+        end: Offset(40),
+        max_bytes: 8 << 20,
+        at_least_one: false,
+        lists_aborted: false,
+    };
+    for _ in 0..10 {
+        let Ok(Read::Batches(read)) = until_ready(|| reader.read(&remote, limits)).await else { panic!("no batches") };
+        unsent.push(read.bytes);
+    }
+    assert!(unsent[0].len() > MIN_RESPONSE_BYTES);
+    assert!(unsent[2..].iter().all(|bytes| (1..=MIN_RESPONSE_BYTES).contains(&bytes.len())));
+    assert_eq!(remote.offsets(&reader, 0).await.0, range(0, 40));
+    unsent.clear();
+    assert_eq!(reader.max_response_bytes(), MEMORY / 8);
+}
+
+#[tokio::test]
 async fn a_gap_at_the_end_of_a_compacted_segment_leads_to_the_next_one() {
     let mut remote = Remote::new();
     remote.add((0, 10), &[2, 3], 10, Some).await;
