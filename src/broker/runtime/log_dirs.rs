@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
-pub(crate) use self::tiered::refuse_tiered_topics;
+pub(crate) use self::tiered::{refuse_compacted_tiers, refuse_tiered_topics};
 use super::durations::Durations;
 use super::offset_checkpoints::{CheckpointFile, OffsetCheckpoints};
 use super::pending_maintenance::PartitionKey;

@@ -5,7 +5,7 @@ use tracing::warn;
 use super::StartError;
 use super::settings::{file_limit, quorum_settings};
 use super::zookeeper::refuse_zookeeper_mode;
-use crate::runtime::log_dirs::{LogDirError, LogDirs, refuse_tiered_topics};
+use crate::runtime::log_dirs::{LogDirError, LogDirs, refuse_compacted_tiers, refuse_tiered_topics};
 use crate::runtime::quorum::QuorumSettings;
 use logbus_config::BrokerConfig;
 use logbus_log::files::{MetaProperties, discard_unsynced_after_failure, free_space_for_startup};
@@ -25,8 +25,9 @@ pub(super) fn read_identity(config: &BrokerConfig) -> Result<QuorumSettings, Sta
 
 fn check_tiered_storage(config: &BrokerConfig) -> Result<(), String> {
     let setup = StorageSetup::of_broker(config)?;
-    if let Err(reason) = &setup.storage {
-        refuse_tiered_topics(config, reason)?;
+    match &setup.storage {
+        Ok(_) => refuse_compacted_tiers(config)?,
+        Err(reason) => refuse_tiered_topics(config, reason)?,
     }
     for warning in &setup.warnings {
         warn!("{warning}");

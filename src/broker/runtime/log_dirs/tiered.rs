@@ -1,4 +1,4 @@
-//! Refuses to start a node that has replicas of tiered topics, but cannot use tiered storage.
+//! Refuses to start a node that has replicas of tiered topics, but cannot use tiered storage or would compact them.
 //!
 //! Their remote records would be unreadable, and opening such a log would trim the leader epochs that locate them.
 //! The check only reads, and runs before the directories are locked or changed.
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use tracing::warn;
 
-use logbus_config::BrokerConfig;
+use logbus_config::{BrokerConfig, TopicConfig};
 use logbus_log::LogError;
 use logbus_log::files::{FileKind, parse_dir_name, parse_file_name, segment_file_name};
 use logbus_log::inspect::{SegmentReader, SegmentStep};
@@ -19,7 +19,7 @@ use logbus_model::{Offset, Uuid};
 use logbus_segment_objects::NoStorage;
 use logbus_state::metadata::ConfigKind;
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
-use logbus_wire::records::metadata::MetadataRecord;
+use logbus_wire::records::metadata::{ConfigRecord, MetadataRecord};
 
 /// The entries of a log directory that show that Kafka or logbus used tiered storage.
 const TRACES: [&str; 2] = ["remote-log-index-cache", logbus_tiering::SNAPSHOT_FILE];
@@ -30,6 +30,34 @@ pub(crate) fn refuse_tiered_topics(config: &BrokerConfig, reason: &NoStorage) ->
     check(&config.log_dirs(), &config.metadata_log_dir(), reason)
 }
 
+/// Returns an error that prevents startup if a tiered topic with a replica here inherits `compact` from the config file.
+/// The controller refuses the same value as a dynamic config.
+pub(crate) fn refuse_compacted_tiers(config: &BrokerConfig) -> Result<(), String> {
+    if !TopicConfig::new(config, []).cleanup_policy.compact {
+        return Ok(());
+    }
+    check_policy(&config.log_dirs(), &config.metadata_log_dir(), &config.node_id().to_string())
+}
+
+fn check_policy(log_dirs: &[PathBuf], metadata_dir: &Path, node_id: &str) -> Result<(), String> {
+    let names: Vec<String> = log_dirs.iter().flat_map(|dir| file_names(dir)).collect();
+    if !names.iter().any(|name| TRACES.contains(&name.as_str())) {
+        return Ok(());
+    }
+    let topics = Topics::with_replicas(&names, metadata_dir);
+    let dynamic = topics.default_policies.get(node_id).or_else(|| topics.default_policies.get(""));
+    let inheriting: Vec<&str> = topics.tiered.difference(&topics.with_policy).map(String::as_str).collect();
+    if inheriting.is_empty() || dynamic.is_some_and(|policy| !policy.contains("compact")) {
+        return Ok(());
+    }
+    Err(format!(
+        "log.cleanup.policy contains compact, but this node has replicas of tiered topics that inherit it: {}. A tiered \
+         topic cannot be compacted. Nothing was changed. Remove compact from log.cleanup.policy. To use that default, \
+         first set cleanup.policy=delete on these topics while this node is running",
+        inheriting.join(", ")
+    ))
+}
+
 fn check(log_dirs: &[PathBuf], metadata_dir: &Path, reason: &NoStorage) -> Result<(), String> {
     let names: Vec<String> = log_dirs.iter().flat_map(|dir| file_names(dir)).collect();
     // Early versions of logbus accepted the topic config, to no effect, and their directories must still open. This also
@@ -38,14 +66,8 @@ fn check(log_dirs: &[PathBuf], metadata_dir: &Path, reason: &NoStorage) -> Resul
     if was_logbus && *reason == NoStorage::Disabled && !names.iter().any(|name| TRACES.contains(&name.as_str())) {
         return Ok(());
     }
-    let partitions = names.iter().filter_map(|name| parse_dir_name(name));
-    let local: BTreeSet<String> = partitions.map(|(partition, _)| partition.topic.as_str().to_owned()).collect();
-    let mut topics = Topics::default();
-    if let Err(error) = topics.read(&metadata_dir.join(METADATA_DIR)) {
-        // Opening the metadata log later repairs the corruption or fails the startup.
-        warn!(%error, "the check for topics with tiered storage covers only part of the metadata log");
-    }
-    let tiered: Vec<&str> = topics.tiered.intersection(&local).map(String::as_str).collect();
+    let topics = Topics::with_replicas(&names, metadata_dir);
+    let tiered: Vec<&str> = topics.tiered.iter().map(String::as_str).collect();
     if tiered.is_empty() {
         return Ok(());
     }
@@ -81,9 +103,26 @@ fn file_names(dir: &Path) -> impl Iterator<Item = String> + use<> {
 struct Topics {
     names: HashMap<Uuid, String>,
     tiered: BTreeSet<String>,
+    /// The topics with a `cleanup.policy` of their own.
+    with_policy: BTreeSet<String>,
+    /// The dynamic `log.cleanup.policy` by broker ID, which is empty for the whole cluster.
+    default_policies: HashMap<String, String>,
 }
 
 impl Topics {
+    /// Reads the metadata, and keeps the tiered topics that have a replica among the `names` in the log directories.
+    fn with_replicas(names: &[String], metadata_dir: &Path) -> Topics {
+        let partitions = names.iter().filter_map(|name| parse_dir_name(name));
+        let local: BTreeSet<String> = partitions.map(|(partition, _)| partition.topic.as_str().to_owned()).collect();
+        let mut topics = Topics::default();
+        if let Err(error) = topics.read(&metadata_dir.join(METADATA_DIR)) {
+            // Opening the metadata log later repairs the corruption or fails the startup.
+            warn!(%error, "the check for topics with tiered storage covers only part of the metadata log");
+        }
+        topics.tiered.retain(|topic| local.contains(topic));
+        topics
+    }
+
     /// Applies the newest snapshot and the log after it.
     fn read(&mut self, dir: &Path) -> Result<(), LogError> {
         let mut from = Offset::ZERO;
@@ -129,20 +168,35 @@ impl Topics {
             MetadataRecord::RemoveTopicRecord(topic) => {
                 if let Some(name) = self.names.remove(&topic.topic_id) {
                     self.tiered.remove(&name);
+                    self.with_policy.remove(&name);
                 }
             }
-            MetadataRecord::ConfigRecord(config)
-                if config.resource_type == ConfigKind::Topic.code() && config.name == "remote.storage.enable" =>
-            {
-                if config.value.as_deref().is_some_and(is_true) {
-                    self.tiered.insert(config.resource_name);
-                } else {
-                    self.tiered.remove(&config.resource_name);
-                }
-            }
+            MetadataRecord::ConfigRecord(config) => self.apply_config(config),
             _ => {}
         }
         Ok(())
+    }
+
+    fn apply_config(&mut self, config: ConfigRecord) {
+        let ConfigRecord { resource_type, resource_name: resource, name, value } = config;
+        let (topics, is_set) = match name.as_str() {
+            "log.cleanup.policy" if resource_type == ConfigKind::Broker.code() => {
+                match value {
+                    Some(policy) => self.default_policies.insert(resource, policy),
+                    None => self.default_policies.remove(&resource),
+                };
+                return;
+            }
+            _ if resource_type != ConfigKind::Topic.code() => return,
+            "remote.storage.enable" => (&mut self.tiered, value.as_deref().is_some_and(is_true)),
+            "cleanup.policy" => (&mut self.with_policy, value.is_some()),
+            _ => return,
+        };
+        if is_set {
+            topics.insert(resource);
+        } else {
+            topics.remove(&resource);
+        }
     }
 }
 
@@ -156,7 +210,7 @@ mod tests {
     use logbus_log::storage::{CheckpointName, CheckpointWriter, CommitCheckpoint};
     use logbus_model::{LeaderEpoch, TimestampMs};
     use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-    use logbus_wire::records::metadata::{ConfigRecord, RemoveTopicRecord, TopicRecord};
+    use logbus_wire::records::metadata::{RemoveTopicRecord, TopicRecord};
 
     fn created() -> MetadataRecord {
         MetadataRecord::TopicRecord(TopicRecord { name: "clicks".to_owned(), topic_id: Uuid(7) })
@@ -197,6 +251,23 @@ mod tests {
         assert_eq!(refusal(&directory(&[created(), tiered("true"), tiered("false")]), true), None);
         let removed = MetadataRecord::RemoveTopicRecord(RemoveTopicRecord { topic_id: Uuid(7) });
         assert_eq!(refusal(&directory(&[created(), tiered("true"), removed, created()]), true), None);
+    }
+
+    #[test]
+    fn a_compacting_default_prevents_startup_only_if_a_tiered_topic_inherits_it() {
+        let refuses = |kind: ConfigKind, resource: &str, name: &str| {
+            let (resource_name, name, value) = (resource.to_owned(), name.to_owned(), Some("delete".to_owned()));
+            let policy = ConfigRecord { resource_type: kind.code(), resource_name, name, value };
+            let dir = directory(&[created(), tiered("true"), MetadataRecord::ConfigRecord(policy)]);
+            fs::write(dir.path().join(logbus_tiering::SNAPSHOT_FILE), "").unwrap();
+            check_policy(&[dir.path().to_owned()], dir.path(), "1").is_err()
+        };
+        assert!(refuses(ConfigKind::Topic, "other", "cleanup.policy"));
+        assert!(!refuses(ConfigKind::Topic, "clicks", "cleanup.policy"));
+        assert_eq!(
+            ["", "1", "2"].map(|id| refuses(ConfigKind::Broker, id, "log.cleanup.policy")),
+            [false, false, true]
+        );
     }
 
     #[test]
