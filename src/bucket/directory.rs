@@ -139,6 +139,26 @@ impl Directory {
         self.run(move |_| Ok(fs::remove_file(path)?)).await
     }
 
+    pub(crate) async fn delete_for_good(&self, key: &str) -> Result<()> {
+        let path = self.path(key)?;
+        self.run(move |root| {
+            let (parent, name) = (path.parent().unwrap_or(root), path.file_name().unwrap_or_default());
+            // An upload that finished has renamed its staging file, which spares most deletions the listing.
+            if if_present(fs::remove_file(&path))?.is_none() {
+                let prefix = format!("{}{STAGING_MARK}", name.display());
+                for entry in if_present(fs::read_dir(parent))?.into_iter().flatten() {
+                    let entry = entry?;
+                    if entry.file_name().to_string_lossy().starts_with(&prefix) {
+                        if_present(fs::remove_file(entry.path()))?;
+                    }
+                }
+            }
+            if_present(File::open(parent))?.map(|parent| parent.sync_all()).transpose()?;
+            check_root(root)
+        })
+        .await
+    }
+
     pub(crate) async fn list(&self, directory: &str) -> Result<Vec<Object>> {
         let mut pending = vec![self.subdirectory(directory)?];
         let mut objects = Vec::new();

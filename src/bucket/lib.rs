@@ -192,6 +192,13 @@ impl Bucket {
         }
     }
 
+    /// Like [`Bucket::delete`]. In a file system, it also removes the staging files that a killed writer left for this
+    /// key, and syncs the deletion. Nobody may be writing the object.
+    pub async fn delete_for_good(&self, key: &str) -> Result<(), BucketError> {
+        let Store::Directory(directory) = &self.store else { return self.delete(key).await };
+        directory.delete_for_good(key).await.map_err(|failure| self.error("delete", key, failure))
+    }
+
     /// Lists the objects in a directory and below it, sorted by key. `""` lists everything.
     pub async fn list(&self, directory: &str) -> Result<Vec<Object>, BucketError> {
         let directory = directory.trim_end_matches('/');

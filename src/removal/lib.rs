@@ -11,6 +11,7 @@
 mod error;
 mod files;
 mod reason;
+pub mod remote;
 pub mod set_aside;
 mod space;
 

@@ -23,6 +23,8 @@ pub enum Order {
     Tiered,
     /// `remote.log.delete.on.disable`.
     TieringDisabled,
+    /// `__remote_log_metadata` records that an earlier order began the deletion of the remote segment.
+    Recorded,
     /// A synced snapshot of the metadata replaces them.
     Snapshotted,
     /// This broker began a write or a copy and abandoned it. Its source, if any, is intact.

@@ -6,11 +6,13 @@
 //!
 //! Three rules keep records safe:
 //! - A local segment is deleted only if finished copies cover it, and agree with the replica's leader epochs.
-//! - A finished copy is deleted only below the log start offset, or after tiered storage was switched off.
+//! - A finished copy is deleted only below the log start offset, after tiered storage was switched off, or once it has
+//!   expired if an unclean election discarded it.
 //! - Nothing that depends on remote segments is decided before the catalog has loaded.
 
 mod catalog;
 mod event;
+mod loss;
 mod plan;
 mod remote_log;
 mod rules;
@@ -22,6 +24,7 @@ mod tests;
 
 pub use catalog::Catalog;
 pub use event::{Event, EventError, METADATA_TOPIC, metadata_partition};
+pub use loss::Gap;
 pub use plan::{LocalLog, LocalSegment, Plan, plan};
 pub use remote_log::{History, Piece, RemoteLog};
 pub use rules::{Limits, Rules};

@@ -1,5 +1,7 @@
 //! Decides what a replica of a tiered partition copies and deletes (`RemoteLogManager`, `UnifiedLog.deleteOldSegments`).
 
+use std::collections::BTreeSet;
+
 use crate::remote_log::{History, RemoteLog};
 use crate::rules::{Limits, Rules};
 use crate::segment::{RemoteSegment, SegmentState};
@@ -71,6 +73,15 @@ pub struct Plan {
     pub delete: Vec<Uuid>,
 }
 
+impl Plan {
+    /// Keeps the local segments that have records from `offset` on, although they have a copy.
+    pub fn keep_from(&mut self, offset: Offset, local: &LocalLog) {
+        let mut ends = local.closed().iter().map(|segment| segment.end);
+        let end = ends.rfind(|end| *end <= offset.max(self.log_start)).unwrap_or(Offset::ZERO);
+        (self.local_start, self.deletable_end) = (self.local_start.min(end), self.deletable_end.min(end));
+    }
+}
+
 /// A range of the whole log that retention deletes at once.
 struct Span {
     end: Offset,
@@ -89,8 +100,12 @@ pub fn plan(rules: &Rules, local: &LocalLog, remote: Option<&RemoteLog>, now: Ti
         delete: Vec::new(),
     };
     if !rules.is_enabled {
-        if let (Some(epoch), Some(remote), true) = (local.leads, remote, rules.deletes_on_disable) {
-            plan.delete = remote.segments().filter(|s| s.last_epoch() <= epoch).map(|segment| segment.id).collect();
+        if let (Some(epoch), Some(remote)) = (local.leads, remote) {
+            let is_ordered = |segment: &&RemoteSegment| {
+                segment.state >= SegmentState::DeleteStarted
+                    || (rules.deletes_on_disable && segment.last_epoch() <= epoch)
+            };
+            plan.delete = remote.segments().filter(is_ordered).map(|segment| segment.id).collect();
         }
         return plan;
     }
@@ -125,11 +140,12 @@ pub fn plan(rules: &Rules, local: &LocalLog, remote: Option<&RemoteLog>, now: Ti
             plan.copy = due_copies(rules.copy_lag, local, copied_end, now);
             plan.roll |= plan.copy.is_empty() && strands_followers(local, remote, plan.log_start);
         }
+        let discarded = expired_discarded(rules.retention, local, remote, plan.log_start, now);
         let is_obsolete = |segment: &&RemoteSegment| match segment.state {
             SegmentState::DeleteStarted | SegmentState::DeleteFinished => true,
             // This replica may have been replaced by a leader whose log it does not know.
             _ if segment.last_epoch() > epoch => false,
-            _ if segment.end <= plan.log_start => true,
+            _ if segment.end <= plan.log_start || discarded.contains(&segment.id) => true,
             // The record that finishes it may still arrive, so replicas must not depend on it by then.
             SegmentState::CopyStarted => segment.end <= copied_end,
             SegmentState::CopyFinished => false,
@@ -140,6 +156,24 @@ pub fn plan(rules: &Rules, local: &LocalLog, remote: Option<&RemoteLog>, now: Ti
         plan.delete = obsolete.iter().map(|segment| segment.id).collect();
     }
     plan
+}
+
+/// Returns the copies that an unclean election discarded, and that are past `retention.ms`. On a quiet partition, the
+/// log start offset never reaches them.
+fn expired_discarded(
+    limits: Limits,
+    local: &LocalLog,
+    remote: &RemoteLog,
+    log_start: Offset,
+    now: TimestampMs,
+) -> BTreeSet<Uuid> {
+    let (Some(ms), Some(first_epoch)) = (limits.ms, local.history().epoch_at(log_start)) else {
+        return BTreeSet::new();
+    };
+    // Every record that the log still has is from a later epoch than these.
+    let discarded = remote.segments().filter(|segment| segment.end > log_start && segment.last_epoch() < first_epoch);
+    // The replica that wrote them may lead again, so they expire in order, as its log would.
+    discarded.take_while(|segment| now.0.saturating_sub(segment.max_timestamp.0) > ms).map(|s| s.id).collect()
 }
 
 /// Returns the offset below which the whole log is past its retention. This needs no request to the bucket.

@@ -193,6 +193,52 @@ fn switching_off_deletes_remote_segments_only_on_request() {
 }
 
 #[test]
+fn a_started_deletion_is_finished_whatever_the_configs_say() {
+    let begun = RemoteSegment { state: SegmentState::DeleteStarted, ..copy(1, 0, 100, &[(0, 0)]) };
+    let (log, rules) = (remote([begun, copy(2, 100, 200, &[(0, 100)])]), rules(&[("remote.storage.enable", "false")]));
+    assert_eq!(plan(&rules, &leader(&[200, 250]), Some(&log), NOW).delete, [Uuid(1)]);
+}
+
+#[test]
+fn segments_that_an_unclean_election_discarded_expire_by_their_age() {
+    let log = remote([copy(1, 100, 200, &[(0, 100)]), copy(2, 200, 300, &[(0, 200)])]);
+    let deleted = |start, bounds: &[i64], retention_ms| {
+        let (epochs, leads) = (epochs(&[(0, 100), (1, 150)]), Some(LeaderEpoch(1)));
+        let local = LocalLog { start: Offset(start), epochs, leads, ..leader(bounds) };
+        plan(&rules(&[("retention.ms", retention_ms)]), &local, Some(&log), TimestampMs(400)).delete
+    };
+    assert_eq!(deleted(150, &[150, 150], "50"), [Uuid(1), Uuid(2)]);
+    assert_eq!(deleted(150, &[150, 150], "150"), [Uuid(1)]);
+    assert_eq!(deleted(150, &[150, 150], "-1"), []);
+    assert_eq!(deleted(100, &[150, 150], "250"), [], "the log still has a part of the first one");
+}
+
+#[test]
+fn local_segments_stay_from_an_offset_whose_copy_was_not_seen() {
+    let (local, log) = (leader(&[0, 100, 200, 250]), remote([copy(1, 0, 200, &[(0, 0)])]));
+    let kept = |offset| {
+        let mut plan = plan(&rules(&[("local.retention.ms", "1")]), &local, Some(&log), NOW);
+        plan.keep_from(Offset(offset), &local);
+        (plan.local_start.get(), plan.deletable_end.get())
+    };
+    assert_eq!([kept(0), kept(150), kept(200)], [(0, 0), (100, 100), (200, 200)]);
+}
+
+#[test]
+fn a_log_that_lost_its_disk_resumes_after_its_remote_part() {
+    let first = deleted(copy(1, 0, 100, &[(0, 0)]));
+    assert_eq!(remote([first.clone()]).resume_offsets(), Offset(100)..Offset(100));
+    let log = remote([first, copy(2, 100, 200, &[(0, 100)])]);
+    assert_eq!(log.resume_offsets(), Offset(100)..Offset(201));
+    let gap = |log: &RemoteLog, start| {
+        let local = LocalLog { start: Offset(start), epochs: epochs(&[(2, 230)]), ..leader(&[230, 240]) };
+        log.gap_below(&local, Offset(230)).map(|gap| (gap.offsets.start.get(), gap.offsets.end.get()))
+    };
+    assert_eq!([gap(&log, 120), gap(&log, 210)], [Some((200, 230)), None]);
+    assert_eq!(gap(&remote([copy(2, 100, 200, &[(0, 100)]), copy(3, 200, 230, &[(2, 200)])]), 120), None);
+}
+
+#[test]
 fn the_diverged_tail_of_a_segment_is_not_part_of_the_log() {
     let local =
         LocalLog { epochs: epochs(&[(0, 0), (1, 150)]), leads: Some(LeaderEpoch(1)), ..leader(&[100, 140, 180, 190]) };

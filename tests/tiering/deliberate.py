@@ -24,8 +24,8 @@ def without_deleting_broker(records: list[str]) -> list[str]:
 DIFFERENCES = (
     Difference(
         ("configs / tiered / metadata topic: configs",),
-        lambda kafka, logbus: logbus == kafka | {"retention.bytes": "-1"},
-        "a broker's log.retention.bytes must not delete the metadata of live segments",
+        lambda kafka, logbus: logbus == kafka | {"retention.bytes": "-1", "flush.messages": "1"},
+        "neither a broker's log.retention.bytes nor a power cut may lose the metadata of live segments",
     ),
     Difference(
         ("replica / the new replica leads / last sequences",),

@@ -184,7 +184,9 @@ impl Broker {
     pub fn topic_config(&self, image: &MetadataImage, topic: &str) -> TopicConfig {
         let overrides = image.config(&ConfigResource::topic(topic));
         let pairs = overrides.iter().flat_map(|map| map.iter().map(|(k, v)| (k.as_str(), v.as_str())));
-        TopicConfig::new(&self.in_force.load(), pairs)
+        let mut config = TopicConfig::new(&self.in_force.load(), pairs);
+        super::tiering::protect_config(self, image, topic, &mut config);
+        config
     }
 
     /// Applies the dynamic broker configs of an image.
@@ -405,6 +407,9 @@ impl Broker {
         }
         for (partition, config) in lower_min_isr {
             partition.configure(config);
+        }
+        if let Some(tiering) = self.replicas.tiering() {
+            tiering.on_placed(self, update);
         }
         // Include topics that had no replica here, because groups coordinated here may have consumed them.
         let deleted = update.changes.deleted_topics(&update.old, &update.new);

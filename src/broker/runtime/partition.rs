@@ -51,6 +51,7 @@ mod maintenance;
 mod moving;
 mod opening;
 mod read;
+mod resumed;
 mod tiered;
 mod timestamps;
 mod traffic;

@@ -25,6 +25,7 @@ impl Broker {
         let retention_ms = self.in_force.load().log_set_aside_retention_ms();
         let entries = self.replicas.set_aside_entries();
         let mut notices: Vec<_> = entries.iter().filter_map(|entry| of_set_aside(entry, retention_ms)).collect();
+        notices.extend(self.replicas.tiering().into_iter().flat_map(|tiering| tiering.notices()));
         notices.sort_by_key(|notice| std::cmp::Reverse(notice.since_ms));
         notices
     }

@@ -2,18 +2,27 @@
 //!
 //! - `metadata` follows `__remote_log_metadata` into the catalog, and writes events to it.
 //! - `rounds` plans each tiered partition and applies the local steps, which need no bucket.
-//! - `copier` and `deleter` make a leader's requests to the bucket, after `bucket_check`. `deleter` also removes
-//!   deleted topics.
+//! - `copier` and `deleter` make a leader's requests to the bucket, after `bucket_check`. That also confirms each copy
+//!   before a replica deletes its local segment.
+//! - `deleted_topics` removes the segments of topics whose deletion is in `orders`.
+//! - `lost_disk` continues a log whose local part is gone, and `audit` looks for missing objects.
+//! - `notices` collects the problems that `logbus health` reports.
 //! - `follower` starts a replica after the remote part, and `reads` serves consumers from it.
 //!
 //! All of it runs on a runtime of its own with a lower priority, so that signing and verifying objects does not delay
 //! requests.
 
+mod audit;
 mod bucket_check;
+mod configs;
 mod copier;
+mod deleted_topics;
 mod deleter;
 mod follower;
+mod lost_disk;
 mod metadata;
+mod notices;
+mod orders;
 mod publisher;
 mod reads;
 mod rounds;
@@ -21,14 +30,18 @@ mod snapshots;
 mod tasks;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
+use self::configs::configured_rules;
+pub(super) use self::configs::protect as protect_config;
 use self::metadata::RemoteMetadata;
+use self::notices::Notices;
+use self::orders::{Ordered, Orders};
 pub(crate) use self::reads::RemoteRead;
 use self::rounds::Progress;
 use self::tasks::Tasks;
@@ -36,18 +49,21 @@ use super::broker::Broker;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
 use logbus_bucket::Bucket;
-use logbus_config::{BrokerConfig, Value, effective_topic_value};
-use logbus_model::{ErrorCode, TimestampMs, TopicName, Uuid};
+use logbus_config::{BrokerConfig, Value};
+use logbus_model::{ErrorCode, Offset, TimestampMs, Uuid};
 use logbus_remote_reader::RemoteReader;
 use logbus_segment_objects::{ObjectError, SegmentStore, StorageConfig};
-use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage, MetadataUpdate};
+use logbus_state::metadata::{ConfigKind, MetadataUpdate};
 use logbus_state::replication::Throttle;
-use logbus_tiering::{METADATA_TOPIC, RemotePartition, Rules};
+use logbus_tiering::{METADATA_TOPIC, RemotePartition};
+use logbus_wire::messages::describe_load::StorageNotice;
 
 /// Each upload holds a few parts in memory.
 const MAX_UPLOADS: i64 = 4;
 /// Number of partitions whose objects are deleted at once.
 const MAX_DELETIONS: usize = 4;
+/// Number of partitions whose copies are confirmed at once.
+const MAX_CHECKS: usize = 4;
 
 /// The reason why a step failed. It is retried in a later round.
 #[derive(Debug, thiserror::Error)]
@@ -109,15 +125,17 @@ pub struct Tiering {
     store: SegmentStore,
     reader: RemoteReader,
     request_timeout: Duration,
-    /// Whether the bucket is known to be the one that the metadata describes.
-    is_bucket_verified: AtomicBool,
+    found: bucket_check::Found,
     metadata: RemoteMetadata,
     progress: Mutex<HashMap<PartitionKey, Progress>>,
-    /// The topics whose deletion this broker has seen, and when.
-    deleted_topics: Mutex<HashMap<Uuid, Instant>>,
+    orders: Orders,
+    notices: Notices,
+    /// The log start offsets of offline replicas, while a metadata update is applied.
+    offline_starts: Mutex<HashMap<PartitionKey, Offset>>,
     next_round: Notify,
     uploads: Semaphore,
     deletions: Semaphore,
+    checks: Semaphore,
     copy_quota: Mutex<Throttle>,
     fetch_quota: Mutex<Throttle>,
     counters: Counters,
@@ -140,13 +158,16 @@ impl Tiering {
             tasks,
             store,
             request_timeout: storage.options.request_timeout,
-            is_bucket_verified: AtomicBool::new(false),
+            found: bucket_check::Found::default(),
             metadata: RemoteMetadata::default(),
             progress: Mutex::default(),
-            deleted_topics: Mutex::default(),
+            orders: Orders::new(),
+            notices: Notices::default(),
+            offline_starts: Mutex::default(),
             next_round: Notify::new(),
             uploads: Semaphore::new(uploads as usize),
             deletions: Semaphore::new(MAX_DELETIONS),
+            checks: Semaphore::new(MAX_CHECKS),
             copy_quota: Mutex::default(),
             fetch_quota: Mutex::default(),
             counters: Counters::default(),
@@ -160,6 +181,7 @@ impl Tiering {
         self.tasks.spawn(Arc::clone(self).follow_metadata());
         self.tasks.spawn(Arc::clone(self).run_rounds());
         self.tasks.spawn(Arc::clone(self).remove_deleted_topics());
+        self.tasks.spawn(Arc::clone(self).run_audits());
     }
 
     /// Stops the tasks and saves the catalog. No task uses a log afterwards. This blocks.
@@ -177,27 +199,55 @@ impl Tiering {
     /// Applies the topic configs of a metadata update. Call it before its partitions are placed, because a log that is
     /// opened without tiered storage gives up its remote part.
     pub(super) fn on_metadata(&self, broker: &Broker, update: &MetadataUpdate) {
-        let deleted = update.changes.deleted_topics(&update.old, &update.new);
-        for (name, id) in &deleted {
-            if let Some(topic) = update.old.topic_by_id(*id).filter(|_| broker.replicas.is_tiered(*id)) {
+        // An image that is older than the previous one lacks topics and configs that nobody removed.
+        let is_newer = update.new.offset() > update.old.offset();
+        let mut orders = Vec::new();
+        for id in update.changes.topics().filter(|id| update.new.topic_by_id(*id).is_none()) {
+            let was_tiered = broker.replicas.is_tiered(id);
+            broker.replicas.forget_tiered(id);
+            if !is_newer || !(was_tiered || self.may_have_segments(update, id)) {
+                continue;
+            }
+            orders.push((id, Some(Ordered::TopicDeleted)));
+            if let Some(topic) = update.old.topic_by_id(id).filter(|_| was_tiered) {
                 // The catalog may have no segment of these partitions, and then nothing else cleans up after them.
                 for (partition, _) in topic.iter().filter(|(_, state)| state.has_replica(broker.id)) {
-                    self.sweep_later(RemotePartition { topic: name.as_str().into(), topic_id: *id, partition });
+                    self.sweep_later(RemotePartition { topic: topic.name.as_str().into(), topic_id: id, partition });
                 }
             }
-            broker.replicas.forget_tiered(*id);
-            self.deleted_topics.lock().insert(*id, Instant::now());
         }
         let configured = update.changes.configs.iter().filter(|resource| resource.kind == ConfigKind::Topic);
         let configured = configured.filter_map(|resource| update.new.topic(&resource.name));
         let created = update.changes.topics().filter(|id| update.old.topic_by_id(*id).is_none());
         for topic in configured.chain(created.filter_map(|id| update.new.topic_by_id(id))) {
-            broker.replicas.set_tiered(topic.id, rules_of(broker, &update.new, topic.name.as_str()).is_enabled);
+            let rules = configured_rules(broker, &update.new, topic.name.as_str());
+            // The controller switches tiering off only with `remote.log.delete.on.disable`, which may be unset by now.
+            let is_switched_off = !rules.is_enabled && is_newer && broker.replicas.is_tiered(topic.id);
+            broker.replicas.set_tiered(topic.id, rules.is_enabled);
+            if rules.is_enabled {
+                orders.push((topic.id, None));
+            } else if is_switched_off || (rules.deletes_on_disable && self.may_have_segments(update, topic.id)) {
+                orders.push((topic.id, Some(Ordered::TieringDisabled)));
+            }
         }
+        self.orders.update(broker, &orders);
+        *self.offline_starts.lock() = lost_disk::offline_starts(broker, update);
         if !update.changes.configs.is_empty() {
             self.set_quotas(&broker.in_force.load());
             self.next_round.notify_one();
         }
+    }
+
+    fn may_have_segments(&self, update: &MetadataUpdate, topic_id: Uuid) -> bool {
+        let state = self.metadata.read();
+        let is_known = !state.positions.is_empty() && state.is_loaded();
+        update.new.topic(METADATA_TOPIC).is_some()
+            && (!is_known || state.catalog.partitions().any(|(name, _)| name.topic_id == topic_id))
+    }
+
+    /// Returns the problems that this broker has found.
+    pub(crate) fn notices(&self) -> Vec<StorageNotice> {
+        self.notices.list()
     }
 
     fn set_quotas(&self, config: &BrokerConfig) {
@@ -234,17 +284,6 @@ fn number(config: &BrokerConfig, name: &str) -> i64 {
 
 fn duration(config: &BrokerConfig, name: &str) -> Duration {
     Duration::from_millis(number(config, name).unsigned_abs())
-}
-
-fn rules_of(broker: &Broker, image: &MetadataImage, topic: &str) -> Rules {
-    let overrides = image.config(&ConfigResource::topic(topic));
-    let overrides: Vec<_> =
-        overrides.iter().flat_map(|all| all.iter().map(|(k, v)| (k.as_str(), v.as_str()))).collect();
-    let config = broker.in_force.load();
-    let rules = Rules::from_configs(|name| effective_topic_value(&config, &overrides, name));
-    // Kafka accepts the config for these topics, to no effect.
-    let is_internal = topic == METADATA_TOPIC || TopicName::new(topic).is_ok_and(|name| name.is_internal());
-    Rules { is_enabled: rules.is_enabled && !is_internal, ..rules }
 }
 
 fn remote_name(partition: &Partition) -> RemotePartition {

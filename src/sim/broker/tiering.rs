@@ -126,7 +126,10 @@ impl Broker {
         }
         let (Some(epoch), Some(remote)) = (leads, remote) else { return };
         if self.replicas[part].deleting.is_none() {
-            let segments = plan.delete.iter().rev().filter_map(|id| remote.get(*id)).cloned().collect();
+            let segments: Vec<_> = plan.delete.iter().rev().filter_map(|id| remote.get(*id)).cloned().collect();
+            for segment in segments.iter().filter(|s| s.state == SegmentState::CopyFinished && s.end > plan.log_start) {
+                ctx.oracle.check_discarded(part, &self.replicas[part].log, segment, ctx.remote, ctx.wall);
+            }
             self.replicas[part].deleting =
                 self.send(part, epoch, segments, Step::Publish(SegmentState::DeleteStarted), ctx);
         }

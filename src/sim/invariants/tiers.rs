@@ -13,7 +13,7 @@ use super::super::remote::Remote;
 use super::super::world::World;
 use super::Oracle;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
-use logbus_tiering::{Limits, SegmentState};
+use logbus_tiering::{Limits, RemoteSegment, SegmentState};
 
 const WITHIN_RETENTION: &str = "retention deletes only records past its limits";
 const HAS_COPY: &str = "every record is on disk or in a finished copy";
@@ -72,6 +72,24 @@ impl Oracle {
         if let Some(epoch) = leads {
             self.expired.record(part, epoch, to);
         }
+    }
+
+    /// Checks a leader that is about to delete a finished copy above its log start offset.
+    pub fn check_discarded(
+        &mut self,
+        part: PartIndex,
+        log: &SimLog,
+        segment: &RemoteSegment,
+        remote: &Remote,
+        now: TimestampMs,
+    ) {
+        let is_old = |b: &Batch| remote.rules.retention.ms.is_some_and(|ms| now - b.header.max_timestamp > ms);
+        let mut batches = remote.bucket.get(&segment.id).into_iter().flat_map(|copy| &copy.batches);
+        if batches.any(|batch| !is_old(batch) || log.whole().any(|own| own == batch)) {
+            let what = format!("segment {} of partition {part} is deleted, but is in use or too young", segment.start);
+            self.report_violation(WITHIN_RETENTION, what);
+        }
+        self.expired.record(part, segment.last_epoch(), segment.end);
     }
 
     /// Checks a fetch for which the leader found no remote segment.

@@ -1,6 +1,6 @@
 //! Errors of remote segments.
 
-use logbus_bucket::BucketError;
+use logbus_bucket::{BucketError, BucketErrorKind};
 
 /// The reason that a segment's objects cannot be read, written or deleted. Every message names an object's URL.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -24,6 +24,19 @@ pub enum ObjectError {
         /// The feature or limit.
         reason: String,
     },
+}
+
+impl ObjectError {
+    /// Returns whether the bucket has responded that the object does not exist.
+    pub fn is_missing(&self) -> bool {
+        matches!(self, ObjectError::Bucket(error) if error.kind() == BucketErrorKind::NotFound)
+    }
+
+    /// Returns whether the store failed to respond, which says nothing about the object.
+    pub fn is_outage(&self) -> bool {
+        let outages = [BucketErrorKind::TimedOut, BucketErrorKind::Unavailable];
+        matches!(self, ObjectError::Bucket(error) if outages.contains(&error.kind()))
+    }
 }
 
 /// An [`ObjectError`] without its URL, from code that only sees bytes.

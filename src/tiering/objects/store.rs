@@ -1,11 +1,18 @@
 //! The remote segments of a cluster: where each is stored, and its upload and deletion.
 
+use std::collections::HashSet;
+
 use crate::error::ObjectError;
+use crate::indexes::IndexKind;
 use crate::keys::{self, CustomLocation, ObjectKind};
 use crate::reader::SegmentObjects;
 use crate::upload::SegmentUpload;
 use logbus_bucket::{Bucket, BucketError, BucketOptions};
+use logbus_removal::Order;
+use logbus_removal::remote::{ObjectStore, Permit, delete_object, delete_objects};
 use logbus_tiering::{RemotePartition, RemoteSegment};
+
+const DELETION_ORDER: [ObjectKind; 3] = [ObjectKind::Manifest, ObjectKind::Indexes, ObjectKind::Log];
 
 /// The segments under one URL. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -23,6 +30,21 @@ pub(crate) enum Location {
     Inside(String),
     /// Relative to the root of the bucket, under a prefix that the cluster used earlier.
     Outside(String),
+}
+
+/// The only way from a broker to the bucket's deletions.
+struct Gated<'a>(&'a Bucket);
+
+impl ObjectStore for Gated<'_> {
+    type Error = BucketError;
+
+    async fn remove(&self, key: &str, _: Permit) -> Result<(), BucketError> {
+        self.0.delete_for_good(key).await
+    }
+
+    async fn remove_all(&self, directory: &str, _: Permit) -> Result<(), BucketError> {
+        self.0.delete_all(directory).await
+    }
 }
 
 impl SegmentStore {
@@ -53,6 +75,16 @@ impl SegmentStore {
         ObjectKind::Log.key(&stem_url)
     }
 
+    /// Returns the URL that all segments are under.
+    pub fn url(&self) -> String {
+        self.bucket.url().to_string()
+    }
+
+    /// Returns the URL of the directory with the partition's objects.
+    pub fn directory_url(&self, partition: &RemotePartition) -> String {
+        self.bucket.url_of(&self.directory(partition))
+    }
+
     /// Starts the copy of a segment. No request is sent yet.
     pub fn upload(&self, partition: &RemotePartition, segment: &RemoteSegment) -> SegmentUpload {
         SegmentUpload::new(self.bucket.clone(), self.stem(partition, segment), partition.clone(), segment.clone())
@@ -80,6 +112,36 @@ impl SegmentStore {
         Ok(objects)
     }
 
+    /// Checks that the segment's three objects can be read, without downloading its records.
+    ///
+    /// # Errors
+    /// If a request fails, or an object is missing, too short or invalid.
+    pub async fn check(&self, partition: &RemotePartition, segment: &RemoteSegment) -> Result<(), ObjectError> {
+        let objects = self.open(partition, segment).await?;
+        objects.index(IndexKind::LeaderEpochs).await?;
+        objects.read(objects.size().saturating_sub(1)..objects.size()).await.map(drop)
+    }
+
+    /// Lists the partition's directory, and returns the segments that lack an object in it. Segments that are stored
+    /// elsewhere are left out.
+    ///
+    /// # Errors
+    /// If the directory cannot be listed.
+    pub async fn unlisted<'a>(
+        &self,
+        partition: &RemotePartition,
+        segments: &'a [RemoteSegment],
+    ) -> Result<Vec<&'a RemoteSegment>, ObjectError> {
+        let objects = self.bucket.list(&self.directory(partition)).await?;
+        let listed: HashSet<String> = objects.into_iter().map(|object| object.key).collect();
+        let lacks_object = |segment: &&RemoteSegment| {
+            let stem = self.stem(partition, segment);
+            self.locate(partition, segment).is_ok_and(|found| found == Location::Inside(stem.clone()))
+                && !DELETION_ORDER.iter().all(|kind| listed.contains(&kind.key(&stem)))
+        };
+        Ok(segments.iter().filter(lacks_object).collect())
+    }
+
     /// Deletes the segment's objects, including those of an unfinished copy. The manifest goes first, so that a
     /// segment with a manifest is always complete.
     ///
@@ -87,7 +149,12 @@ impl SegmentStore {
     ///
     /// # Errors
     /// If a request fails. The deletion can then be repeated.
-    pub async fn delete(&self, partition: &RemotePartition, segment: &RemoteSegment) -> Result<(), ObjectError> {
+    pub async fn delete(
+        &self,
+        partition: &RemotePartition,
+        segment: &RemoteSegment,
+        order: Order,
+    ) -> Result<(), ObjectError> {
         let mut stems = vec![self.stem(partition, segment)];
         match self.locate(partition, segment) {
             Ok(Location::Inside(stem)) if stem == stems[0] => {}
@@ -100,8 +167,8 @@ impl SegmentStore {
             Err(error) => tracing::warn!("deleting only the objects with the default keys: {error}"),
         }
         for stem in stems {
-            for kind in [ObjectKind::Manifest, ObjectKind::Indexes, ObjectKind::Log] {
-                self.bucket.delete(&kind.key(&stem)).await?;
+            for kind in DELETION_ORDER {
+                delete_object(&Gated(&self.bucket), &kind.key(&stem), order).await?;
             }
         }
         Ok(())
@@ -111,14 +178,18 @@ impl SegmentStore {
     ///
     /// # Errors
     /// If a request fails. The deletion can then be repeated.
-    pub async fn delete_partition(&self, partition: &RemotePartition) -> Result<(), ObjectError> {
-        let directory = format!("{}{}", self.name_prefix, keys::directory(partition));
+    pub async fn delete_partition(&self, partition: &RemotePartition, order: Order) -> Result<(), ObjectError> {
+        let directory = self.directory(partition);
         for object in self.bucket.list(&directory).await? {
             if matches!(ObjectKind::split(&object.key), Some((_, ObjectKind::Manifest))) {
-                self.bucket.delete(&object.key).await?;
+                delete_object(&Gated(&self.bucket), &object.key, order).await?;
             }
         }
-        Ok(self.bucket.delete_all(&directory).await?)
+        Ok(delete_objects(&Gated(&self.bucket), &directory, order).await?)
+    }
+
+    fn directory(&self, partition: &RemotePartition) -> String {
+        format!("{}{}", self.name_prefix, keys::directory(partition))
     }
 
     /// Returns the stem of a segment without custom metadata.

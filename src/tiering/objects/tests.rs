@@ -9,6 +9,7 @@ use super::*;
 use crate::store::{Location, locate_prefix};
 use logbus_bucket::{Bucket, BucketErrorKind, BucketOptions};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid, base64_encode};
+use logbus_removal::Order;
 use logbus_tiering::{RemotePartition, RemoteSegment, SegmentState};
 
 /// Objects that Aiven's plug-in wrote from the files in `source`.
@@ -201,7 +202,7 @@ async fn the_manifest_is_written_last_and_deleted_first() {
     let directory = copy_of("plain", "");
     fs::remove_file(file(directory.path(), ObjectKind::Indexes)).unwrap();
     block(directory.path());
-    assert!(store(directory.path()).delete(&partition(), &segment()).await.is_err());
+    assert!(store(directory.path()).delete(&partition(), &segment(), Order::Retention).await.is_err());
     assert_eq!(keys(directory.path()).await, [ObjectKind::Log.key(STEM)]);
 }
 
@@ -217,13 +218,40 @@ async fn deletions_can_be_repeated_and_spare_other_partitions() {
         upload.finish(indexes()).await.unwrap();
     }
     for _ in 0..2 {
-        store.delete(&partition(), &segment()).await.unwrap();
+        store.delete(&partition(), &segment(), Order::Retention).await.unwrap();
         assert_eq!(keys(directory.path()).await.len(), 6);
     }
     for _ in 0..2 {
-        store.delete_partition(&partition()).await.unwrap();
+        store.delete_partition(&partition(), Order::TopicDeleted).await.unwrap();
         let left = keys(directory.path()).await;
         assert!(left.len() == 3 && left.iter().all(|key| key.starts_with("eu-my-orders-") && key.contains("/30/")));
+    }
+}
+
+#[tokio::test]
+async fn a_deletion_removes_what_a_killed_upload_left_in_a_directory() {
+    let directory = TempDir::new().unwrap();
+    let (store, log) = (store(directory.path()), file(directory.path(), ObjectKind::Log));
+    let files = || fs::read_dir(log.parent().unwrap()).unwrap().count();
+    for segment in [segment(), RemoteSegment { id: Uuid(9), ..segment() }] {
+        let staging = format!("{}#staging-0", store.url_of(&partition(), &segment).strip_prefix("file://").unwrap());
+        fs::create_dir_all(log.parent().unwrap()).unwrap();
+        fs::write(staging, "records").unwrap();
+    }
+    store.delete(&partition(), &segment(), Order::Abandoned).await.unwrap();
+    assert_eq!(files(), 1);
+}
+
+#[tokio::test]
+async fn a_check_and_a_listing_notice_each_missing_object() {
+    for kind in [ObjectKind::Log, ObjectKind::Indexes, ObjectKind::Manifest] {
+        let (directory, segments) = (copy_of("plain", ""), [segment()]);
+        let store = store(directory.path());
+        store.check(&partition(), &segment()).await.unwrap();
+        assert!(store.unlisted(&partition(), &segments).await.unwrap().is_empty());
+        fs::remove_file(file(directory.path(), kind)).unwrap();
+        assert!(store.check(&partition(), &segment()).await.unwrap_err().is_missing());
+        assert_eq!(store.unlisted(&partition(), &segments).await.unwrap(), [&segment()]);
     }
 }
 
@@ -236,7 +264,7 @@ async fn follows_the_location_in_custom_metadata() {
         assert!(store.url_of(&partition(), &segment).ends_with(&format!("/old/eu-{STEM}.log")));
         assert_equals_source(&store.open(&partition(), &segment).await.unwrap()).await;
     }
-    store(directory.path()).delete(&partition(), &segment).await.unwrap();
+    store(directory.path()).delete(&partition(), &segment, Order::Retention).await.unwrap();
     assert_eq!(keys(directory.path()).await, [""; 0]);
 }
 

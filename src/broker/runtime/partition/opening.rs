@@ -118,6 +118,7 @@ impl Partition {
             warn!(partition = %self.name, from = %end, to = %lost_end, "all records of the log were lost; restarting it at its last known log end offset {lost_end}");
             self.ensure_topic_id(inner)?;
             if inner.log.is_tiered() {
+                self.note_resumption(lost_end)?;
                 // A higher log start offset would delete the remote segments too.
                 let part = RemotePart { start: inner.log.start_offset(), ..RemotePart::none(lost_end) };
                 inner.log.restart_after_remote(&part, TimestampMs::now())?;

@@ -41,7 +41,7 @@ impl Tiering {
         last: &mut Option<PartitionKey>,
         requests: &mut isize,
     ) -> Result<(), StepError> {
-        let mut led: Vec<_> = self.progress.lock().iter().filter(|(_, one)| one.leads).map(|(key, _)| *key).collect();
+        let mut led: Vec<_> = self.progress.lock().iter().filter(|(_, one)| one.serves).map(|(key, _)| *key).collect();
         led.sort_unstable_by_key(|key| (Some(*key) <= *last, *key));
         let verified = if self.metadata.read().is_loaded() { self.verify_bucket(broker).await } else { Ok(()) };
         for key in led {

@@ -1,53 +1,127 @@
-//! Checks that this broker's bucket is the cluster's, before it uploads or deletes segments.
+//! Checks that this broker's bucket is the cluster's, before it uploads or deletes segments in either tier.
 //!
-//! After an upload to another bucket, the other replicas would delete local segments whose copy they cannot read. After
-//! a deletion there, the objects would stay in the right bucket, and no record would name them.
+//! After an upload to another bucket, only this broker could read the copy. After a deletion there, the objects would
+//! stay in the right bucket, and no record would name them.
 
-use std::sync::atomic::Ordering;
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{StepError, Tiering};
+use super::notices::{self, Problem, WHOLE_BROKER};
+use super::{StepError, Tiering, remote_name};
 use crate::runtime::broker::Broker;
-use logbus_bucket::BucketErrorKind;
-use logbus_model::Offset;
+use crate::runtime::partition::Partition;
+use logbus_model::{BrokerId, Offset};
 use logbus_segment_objects::ObjectError;
+use logbus_state::metadata::MetadataImage;
+use logbus_tiering::{RemotePartition, RemoteSegment};
+use logbus_wire::messages::describe_load::StorageNotice;
 
 /// Number of segments to look for in the bucket.
 const BUCKET_SAMPLES: usize = 5;
 
+/// Whose segments this process has found in its bucket.
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    own: AtomicBool,
+    others: AtomicBool,
+}
+
 impl Tiering {
-    /// Fails if the bucket has none of the cluster's latest segments.
+    /// Fails if the bucket has none of the latest segments of the other brokers. This broker's own count only while no
+    /// other has uploaded one, because it would find them in any bucket.
     pub(super) async fn verify_bucket(&self, broker: &Broker) -> Result<(), StepError> {
-        if self.is_bucket_verified.load(Ordering::Relaxed) {
+        let (image, has_own) = (broker.metadata.image(), self.found.own.load(Ordering::Relaxed));
+        if self.found.others.load(Ordering::Relaxed) || (has_own && image.brokers().count() < 2) {
             return Ok(());
         }
-        let samples = {
-            let (state, image) = (self.metadata.read(), broker.metadata.image());
-            let live = state.catalog.partitions().filter(|(name, _)| image.topic_by_id(name.topic_id).is_some());
-            let mut all: Vec<_> =
-                live.flat_map(|(name, log)| log.finished_after(Offset::ZERO).map(move |s| (name, s))).collect();
-            all.sort_unstable_by_key(|(_, segment)| std::cmp::Reverse(segment.changed));
-            all.into_iter()
-                .take(BUCKET_SAMPLES)
-                .map(|(name, segment)| (name.clone(), segment.clone()))
-                .collect::<Vec<_>>()
+        let is_other = |id: BrokerId| id != broker.id && image.broker(id).is_some();
+        let (samples, found) = match self.latest_segments(&image, is_other) {
+            samples if !samples.is_empty() => (samples, &self.found.others),
+            _ if has_own => (Vec::new(), &self.found.own),
+            _ => (self.latest_segments(&image, |_| true), &self.found.own),
         };
         let mut missing = None;
         for (name, segment) in samples {
             match self.store.open(&name, &segment).await {
-                Err(ObjectError::Bucket(error)) if error.kind() == BucketErrorKind::NotFound => {
-                    missing = missing.or(Some(error))
-                }
-                Err(ObjectError::Bucket(error)) => return Err(ObjectError::Bucket(error).into()),
+                Err(error) if error.is_missing() => missing = missing.or(Some((segment.broker, error))),
+                Err(error @ ObjectError::Bucket(_)) => return Err(error.into()),
                 // The manifest exists, even if it is unusable.
                 _ => {
-                    self.is_bucket_verified.store(true, Ordering::Relaxed);
-                    return Ok(());
+                    found.store(true, Ordering::Relaxed);
+                    missing = None;
+                    break;
                 }
             }
         }
-        let Some(error) = missing else { return Ok(()) };
+        // Another task may have found a segment meanwhile.
+        let Some((writer, error)) = missing.filter(|_| !found.load(Ordering::Relaxed)) else {
+            self.notices.clear(Problem::WrongBucket, WHOLE_BROKER);
+            return Ok(());
+        };
+        let reason = format!("a segment that broker {writer} uploaded is missing: {error}");
+        let notice = StorageNotice { location: self.store.url(), reason: reason.clone(), ..StorageNotice::default() };
+        self.notices.raise(Problem::WrongBucket, WHOLE_BROKER, notice);
         Err(StepError::Other(format!(
-            "the bucket has none of this cluster's latest segments ({error}); correct logbus.remote.storage.url, or restore the objects"
+            "the bucket has none of this cluster's latest segments ({reason}); give all brokers the same logbus.remote.storage.url, or restore the objects"
         )))
+    }
+
+    /// Returns the latest finished copies of some brokers. They take turns, because one may have the wrong bucket.
+    fn latest_segments(
+        &self,
+        image: &MetadataImage,
+        is_wanted: impl Fn(BrokerId) -> bool,
+    ) -> Vec<(RemotePartition, RemoteSegment)> {
+        let state = self.metadata.read();
+        let live = state.catalog.partitions().filter(|(name, _)| image.topic_by_id(name.topic_id).is_some());
+        let all = live.flat_map(|(name, log)| log.finished_after(Offset::ZERO).map(move |segment| (name, segment)));
+        let mut wanted: Vec<_> = all.filter(|(_, segment)| is_wanted(segment.broker)).collect();
+        wanted.sort_unstable_by_key(|(_, segment)| Reverse(segment.changed));
+        let mut counts: HashMap<BrokerId, usize> = HashMap::new();
+        let mut ranked = Vec::new();
+        for (name, segment) in wanted {
+            let rank = counts.entry(segment.broker).or_default();
+            ranked.extend((*rank < BUCKET_SAMPLES).then_some((*rank, name, segment)));
+            *rank += 1;
+        }
+        ranked.sort_by_key(|(rank, ..)| *rank);
+        ranked.into_iter().take(BUCKET_SAMPLES).map(|(_, name, segment)| (name.clone(), segment.clone())).collect()
+    }
+
+    /// Checks that this broker can read the copies of a replica's local segments, which allows it to delete them.
+    pub(super) async fn confirm_copies(&self, broker: &Broker, partition: &Arc<Partition>) -> Result<(), StepError> {
+        let name = remote_name(partition);
+        loop {
+            let _permit = self.checks.acquire().await;
+            let unconfirmed = self.plan(broker, partition).map(|planned| planned.unconfirmed).unwrap_or_default();
+            if unconfirmed.is_empty() {
+                return Ok(());
+            }
+            self.verify_bucket(broker).await?;
+            for segment in &unconfirmed {
+                if let Err(error) = self.store.check(&name, segment).await {
+                    self.note_unreadable(Problem::Unconfirmed, &name, segment, &error);
+                    return Err(error.into());
+                }
+                self.progress.lock().entry(name.key()).or_default().confirmed.insert(segment.id);
+            }
+            self.notices.clear(Problem::Unconfirmed, name.key());
+        }
+    }
+
+    /// Reports a segment that cannot be read, unless the store is down or the segment was deleted meanwhile. Returns
+    /// whether the notice is new.
+    pub(super) fn note_unreadable(
+        &self,
+        problem: Problem,
+        name: &RemotePartition,
+        segment: &RemoteSegment,
+        error: &ObjectError,
+    ) -> bool {
+        let is_live = self.metadata.read().catalog.log(name.key()).get(segment.id) == Some(segment);
+        let notice = notices::about(name, [segment], self.store.url_of(name, segment), error.to_string());
+        is_live && !error.is_outage() && self.notices.raise(problem, name.key(), notice)
     }
 }

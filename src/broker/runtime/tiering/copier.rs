@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
+use super::rounds::Work;
 use super::{StepError, Tiering, remote_name};
 use crate::runtime::broker::Broker;
 use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
@@ -15,6 +16,7 @@ use logbus_log::LogError;
 use logbus_log::files::{FileKind, render_leader_epochs};
 use logbus_log::tiered::SegmentToCopy;
 use logbus_model::{TimestampMs, Uuid};
+use logbus_removal::Order;
 use logbus_segment_objects::Indexes;
 use logbus_tiering::{Event, LocalSegment, RemotePartition, RemoteSegment, SegmentState};
 
@@ -36,10 +38,17 @@ struct Attempt<'a> {
 
 impl Tiering {
     /// Copies segments until none is due. Partitions take turns, one segment at a time.
-    pub(super) async fn copy_segments(&self, broker: &Broker, partition: &Arc<Partition>) -> Result<(), StepError> {
+    pub(super) async fn copy_segments(
+        self: &Arc<Self>,
+        broker: &Arc<Broker>,
+        partition: &Arc<Partition>,
+    ) -> Result<(), StepError> {
         loop {
             let _permit = self.uploads.acquire().await;
             let Some(planned) = self.plan(broker, partition) else { return Ok(()) };
+            if !planned.unconfirmed.is_empty() {
+                self.start_task(broker, partition, Work::Confirm);
+            }
             let Some(local) = planned.plan.copy.first() else { return Ok(()) };
             let attempt = Attempt::new(self, broker, partition, &planned.log, local)?;
             match attempt.run().await {
@@ -53,6 +62,27 @@ impl Tiering {
                 result => result?,
             }
         }
+    }
+
+    /// Records that an upload is complete if the leader's log `is_current`, and otherwise deletes its objects.
+    pub(super) async fn finish_copy(
+        &self,
+        broker: &Broker,
+        name: &RemotePartition,
+        segment: &RemoteSegment,
+        is_current: bool,
+    ) -> Result<(), StepError> {
+        if is_current {
+            let finished = Event::update(name, segment, SegmentState::CopyFinished, broker.id, TimestampMs::now());
+            self.publish(broker, &[finished]).await?;
+        }
+        let state = self.metadata.read().catalog.log(name.key()).get(segment.id).map(|stored| stored.state);
+        if state != Some(SegmentState::CopyFinished) {
+            // Another broker may have deleted this attempt before its objects arrived.
+            self.store.delete(name, segment, Order::Abandoned).await?;
+            return Err(StepError::Superseded);
+        }
+        Ok(())
     }
 }
 
@@ -87,18 +117,9 @@ impl<'a> Attempt<'a> {
 
     async fn run(&self) -> Result<(), StepError> {
         let Attempt { tiering, broker, name, segment, .. } = self;
-        tiering.publish(broker, &Event::Added { partition: name.clone(), segment: segment.clone() }).await?;
+        tiering.publish(broker, &[Event::Added { partition: name.clone(), segment: segment.clone() }]).await?;
         self.upload().await?;
-        if self.check_current().is_ok() {
-            let finished = Event::update(name, segment, SegmentState::CopyFinished, broker.id, TimestampMs::now());
-            tiering.publish(broker, &finished).await?;
-        }
-        let state = tiering.metadata.read().catalog.log(name.key()).get(segment.id).map(|stored| stored.state);
-        if state != Some(SegmentState::CopyFinished) {
-            // Another broker may have deleted this attempt before its objects arrived.
-            tiering.store.delete(name, segment).await?;
-            return Err(StepError::Superseded);
-        }
+        tiering.finish_copy(broker, name, segment, self.check_current().is_ok()).await?;
         info!(partition = %name, base_offset = %segment.start, bytes = segment.size, url = tiering.store.url_of(name, segment), "copied segment to tiered storage");
         Ok(())
     }

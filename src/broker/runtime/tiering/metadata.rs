@@ -15,7 +15,8 @@ use crate::runtime::internal_topics::request_creation;
 use crate::runtime::log_limit::limited;
 use crate::runtime::partition::run_blocking;
 use crate::runtime::pending_maintenance::PartitionKey;
-use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, Uuid};
+use logbus_log::LogError;
+use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, Uuid};
 use logbus_tiering::{Catalog, Event, METADATA_TOPIC, RemoteLog, Snapshot, metadata_partition};
 use logbus_wire::batch::{BatchError, RecordsIter, batches, validate_crc};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
@@ -58,6 +59,11 @@ impl Replayed {
         self.ends[index].is_some_and(|end| self.positions[index] >= end)
     }
 
+    /// Returns whether every partition has been read up to where it ended when this process started.
+    pub(super) fn is_loaded(&self) -> bool {
+        (0..self.positions.len()).all(|index| self.has_loaded(index))
+    }
+
     /// Returns a partition's remote segments, or `None` while some may be missing.
     pub(super) fn log(&self, key: PartitionKey) -> Option<&RemoteLog> {
         self.has_loaded(self.index_of(key)? as usize).then(|| self.catalog.log(key))
@@ -86,6 +92,24 @@ impl RemoteMetadata {
 }
 
 impl Tiering {
+    /// Syncs this broker's replica of the metadata partition with a partition's events, if it has one. Appends to it are
+    /// synced before they count, but a process that was killed in between leaves records that count without a sync.
+    pub(super) fn sync_metadata_of(&self, broker: &Broker, key: PartitionKey) -> Result<(), LogError> {
+        let state = self.metadata.read();
+        let (topic_id, index) = (state.topic_id, state.index_of(key));
+        drop(state);
+        let replica = index.and_then(|index| broker.replicas.by_id(topic_id, index).ok());
+        let Some(replica) = replica.filter(|replica| replica.check_online().is_ok()) else { return Ok(()) };
+        let inner = replica.lock();
+        if inner.log.recovery_point() >= inner.log.end_offset() {
+            return Ok(());
+        }
+        drop(inner);
+        replica
+            .sync(TimestampMs::now(), |_| Ok(()))
+            .inspect_err(|error| broker.replicas.handle_log_error(&replica, error))
+    }
+
     pub(super) async fn follow_metadata(self: Arc<Self>) {
         let mut readers: HashMap<BrokerId, JoinHandle<_>> = HashMap::new();
         let (mut attached, mut requested_at) = (None, None);
@@ -252,7 +276,7 @@ impl Reader<'_> {
         change(&mut state, at);
         if !was_loaded && state.has_loaded(at) {
             self.tiering.next_round.notify_one();
-            if (0..state.positions.len()).all(|at| state.has_loaded(at)) {
+            if state.is_loaded() {
                 info!(partitions = state.catalog.partitions().count(), "loaded the metadata of remote segments");
             }
         }

@@ -1,4 +1,4 @@
-//! The problems of tiered storage that only a broker can see. DescribeLoad reports them to `logbus health`.
+//! The problems of tiered storage that only a broker can see. `storage_notices` passes them on to `logbus health`.
 
 use std::collections::BTreeMap;
 

@@ -15,13 +15,15 @@ const PRODUCE_TIMEOUT_MS: i32 = 10_000;
 const BACKOFF: Duration = Duration::from_millis(200);
 
 impl Tiering {
-    /// Commits an event and waits until the catalog has it. After an error it may still be committed later.
-    pub(super) async fn publish(&self, broker: &Broker, event: &Event) -> Result<(), StepError> {
-        let index = self.metadata.read().index_of(event.partition().key()).ok_or(StepError::Superseded)?;
+    /// Commits events of one partition as one batch, and waits until the catalog has them. After an error they may still
+    /// be committed later.
+    pub(super) async fn publish(&self, broker: &Broker, events: &[Event]) -> Result<(), StepError> {
+        let Some(first) = events.first() else { return Ok(()) };
+        let index = self.metadata.read().index_of(first.partition().key()).ok_or(StepError::Superseded)?;
         let mut last_error = None;
         let commit = async {
             let offset = loop {
-                match self.produce(broker, index, event).await {
+                match self.produce(broker, index, events).await {
                     Ok(offset) => break offset,
                     Err(StepError::Code(code)) if !code.is_retriable() => return Err(code.to_string()),
                     Err(error) => last_error = Some(error.to_string()),
@@ -41,16 +43,18 @@ impl Tiering {
         outcome.map_err(|reason| StepError::Other(format!("cannot write to {METADATA_TOPIC}-{index}: {reason}")))
     }
 
-    async fn produce(&self, broker: &Broker, index: PartitionId, event: &Event) -> Result<Offset, StepError> {
+    async fn produce(&self, broker: &Broker, index: PartitionId, events: &[Event]) -> Result<Offset, StepError> {
         let topic_id = self.metadata.read().topic_id;
         let (leader, _) =
             broker.leader_hint("", topic_id, index).ok_or(StepError::Code(ErrorCode::LeaderNotAvailable))?;
         let mut batch = BatchBuilder::new(BuilderOptions::default());
-        batch.append(&RecordToWrite {
-            timestamp: TimestampMs::now(),
-            value: Some(&event.encode()),
-            ..Default::default()
-        });
+        for event in events {
+            batch.append(&RecordToWrite {
+                timestamp: TimestampMs::now(),
+                value: Some(&event.encode()),
+                ..Default::default()
+            });
+        }
         let records = Some(batch.build().map_err(|error| StepError::Other(error.to_string()))?.into());
         let partition_data = vec![PartitionProduceData { index, records }];
         let topic_data = vec![TopicProduceData { name: METADATA_TOPIC.to_owned(), topic_id, partition_data }];

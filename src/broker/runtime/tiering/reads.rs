@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::notices::Problem;
 use super::{Tiering, duration, remote_name};
 use crate::runtime::log_limit::limited;
 use crate::runtime::partition::{Partition, ReadRequest, ReadResult, RemoteRange, run_blocking};
@@ -57,7 +58,7 @@ impl RemoteView for View<'_> {
 
 impl Tiering {
     /// Returns how many bytes of remote records one response may carry.
-    pub(crate) const fn max_response_bytes(&self) -> usize {
+    pub(crate) fn max_response_bytes(&self) -> usize {
         self.reader.max_response_bytes()
     }
 
@@ -82,7 +83,7 @@ impl Tiering {
         let limits = ReadLimits {
             offset: request.offset,
             end: read.result.readable_end,
-            max_bytes: request.max_bytes.min(self.max_response_bytes()),
+            max_bytes: request.max_bytes,
             at_least_one: request.at_least_one,
             lists_aborted: request.isolation == Isolation::ReadCommitted,
         };
@@ -121,15 +122,23 @@ impl Tiering {
         if offset < partition.log_start() {
             return ErrorCode::OffsetOutOfRange;
         }
-        if matches!(error, RemoteError::Hole(_))
-            && offset < self.metadata.read().catalog.log(partition.key()).deleted_end()
+        if let RemoteError::Hole(hole) = error
+            && (offset < self.metadata.read().catalog.log(partition.key()).deleted_end()
+                || partition.resumed_at().is_some_and(|resumed_at| *hole < resumed_at))
         {
-            // Retention has deleted it, and the next round advances the log start offset.
+            // Retention has deleted it or it was lost with a disk, and the next round lets readers pass it.
             self.next_round.notify_one();
             return ErrorCode::ReplicaNotAvailable;
         }
         self.counters.fetch_errors.fetch_add(1, Ordering::Relaxed);
         limited!(error, partition = %partition.name(), %offset, %error, "cannot read from tiered storage");
+        if let RemoteError::Object(error @ ObjectError::Bucket(_)) = error {
+            let range = partition.lock().remote_range();
+            let view = View { tiering: self, name: remote_name(partition), range: &range };
+            if let Some((segment, _)) = view.segment_at(offset) {
+                self.note_unreadable(Problem::Unreadable, &view.name, &segment, error);
+            }
+        }
         match error {
             RemoteError::Object(ObjectError::Damaged { .. }) => ErrorCode::CorruptMessage,
             RemoteError::Object(ObjectError::Bucket(error)) => match error.kind() {
