@@ -161,6 +161,8 @@ pub enum Evidence {
     Uploads(UploadBacklog),
     /// Remote offsets without a segment.
     RemoteMetadata(MissingMetadata),
+    /// Objects in the bucket that a broker reports.
+    RemoteObjects(crate::remote_objects::RemoteObjects),
     /// Unhealthy partitions.
     Partitions {
         /// The effects.

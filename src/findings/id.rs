@@ -105,12 +105,22 @@ kinds! {
     UploadsHeldBack = "uploads-held-back",
     /// `__remote_log_metadata` has no segment for records that are only in remote storage.
     RemoteMetadataMissing = "remote-metadata-missing",
+    /// A broker's bucket lacks the segments that the other brokers uploaded.
+    BucketNotShared = "bucket-not-shared",
+    /// An object of a remote segment is missing or cannot be read.
+    RemoteSegmentUnreadable = "remote-segment-unreadable",
+    /// The deletion of remote segments keeps failing.
+    RemoteDeletionOverdue = "remote-deletion-overdue",
+    /// Remote segments belong to no log, and nothing orders their deletion.
+    RemoteSegmentsOrphaned = "remote-segments-orphaned",
 }
 
 impl Kind {
     /// Returns whether findings of this kind come from the brokers' storage notices.
     pub const fn is_from_notices(self) -> bool {
         matches!(self, Kind::RecordsLost | Kind::RecordsSetAside)
+            || matches!(self, Kind::BucketNotShared | Kind::RemoteSegmentUnreadable)
+            || matches!(self, Kind::RemoteDeletionOverdue | Kind::RemoteSegmentsOrphaned)
     }
 
     /// Returns whether findings of this kind come from the poll of the tiered topics.

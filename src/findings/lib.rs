@@ -12,6 +12,7 @@
 //! | [`forecasts`] | Disks that will be full, and unread records that retention will delete |
 //! | [`uploads`] | Tiered topics whose uploads are behind |
 //! | [`remote_metadata`] | Remote records that the metadata topic does not locate |
+//! | [`remote_objects`] | Objects that a logbus broker cannot read or delete, or that belong to no log |
 //! | [`notices`] | Records that a logbus broker has lost or set aside |
 //! | [`sampled`] | What only the health checks measure, such as latency and transactions |
 
@@ -25,6 +26,7 @@ mod id;
 mod inspect;
 pub mod notices;
 pub mod remote_metadata;
+pub mod remote_objects;
 mod report;
 pub mod sampled;
 pub mod uploads;

@@ -80,7 +80,7 @@ impl Notices {
     }
 
     /// Returns `more than ` if a broker left out notices of this kind.
-    fn more_than(&self, kind: &str) -> &'static str {
+    pub(crate) fn more_than(&self, kind: &str) -> &'static str {
         if self.of_kind(OMITTED).any(|notice| notice.reason == kind) { "more than " } else { "" }
     }
 }
@@ -127,12 +127,17 @@ pub fn evaluate(notices: &Notices) -> Vec<Finding> {
     notices.of_kind(SET_ASIDE).for_each(|notice| by_broker.entry(notice.broker).or_default().push(notice));
     let mut findings = losses(notices);
     findings.extend(by_broker.values().filter_map(|all| set_aside(all)));
+    findings.extend(crate::remote_objects::evaluate(notices));
     findings
 }
 
 /// Returns the health checks that have something to report.
 pub fn checks(notices: &Notices) -> Vec<Check> {
-    loss_check(notices).into_iter().chain(set_aside_check(notices)).collect()
+    loss_check(notices)
+        .into_iter()
+        .chain(set_aside_check(notices))
+        .chain(crate::remote_objects::checks(notices))
+        .collect()
 }
 
 fn losses(notices: &Notices) -> Vec<Finding> {

@@ -88,6 +88,10 @@ fn check_of(finding: &Finding) -> CheckId {
         (_, Evidence::Transaction { .. }) => CheckId::HeldBack,
         (_, Evidence::Uploads(_)) => CheckId::Uploads,
         (_, Evidence::RemoteMetadata(_)) => CheckId::RemoteMetadata,
+        (Kind::BucketNotShared, _) => CheckId::SharedBucket,
+        (Kind::RemoteSegmentUnreadable, _) => CheckId::RemoteSegments,
+        (Kind::RemoteDeletionOverdue, _) => CheckId::RemoteDeletions,
+        (Kind::RemoteSegmentsOrphaned, _) => CheckId::OrphanedSegments,
         (_, Evidence::Connector { .. }) => CheckId::Connectors,
         (kind, _) => sampled::KINDS.iter().find(|(_, known)| *known == kind).map_or(CheckId::Groups, |(id, _)| *id),
     }

@@ -1,7 +1,9 @@
 //! Tiered topics, with a directory as the bucket. `make test-tiering` uses an S3 server and real clients.
 
+mod evidence;
 mod failures;
 mod lifecycle;
+mod lost_disks;
 mod reads;
 mod replicas;
 mod tools;
@@ -113,12 +115,44 @@ impl Tiered {
 
     /// Stops a broker, and starts it with more configs.
     fn restart_with(&mut self, node: usize, settings: &str) -> TestClient {
+        let config = self.cluster.nodes[node].config();
+        self.while_stopped(node, || {
+            fs::write(&config, fs::read_to_string(&config).unwrap() + "\n" + settings).unwrap()
+        });
+        self.cluster.client(node)
+    }
+
+    fn while_stopped(&mut self, node: usize, change: impl FnOnce()) {
         let process = &mut self.cluster.nodes[node];
         process.stop();
-        fs::write(process.config(), fs::read_to_string(process.config()).unwrap() + "\n" + settings).unwrap();
+        change();
         process.restart();
         process.wait_for_status("ready");
-        self.cluster.client(node)
+    }
+
+    /// Returns a finding of `logbus health`, which must then fail.
+    fn finding(&self, id: &str) -> Option<serde_json::Value> {
+        let health = ["health", "--sample", "0s", "-o", "json", "-b", self.cluster.address(0)];
+        let result = command_result(logbus(health).output().unwrap());
+        let report: serde_json::Value = serde_json::from_str(&result.out).unwrap_or_else(|_| panic!("{result:?}"));
+        let checks = report["data"].as_array().unwrap_or_else(|| panic!("{report}"));
+        let mut findings = checks.iter().filter_map(|check| check["findings"].as_array()).flatten();
+        findings.find(|finding| finding["id"] == id).inspect(|_| assert_eq!(result.code, 5)).cloned()
+    }
+
+    #[track_caller]
+    fn wait_for_finding(&self, id: &str) -> serde_json::Value {
+        let mut found = None;
+        wait_until(|| {
+            found = self.finding(id);
+            found.is_some()
+        });
+        found.unwrap()
+    }
+
+    #[track_caller]
+    fn wait_for_no_finding(&self, id: &str) {
+        assert!(wait_until(|| self.finding(id).is_none()), "{:?}", self.finding(id));
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use crate::support::harness::{collect, command_result, logbus, signal_term, wait_for_exit, wait_until};
 
 /// Cluster ID used to format every node.
-const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
+pub const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
 /// A running node. Dropping it kills the process.
 pub struct Node {

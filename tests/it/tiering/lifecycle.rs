@@ -2,6 +2,7 @@
 
 use super::*;
 use logbus::wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use logbus::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 #[test]
 fn retention_by_size_and_by_time_covers_both_tiers() {
@@ -48,7 +49,6 @@ fn a_deleted_topic_leaves_no_object_although_the_bucket_was_down_and_its_name_is
 }
 
 #[test]
-#[ignore = "slow: make test-full"]
 fn a_restarted_broker_finishes_the_deletion_of_a_topic_that_it_no_longer_knows() {
     let (mut tiered, _client) = Tiered::filled();
     tiered.set_bucket_down(true);
@@ -56,6 +56,25 @@ fn a_restarted_broker_finishes_the_deletion_of_a_topic_that_it_no_longer_knows()
     tiered.cluster.nodes[0].wait_for_log("cannot delete the remote segments of a deleted topic");
     tiered.restart_with(0, "");
     tiered.set_bucket_down(false);
+    assert!(wait_until(|| files(&tiered.bucket()).is_empty()));
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_topic_that_is_deleted_while_its_remote_metadata_is_offline_loses_its_objects() {
+    let settings =
+        "rlmm.config.remote.log.metadata.topic.num.partitions=1\nmetadata.log.max.snapshot.interval.ms=100\n";
+    let mut tiered = Tiered::start(3, settings);
+    tiered.cluster.tool("topics create __remote_log_metadata --assignment 1");
+    tiered.create("t", &format!("--assignment 0 {ONLY_REMOTE}"));
+    produce(&tiered.cluster.client(0), 0, 0..11);
+    tiered.wait_for_objects(&[0, 5]);
+    tiered.cluster.nodes[1].stop();
+    let topics = vec![DeleteTopicState { name: Some("t".to_owned()), ..Default::default() }];
+    let request = DeleteTopicsRequest { topics, timeout_ms: 30_000, ..Default::default() };
+    assert!(wait_until(|| tiered.cluster.client(0).send(&request).responses[0].error_code == 0));
+    tiered.cluster.nodes[0].kill();
+    [0, 1].into_iter().for_each(|node| tiered.cluster.nodes[node].restart());
     assert!(wait_until(|| files(&tiered.bucket()).is_empty()));
 }
 

@@ -48,7 +48,7 @@ fn one_fetch_returns_many_remote_partitions_within_its_limit() {
     assert!(wait_until(|| counts() == [5, 5, 2]), "{:?}", counts());
 }
 
-fn transactional(client: &TestClient, producer: i64, sequence: i32) {
+pub(super) fn transactional(client: &TestClient, producer: i64, sequence: i32) {
     let mut batch = BatchBuilder::new(BuilderOptions {
         producer_id: ProducerId(producer),
         producer_epoch: ProducerEpoch(0),
@@ -67,7 +67,7 @@ fn transactional(client: &TestClient, producer: i64, sequence: i32) {
     assert_eq!(client.send_version(&request, 11).responses[0].partition_responses[0].error_code, 0);
 }
 
-fn abort(client: &TestClient, producer_id: i64) {
+pub(super) fn abort(client: &TestClient, producer_id: i64) {
     let topics = vec![WritableTxnMarkerTopic { name: "t".to_owned(), partition_indexes: vec![0] }];
     let markers = vec![WritableTxnMarker { producer_id, topics, ..Default::default() }];
     let response = client.send_version(&WriteTxnMarkersRequest { markers }, 1);

@@ -1,0 +1,115 @@
+//! The findings about a bucket's objects, from the storage notices of logbus brokers.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use crate::cluster::count;
+use crate::notices::{Notice, Notices};
+use crate::{Evidence, Finding, Kind, Severity, Subject};
+use logbus_model::{SuggestedCommand, format};
+use logbus_ops::health::{Check, CheckId, Level, Unit};
+
+/// The kinds of finding and their checks. A notice has the name of its finding.
+const KINDS: [(Kind, CheckId); 4] = [
+    (Kind::BucketNotShared, CheckId::SharedBucket),
+    (Kind::RemoteSegmentUnreadable, CheckId::RemoteSegments),
+    (Kind::RemoteDeletionOverdue, CheckId::RemoteDeletions),
+    (Kind::RemoteSegmentsOrphaned, CheckId::OrphanedSegments),
+];
+
+/// The notices of one kind. The first fields describe the oldest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct RemoteObjects {
+    /// The topic, unless the problem is the whole bucket.
+    pub topic: Option<String>,
+    /// The partition's index.
+    pub partition: Option<i32>,
+    /// The first offset of the segments.
+    pub first_offset: Option<i64>,
+    /// Their last offset.
+    pub last_offset: Option<i64>,
+    /// The URL of the object, the directory or the bucket. It is empty without Describe on the cluster.
+    pub url: String,
+    /// The broker's reason.
+    pub reason: String,
+    /// When the broker noticed it, in milliseconds since the epoch.
+    pub since_ms: Option<i64>,
+    /// The brokers that report it.
+    pub brokers: BTreeSet<i32>,
+    /// The number of affected partitions.
+    pub partitions: usize,
+}
+
+/// Returns one finding for each kind of problem.
+pub(crate) fn evaluate(notices: &Notices) -> Vec<Finding> {
+    KINDS.iter().filter_map(|(kind, _)| Some(finding(*kind, notices)?.0)).collect()
+}
+
+/// Returns the health checks that have something to report.
+pub(crate) fn checks(notices: &Notices) -> Vec<Check> {
+    let check = |(kind, id): &(Kind, CheckId)| {
+        let (Finding { cause, next, .. }, value) = finding(*kind, notices)?;
+        let (check, value) = (id.title(), Some(value as f64));
+        Some(Check { check, level: Level::Fail, value, limit: 0.0, unit: Unit::Count, detail: cause, next: Some(next) })
+    };
+    KINDS.iter().filter_map(check).collect()
+}
+
+/// Returns the finding of a kind, and the number of brokers or partitions that it is about.
+fn finding(kind: Kind, notices: &Notices) -> Option<(Finding, usize)> {
+    let all: Vec<&Notice> = notices.of_kind(kind.name()).collect();
+    let oldest = *all.iter().min_by_key(|notice| notice.since_ms)?;
+    let Notice { broker, topic, partition, location, reason, .. } = oldest;
+    let brokers: BTreeSet<i32> = all.iter().map(|notice| notice.broker).collect();
+    let named = all.iter().filter(|notice| !notice.topic.is_empty());
+    let partitions = BTreeSet::from_iter(named.map(|notice| (&notice.topic, notice.partition))).len();
+    let size = format::size(all.iter().filter_map(|notice| notice.bytes).fold(0, i64::saturating_add));
+    let affected = format!("{}{}", notices.more_than(kind.name()), count(partitions, "partition"));
+    let last_offset = oldest.end_offset.map(|end| end.saturating_sub(1));
+    let [first, last] = [oldest.first_offset, last_offset].map(|offset| format::grouped(offset.unwrap_or(0)));
+    let offsets = format!("offsets {first} to {last} of {topic}-{partition}");
+    let describe = SuggestedCommand::new("topics describe").arg(topic);
+    let dump = SuggestedCommand::new("dump-log").arg(if location.is_empty() { "BUCKET_URL" } else { location });
+    let (cause, effects, next) = match kind {
+        Kind::BucketNotShared => (
+            format!("{} cannot find the cluster's latest segments in the bucket", count(brokers.len(), "broker")),
+            vec![
+                format!("broker {broker}: {reason}"),
+                "such a broker neither uploads nor deletes segments, so give all brokers the same bucket".to_owned(),
+            ],
+            dump,
+        ),
+        Kind::RemoteSegmentUnreadable => (
+            format!("broker {broker} cannot read the remote segment with {offsets}"),
+            vec![reason.clone(), format!("{affected} affected"), "restore the objects".to_owned()],
+            describe,
+        ),
+        Kind::RemoteDeletionOverdue => (
+            format!("{size} of {affected} should have been deleted from the bucket"),
+            vec![format!("broker {broker} cannot delete {offsets}"), reason.clone()],
+            dump,
+        ),
+        _ => (
+            format!("{size} of {affected} in the bucket belong to no log"),
+            vec![
+                format!("{offsets}: {reason}"),
+                "the objects are kept, so check whether the cluster has started from older metadata".to_owned(),
+            ],
+            dump,
+        ),
+    };
+    let value = if partitions == 0 { brokers.len() } else { partitions };
+    let evidence = Evidence::RemoteObjects(RemoteObjects {
+        topic: (!topic.is_empty()).then(|| topic.clone()),
+        partition: (!topic.is_empty()).then_some(*partition),
+        first_offset: oldest.first_offset,
+        last_offset,
+        url: location.clone(),
+        reason: reason.clone(),
+        since_ms: oldest.since_ms,
+        brokers,
+        partitions,
+    });
+    Some((Finding { effects, evidence, ..Finding::new(kind, Subject::Cluster, Severity::Fail, cause, next) }, value))
+}
