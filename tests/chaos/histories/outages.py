@@ -381,11 +381,13 @@ def interrupt_move(world: World) -> None:
 
 def elect_stale_replica(world: World) -> None:
     """Elects a replica that has missed writes. The former leader then returns, and must discard them."""
-    candidates = [p for p in world.partitions() if len(p.replicas) == 2 and not set(p.replicas) & set(world.voters)]
-    if world.min_isr > 1 or not candidates:
+    candidates = [node for node in world.brokers if node.id not in world.voters]
+    if world.min_isr > 1 or len(candidates) < 2:
         return
-    partition = world.dice.choice(candidates)
-    stale, current = (world.node(number) for number in world.dice.sample(partition.replicas, 2))
+    partition = world.dice.choice(world.partitions())
+    stale, current = world.dice.sample(candidates, 2)
+    if set(partition.replicas) != {stale.id, current.id}:
+        online.reassign_to(world, [(partition, [stale.id, current.id])], "reassign")
     since = partition.end
     _take_down(world, stale)
     write_to(world, partition, 3)
@@ -470,7 +472,7 @@ def let_every_replica_lead(world: World) -> None:
 STEPS: dict[Step, int] = {
     restart: 2,
     restart_all: 2,
-    cut_power: 4,
+    cut_power: 6,
     drain_and_undo: 5,
     drain_while_down: 6,
     span_transaction: 2,
@@ -481,6 +483,6 @@ STEPS: dict[Step, int] = {
     remove_directory: 2,
     interrupt_move: 7,
     elect_stale_replica: 8,
-    restore_older_metadata: 2,
+    restore_older_metadata: 3,
     roll_back_metadata: 2,
 }
