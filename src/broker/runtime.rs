@@ -41,6 +41,7 @@ pub mod replication;
 pub mod request_times;
 pub mod response_cache;
 pub mod session_changes;
+mod set_aside;
 pub mod share_fetch;
 pub(crate) mod share_state;
 pub(crate) mod storage_notices;

@@ -283,6 +283,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("metadata shell", "logbus metadata shell -s logbus-data/__cluster_metadata-0/00000000000000000000.log ls /"),
     ("storage format", "logbus storage format --data-dir ./fresh"),
     ("storage info", "logbus storage info\nlogbus storage info logbus-data -o json"),
+    (
+        "storage set-aside",
+        "logbus storage set-aside\nlogbus storage set-aside logbus-data -o wide     with the paths, for `logbus dump-log`",
+    ),
     ("storage random-uuid", "logbus storage random-uuid"),
     (
         "bench produce",

@@ -2,6 +2,7 @@
 
 pub(crate) mod format;
 mod info;
+mod set_aside;
 
 use clap::Subcommand;
 
@@ -18,6 +19,8 @@ pub enum Verb {
     Format(format::Args),
     /// Show the cluster, node and size of log directories
     Info(info::Args),
+    /// List, restore or discard records that the broker has set aside
+    SetAside(set_aside::Args),
 }
 
 impl Verb {
@@ -30,6 +33,7 @@ impl Verb {
             }
             Verb::Format(args) => args.run(),
             Verb::Info(args) => args.run(),
+            Verb::SetAside(args) => args.run(),
         }
     }
 }

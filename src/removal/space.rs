@@ -14,8 +14,9 @@ pub struct DiskUsage {
 }
 
 impl DiskUsage {
-    /// The usage in percent above which records that were set aside are deleted.
-    pub const SET_ASIDE_LIMIT: u8 = 90;
+    /// The usage in percent above which records that were set aside are deleted. It is below the limit of the
+    /// `disk-full` finding, so that moving replicas away always ends that finding.
+    pub const SET_ASIDE_LIMIT: u8 = 80;
 
     /// Queries the file system that contains `path`.
     pub fn of(path: &Path) -> Result<DiskUsage, FileError> {

@@ -13,5 +13,6 @@ mod log_dir_moves;
 mod lost_log_dirs;
 mod reconciliation;
 mod recovery;
+mod set_aside;
 mod stored_directories;
 mod takeover;

@@ -4,6 +4,7 @@
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
@@ -17,6 +18,7 @@ use super::page_cache::MIN_REPORT_BYTES;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
 use super::replicas::{Replicas, log_start_line};
+use super::set_aside::apply_orders;
 use logbus_log::files::{Space, keep_reserve, spend_reserve, write_clean_shutdown};
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TimestampMs};
@@ -71,6 +73,7 @@ pub fn run(broker: &Broker, runtime: &Handle) {
     broker.replicas.note_stray_logs();
     std::thread::scope(|scope| {
         let mut housekeeper = Housekeeper::new(broker);
+        let mut orders: Option<ScopedJoinHandle<'_, ()>> = None;
         while broker.replicas.maintenance().wait(housekeeper.next_round()) {
             if broker.replicas.take_has_unopened() {
                 for _ in 0..recovery_threads(broker) {
@@ -84,6 +87,12 @@ pub fn run(broker: &Broker, runtime: &Handle) {
                 }
             }
             housekeeper.run_round(TimestampMs::now());
+            if orders.as_ref().is_none_or(ScopedJoinHandle::is_finished)
+                && housekeeper.set_aside_orders.is_due()
+                && !broker.replicas.set_aside_entries().is_empty()
+            {
+                orders = Some(scope.spawn(|| apply_orders(broker, runtime)));
+            }
         }
     });
 }
@@ -114,6 +123,8 @@ struct Housekeeper<'a> {
     next_round: Instant,
     next_written_checkpoint: Instant,
     retention: Schedule,
+    set_aside_orders: Schedule,
+    set_aside_expiry: Schedule,
     flush: Schedule,
     high_watermarks: Schedule,
     recovery_points: Schedule,
@@ -136,6 +147,8 @@ impl<'a> Housekeeper<'a> {
             next_round: Instant::now(),
             next_written_checkpoint: Instant::now(),
             retention: Schedule::from_ms(config.log_retention_check_interval_ms(), initial),
+            set_aside_orders: Schedule::from_ms(config.log_retention_check_interval_ms(), initial),
+            set_aside_expiry: Schedule::new(2 * TICK, Duration::ZERO),
             flush: Schedule::from_ms(config.log_flush_scheduler_interval_ms().min(1000), TICK),
             high_watermarks: Schedule::from_ms(config.replica_high_watermark_checkpoint_interval_ms(), Duration::ZERO),
             recovery_points: Schedule::from_ms(i64::from(config.log_flush_offset_checkpoint_interval_ms()), initial),
@@ -166,6 +179,9 @@ impl<'a> Housekeeper<'a> {
         }
         if self.retention.is_due() {
             for_each_open(broker, |partition| retain(partition, now));
+        }
+        if self.set_aside_expiry.is_due() {
+            broker.replicas.expire_set_aside(broker.in_force.load().log_set_aside_retention_ms(), now);
         }
         if self.disks.is_due() {
             enforce_disk_usage_limit(broker, &broker.in_force.load());
@@ -234,6 +250,8 @@ impl<'a> Housekeeper<'a> {
     /// Checks the free space of each disk. On a full disk, deletes everything that is eligible immediately.
     fn check_free_space(&mut self, now: TimestampMs) {
         let broker = self.broker;
+        let max_percent = broker.in_force.load().log_retention_disk_usage_percent();
+        broker.replicas.limit_set_aside(u8::try_from(max_percent).unwrap_or(u8::MAX));
         let mut any_full = false;
         for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
             let Ok(space) = Space::of(dir.path()) else { continue };

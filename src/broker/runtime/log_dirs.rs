@@ -429,6 +429,7 @@ impl LogDirs {
     fn open_one(path: &Path) -> Result<(LogDir, MetaProperties), LogDirError> {
         let lock = DirLock::try_acquire(path)?.ok_or_else(|| LogDirError::InUse(path.to_owned()))?;
         let meta = MetaProperties::read(path)?.ok_or_else(|| LogDirError::NotFormatted(path.to_owned()))?;
+        logbus_set_aside::free_space_at_startup(path);
         let is_full = free_space_for_startup(path);
         let dir = LogDir::open(path, &meta, lock)?;
         if is_full {

@@ -1,6 +1,6 @@
-//! Tracks the records that this broker has set aside.
+//! Tracks the records that this broker has set aside, and deletes them when they expire or must give way.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,13 +8,19 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use super::Replicas;
-use logbus_set_aside::{Entry, paths_in};
+use logbus_log::files::delete_dir_name;
+use logbus_model::{TimestampMs, Uuid};
+use logbus_removal::set_aside::MANIFEST_FILE;
+use logbus_removal::{FileError, Order, retire};
+use logbus_set_aside::{Entry, give_way, paths_in, rules, space_to_free};
 
 /// What is set aside, by directory.
 #[derive(Debug, Default)]
 pub(super) struct SetAsideDirs {
     /// Never held during I/O, because requests read it.
     entries: Mutex<BTreeMap<PathBuf, Arc<Entry>>>,
+    /// The entries that could not be changed, so that each failure is logged once.
+    failing: Mutex<HashSet<PathBuf>>,
 }
 
 impl Replicas {
@@ -46,6 +52,91 @@ impl Replicas {
     /// Returns what is set aside.
     pub(crate) fn set_aside_entries(&self) -> Vec<Arc<Entry>> {
         self.set_aside.entries.lock().values().cloned().collect()
+    }
+
+    /// Changes the files of the entry in `path`, if it still exists.
+    ///
+    /// It takes no lock, because an operator's discard could not take it either. Every change only deletes, so the
+    /// worst result of a race is a file that is already gone.
+    pub(crate) fn change_set_aside(&self, path: &Path, change: impl FnOnce(&Entry) -> Result<(), FileError>) {
+        let Some(entry) = self.set_aside.entries.lock().get(path).cloned() else { return };
+        match change(&entry) {
+            Err(error) if path.exists() => {
+                if self.set_aside.failing.lock().insert(path.to_owned()) {
+                    warn!(%error, "cannot delete records that were set aside; retrying");
+                }
+            }
+            _ => _ = self.set_aside.failing.lock().remove(path),
+        }
+        self.reread_set_aside(path);
+    }
+
+    /// Returns the entries in online log directories.
+    fn online_set_aside(&self) -> Vec<Arc<Entry>> {
+        let mut entries = self.set_aside_entries();
+        entries.retain(|entry| self.dirs.at(&entry.log_dir).is_some_and(|dir| !dir.is_offline()));
+        entries
+    }
+
+    /// Deletes what has expired, and forgets what an operator has discarded.
+    pub(crate) fn expire_set_aside(&self, retention_ms: i64, now: TimestampMs) {
+        // In reverse, the tails of a stray log come before it.
+        for entry in self.online_set_aside().iter().rev() {
+            let proof = if entry.manifest.is_some() { entry.path.join(MANIFEST_FILE) } else { entry.path.clone() };
+            if !proof.exists() {
+                self.reread_set_aside(&entry.path);
+            } else if rules::is_expired(entry, retention_ms, now) {
+                self.change_set_aside(&entry.path, |entry| match entry.has_tails()? {
+                    true => entry.delete_oldest(usize::MAX, Order::Expired).map(drop),
+                    false => entry.delete(Order::Expired),
+                });
+            }
+        }
+    }
+
+    /// Makes what is set aside give way on each disk that is above `max_percent` or the limit for such records.
+    pub(crate) fn limit_set_aside(&self, max_percent: u8) {
+        if self.set_aside.entries.lock().is_empty() {
+            return;
+        }
+        for dir in self.dirs.iter() {
+            self.free_set_aside(dir.path(), space_to_free(dir.path(), max_percent));
+        }
+    }
+
+    /// Deletes the oldest records that are set aside in `log_dir`, until `bytes` are freed. Returns the bytes freed.
+    /// The record of a loss stays.
+    pub(crate) fn free_set_aside(&self, log_dir: &Path, bytes: u64) -> u64 {
+        if bytes == 0 {
+            return 0;
+        }
+        let entries = self.online_set_aside();
+        let own = entries.iter().map(|entry| &**entry).filter(|entry| entry.log_dir == log_dir);
+        give_way(own, bytes, |entry| self.reread_set_aside(&entry.path))
+    }
+
+    /// Deletes what is set aside of topics whose deletion is in the metadata log. It only renames, so it is quick.
+    pub(crate) fn delete_set_aside_of(&self, deleted_topic_ids: &HashSet<Uuid>) {
+        if deleted_topic_ids.is_empty() {
+            return;
+        }
+        for entry in self.set_aside_entries() {
+            if !entry.topic_id.is_some_and(|id| deleted_topic_ids.contains(&id)) {
+                continue;
+            }
+            // A tail goes with the directory that it is in.
+            if entry.is_replica {
+                let retired = entry.log_dir.join(delete_dir_name(&entry.partition));
+                match retire(&entry.path, &retired, Order::TopicDeleted) {
+                    Ok(existed) => self.deleted_dirs.lock().extend(existed.then_some((TimestampMs::NONE, retired))),
+                    Err(error) => {
+                        warn!(%error, "cannot delete the records that were set aside of a deleted topic");
+                        continue;
+                    }
+                }
+            }
+            self.set_aside.entries.lock().remove(&entry.path);
+        }
     }
 }
 

@@ -392,6 +392,7 @@ pub(crate) const TABLE: &[Row] = &[
         ],
     ),
     row("storage info", "", false, &[("/nowhere", "/nowhere is not a directory")]),
+    row("storage set-aside", "", false, &[("/nowhere", "/nowhere is not a directory")]),
     row("bench produce", "clicks", true, &[("nothing", "nothing: ")]),
     row("bench consume", "clicks", true, &[("nothing", "nothing: ")]),
     row("bench latency", "clicks", true, &[("nothing", "nothing: ")]),

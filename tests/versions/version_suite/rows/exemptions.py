@@ -15,7 +15,7 @@ BY_REASON = {
         admin explain, backup list, backup prune, backup verify, bench floor, cluster history, completions,
         kafka-metadata, kafka-metadata-shell, kafka-storage, links install, links list, links remove, man,
         metadata shell, profiles create, profiles delete, profiles import, profiles list, profiles show, profiles use,
-        storage format, storage info, storage random-uuid""",
+        storage format, storage info, storage random-uuid, storage set-aside""",
     "only lists its subcommands": "runbook",
     "runs on simulated time": "sim, sim check, sim scale",
     "only explains that it needs a JVM": """

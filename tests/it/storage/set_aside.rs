@@ -1,0 +1,204 @@
+//! Records that were set aside or lost: how they are reported, when they are deleted, and how they are restored.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+
+use logbus::log::files::{REPLICATION_OFFSET_CHECKPOINT, stray_dir_name};
+use logbus::model::{Offset, TimestampMs, TopicName, TopicPartition};
+use logbus_removal::Conclusion;
+use logbus_removal::set_aside::{self, Manifest, Offsets, Tail};
+use serde_json::Value;
+
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
+use crate::support::http::{cluster, get};
+use crate::support::test_client::{TestClient, batch_of};
+
+const QUICK_CHECKS: [&str; 2] = ["log.retention.check.interval.ms=500", "log.initial.task.delay.ms=0"];
+
+fn run(broker: &Broker, line: &str) -> CommandResult {
+    command_result(logbus(line.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap())
+}
+
+fn storage(broker: &Broker, args: &[&str]) -> CommandResult {
+    command_result(logbus(["storage", "set-aside"]).arg(broker.data()).args(args).output().unwrap())
+}
+
+fn data(result: &CommandResult) -> Value {
+    let document: Value = serde_json::from_str(&result.out).unwrap_or_else(|_| panic!("{}{}", result.out, result.err));
+    document["data"].clone()
+}
+
+fn listed(broker: &Broker) -> Vec<Value> {
+    data(&storage(broker, &["-o", "json"])).as_array().unwrap().clone()
+}
+
+fn id_of(broker: &Broker, reason: &str) -> String {
+    listed(broker).iter().find(|row| row["reason"] == reason).unwrap()["id"].as_str().unwrap().to_owned()
+}
+
+fn produce(broker: &Broker, topic: &str, values: &[&str]) {
+    let client = TestClient::connect(&broker.bootstrap());
+    for value in values {
+        assert!(
+            wait_until(|| client.produce(topic, 0, batch_of(value.as_bytes(), TimestampMs::now())).error_code == 0)
+        );
+    }
+}
+
+fn read(broker: &Broker, topic: &str, count: usize) -> Vec<String> {
+    let values = TestClient::connect(&broker.bootstrap()).read(topic, 0, count);
+    values.into_iter().map(|value| String::from_utf8(value).unwrap()).collect()
+}
+
+/// Returns a stopped broker whose topics have the records a, b and c.
+fn stopped_with(topics: &[&str]) -> Broker {
+    let mut broker = Broker::with(&QUICK_CHECKS);
+    for topic in topics {
+        TestClient::connect(&broker.bootstrap()).create(topic, 1, &[]);
+        produce(&broker, topic, &["a", "b", "c"]);
+    }
+    broker.terminate();
+    broker
+}
+
+fn manifest(reason: Conclusion) -> Manifest {
+    Manifest::new(reason, Offset(0), TimestampMs::now())
+}
+
+/// Sets a copy of a topic's log aside, and returns its directory.
+fn set_copy_aside(broker: &Broker, topic: &str, manifest: Manifest) -> PathBuf {
+    let partition = TopicPartition::new(TopicName::new(topic).unwrap(), 0);
+    let (copy, stray) = (broker.data().join("copy"), broker.data().join(stray_dir_name(&partition)));
+    fs::create_dir(&copy).unwrap();
+    for file in fs::read_dir(broker.data().join(partition.to_string())).unwrap().flatten() {
+        fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+    }
+    set_aside::replica(&copy, &stray, &partition, manifest).unwrap();
+    stray
+}
+
+/// Returns the exit code of `health`, its findings' IDs and its output.
+fn health(broker: &Broker) -> (i32, Vec<String>, String) {
+    let result = run(broker, "health --sample 0 --disk 100 --strict -o json");
+    let checks = data(&result);
+    let findings = checks.as_array().unwrap().iter().flat_map(|check| check["findings"].as_array().unwrap());
+    (result.code, findings.map(|found| found["id"].as_str().unwrap().to_owned()).collect(), result.out)
+}
+
+#[test]
+fn a_loss_fails_every_frontend_until_it_is_discarded_and_a_routine_cause_fails_none() {
+    let mut broker = stopped_with(&["moved", "orders", "twice"]);
+    set_copy_aside(&broker, "moved", manifest(Conclusion::NotAssigned));
+    set_copy_aside(&broker, "twice", manifest(Conclusion::Duplicate));
+    let lost = Some(Offsets { first: 3, end: 10 });
+    set_copy_aside(&broker, "orders", Manifest { lost, ..manifest(Conclusion::Diverged) });
+    broker.restart();
+
+    assert!(
+        wait_until(|| health(&broker).1 == ["records-lost:orders-0", "records-set-aside:1"]),
+        "{:?}",
+        health(&broker)
+    );
+    let (code, _, output) = health(&broker);
+    assert!(code == 5 && output.contains("orders-0 lost the committed offsets 3 to 9"), "{output}");
+    assert!(run(&broker, "top --once -o json").out.contains("records-lost:orders-0"));
+    assert!(get(&broker, &format!("{}/health", cluster(&broker))).body.contains("records-lost:orders-0"));
+    assert!(get(&broker, "/metrics").body.contains("\nlogbus_log_lost_records 7\n"));
+
+    for reason in ["diverged", "duplicate"] {
+        assert_eq!(storage(&broker, &["--discard", &id_of(&broker, reason)]).code, 0);
+    }
+    assert!(wait_until(|| health(&broker).0 == 0), "{:?}", health(&broker));
+    assert!(health(&broker).2.contains("(not-assigned)"));
+}
+
+#[test]
+fn what_is_set_aside_expires_and_follows_retention_and_delete_records() {
+    let mut broker = stopped_with(&["trimmed", "retained", "expired", "foreign"]);
+    let [trimmed, retained, expired, foreign] = ["trimmed", "retained", "expired", "foreign"]
+        .map(|topic| set_copy_aside(&broker, topic, manifest(Conclusion::NotAssigned)));
+    fs::remove_file(foreign.join(set_aside::MANIFEST_FILE)).unwrap();
+    broker.restart();
+    let change = |line: &str| assert!(wait_until(|| run(&broker, line).code == 0), "{}", run(&broker, line).err);
+
+    change("topics trim trimmed --offset 2 --yes");
+    assert!(wait_until(|| Manifest::read(&trimmed).unwrap().unwrap().log_start == 2));
+    change("topics trim trimmed --offset 3 --yes");
+    change("configs set --topic retained retention.ms=1 --yes");
+    assert!(wait_until(|| !trimmed.exists() && !retained.exists()), "{}", broker.log());
+    assert!(expired.exists());
+    change("configs set --all-brokers logbus.log.set.aside.retention.ms=0 --yes");
+    assert!(wait_until(|| !expired.exists()));
+    assert!(foreign.exists());
+}
+
+#[test]
+fn a_restored_replica_replaces_the_log_which_can_be_restored_in_turn() {
+    let mut broker = stopped_with(&["orders", "recreated"]);
+    set_copy_aside(&broker, "orders", manifest(Conclusion::NotAssigned));
+    let other = set_copy_aside(&broker, "recreated", manifest(Conclusion::UnknownTopic));
+    fs::write(other.join("partition.metadata"), "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAABQ").unwrap();
+    broker.restart();
+    produce(&broker, "orders", &["d"]);
+    let id = id_of(&broker, "not-assigned");
+    assert!(storage(&broker, &["--restore", &id]).err.contains("a running broker uses"));
+    broker.terminate();
+    assert!(storage(&broker, &["--restore", &id_of(&broker, "unknown-topic")]).err.contains("was recreated"));
+
+    let checkpoint = broker.data().join(REPLICATION_OFFSET_CHECKPOINT);
+    fs::set_permissions(&checkpoint, fs::Permissions::from_mode(0o640)).unwrap();
+    assert_eq!(data(&storage(&broker, &["--restore", &id, "-o", "json"]))["last_offset"], 2);
+    assert_eq!(checkpoint.metadata().unwrap().mode() & 0o777, 0o640);
+    broker.restart();
+    produce(&broker, "orders", &["e"]);
+    assert_eq!(read(&broker, "orders", 4), ["a", "b", "c", "e"]);
+    assert!(!health(&broker).2.contains("records-lost"));
+
+    broker.kill();
+    assert_eq!(storage(&broker, &["--restore", &id_of(&broker, "replaced")]).code, 0);
+    broker.restart();
+    produce(&broker, "orders", &["f"]);
+    assert_eq!(read(&broker, "orders", 5), ["a", "b", "c", "d", "f"]);
+}
+
+#[test]
+fn a_tail_is_dumped_on_its_own_and_restored_in_place_of_later_records() {
+    let mut broker = stopped_with(&["orders"]);
+    produce_after_restart(&mut broker, "later");
+    // The records a to c and `later` become a tail from offset 1, and other records take their place.
+    let log = broker.data().join("orders-0");
+    let segment = log.join(format!("{:020}.log", 0));
+    let (original, position) = (fs::read(&segment).unwrap(), batch_of(b"a", TimestampMs::now()).len());
+    let tail = Tail::begin(&log, &Manifest { truncated_to: Some(1), ..manifest(Conclusion::Diverged) }).unwrap();
+    tail.split_off(&segment, position as u64, &format!("{:020}.log", 1)).unwrap();
+    for file in fs::read_dir(&log).unwrap().flatten().map(|file| file.path()) {
+        if file.extension().is_some_and(|suffix| suffix != "log" && suffix != "metadata") {
+            fs::remove_file(file).unwrap();
+        }
+    }
+    for name in [REPLICATION_OFFSET_CHECKPOINT, "recovery-point-offset-checkpoint", "logbus-written-offset-checkpoint"]
+    {
+        let _ = fs::remove_file(broker.data().join(name));
+    }
+    produce_after_restart(&mut broker, "instead");
+
+    let dump = |path: &Path| command_result(logbus(["dump-log", "-p"]).arg(path).output().unwrap()).out;
+    let (of_log, of_tail) = (dump(log.as_path()), dump(tail.dir().unwrap()));
+    assert!(of_log.contains("instead") && !of_log.contains("later") && of_tail.contains("later"), "{of_log}{of_tail}");
+
+    let restored = storage(&broker, &["--restore", &id_of(&broker, "diverged")]);
+    assert!(restored.out.starts_with("Restored offsets 1 to 3 of orders-0\n"), "{}{}", restored.out, restored.err);
+    assert_eq!(fs::read(&segment).unwrap(), original[..position]);
+    broker.restart();
+    produce(&broker, "orders", &["new"]);
+    assert_eq!(read(&broker, "orders", 5), ["a", "b", "c", "later", "new"]);
+    let rows = listed(&broker);
+    assert!(rows.len() == 1 && dump(rows[0]["path"].as_str().unwrap().as_ref()).contains("instead"), "{rows:?}");
+}
+
+fn produce_after_restart(broker: &mut Broker, value: &str) {
+    broker.restart();
+    produce(broker, "orders", &[value]);
+    broker.terminate();
+}
