@@ -33,6 +33,7 @@ pub(crate) fn continues((alert, alert_severity): Rated<'_>, (found, found_severi
             (Kind::GroupStalled, Kind::GroupStalled) | (Kind::ConnectorFailed, Kind::ConnectorFailed) => true,
             // A broker that has returned must still catch up.
             (Kind::BrokerDown | Kind::LogDirOffline, Kind::ReplicasLagging) => true,
+            (Kind::EndOffsetRewound, Kind::RecordsLost) => true,
             (Kind::DiskFilling, Kind::DiskFull) => true,
             // A restarted daemon has not yet seen the backlog grow, so it only warns.
             (Kind::UploadsNotStarting, Kind::UploadsNotStarting) => true,

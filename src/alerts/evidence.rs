@@ -102,6 +102,7 @@ impl<'a> Evidence<'a> {
         }
         match (id.kind, &id.subject) {
             (Kind::ClusterUnreachable | Kind::NoController, _) => true,
+            (Kind::EndOffsetRewound, _) => self.trust.is_vouched && self.has(Part::Ends),
             (Kind::ConnectUnreachable, _) => self.cluster.connect_outages().is_empty(),
             (kind, _) if kind.is_about_tiers() => self.cluster.are_uploads_known(),
             (kind, _) if kind.is_from_notices() => self.trust.is_vouched && self.cluster.are_notices_known(),

@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::forecasts::{ExpiringBacklog, FillingDisk};
 use crate::notices::{LostRecords, SetAsideRecords};
 use crate::remote_metadata::MissingMetadata;
+use crate::rewinds::Rewind;
 use crate::uploads::UploadBacklog;
 use crate::{FindingId, Kind, Subject};
 use logbus_ops::health::{Level, Unit};
@@ -144,6 +145,8 @@ pub enum Evidence {
     },
     /// Committed records that are gone.
     LostRecords(LostRecords),
+    /// An end offset that went backward.
+    Rewind(Rewind),
     /// Records that a broker has set aside.
     SetAside(SetAsideRecords),
     /// A broker's fullest disk.

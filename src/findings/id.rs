@@ -39,6 +39,8 @@ kinds! {
     RecordsLost = "records-lost",
     /// A broker has set records aside for a reason that needs attention.
     RecordsSetAside = "records-set-aside",
+    /// A partition's end offset went backward. Only a poller can see that.
+    EndOffsetRewound = "end-offset-rewound",
     /// A broker's disk usage is above the limit.
     DiskFull = "disk-full",
     /// A broker's disk is forecast to be full.

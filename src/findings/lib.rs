@@ -14,6 +14,7 @@
 //! | [`remote_metadata`] | Remote records that the metadata topic does not locate |
 //! | [`remote_objects`] | Objects that a logbus broker cannot read or delete, or that belong to no log |
 //! | [`notices`] | Records that a logbus broker has lost or set aside |
+//! | [`rewinds`] | End offsets that went backward |
 //! | [`sampled`] | What only the health checks measure, such as latency and transactions |
 
 pub mod cluster;
@@ -28,6 +29,7 @@ pub mod notices;
 pub mod remote_metadata;
 pub mod remote_objects;
 mod report;
+pub mod rewinds;
 pub mod sampled;
 pub mod uploads;
 

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::topics::is_other_topic;
 use super::inventory::Inventory;
 use super::parts::Part;
 use super::samples::TopicSample;
@@ -115,6 +116,12 @@ impl ClusterSnapshot {
                     tracker.verdicts_at = at;
                     tracker.groups.update_problems(cluster.group_verdicts(), batch);
                 }
+            }
+            (Part::Ends, None) => {
+                let new = cluster.history.rewinds.current(at).filter(|(confirmed, _)| *confirmed == at);
+                let events =
+                    new.map(|(_, rewind)| rewind.finding()).map(|found| (found.id.subject.to_string(), found.cause));
+                batch.push_many(true, "end offsets went backward", events.collect());
             }
             (Part::Groups, Some(_)) => tracker.groups.interrupt(),
             _ => old_topics.into_iter().for_each(|old| tracker.topics.update(old, cluster, batch)),

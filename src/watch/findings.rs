@@ -149,6 +149,11 @@ pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
     found.extend(cluster.forecasts());
     found.extend(cluster.tier_findings());
     found.extend(cluster.notice_findings());
+    // A broker that reports the loss itself has the exact offsets.
+    let lost = found.iter().filter(|finding| finding.id.kind == rules::Kind::RecordsLost);
+    let lost: BTreeSet<_> = lost.map(|finding| finding.id.subject.clone()).collect();
+    let rewound = cluster.history.rewinds.current(cluster.now).map(|(_, rewind)| rewind.finding());
+    found.extend(rewound.filter(|finding| !lost.contains(&finding.id.subject)));
     found.sort_rows_by_key(rules::Finding::urgency);
     found
 }

@@ -15,6 +15,7 @@ use super::forecasts::{BacklogHistory, Forecasts};
 use super::inventory::Inventory;
 use super::load::LoadState;
 use super::redaction;
+use super::rewinds::Rewinds;
 use super::samples::{GroupSample, PartitionSample, TopicSample};
 use logbus_findings::notices::Notices;
 use logbus_grants::{Grants, Resource};
@@ -53,6 +54,7 @@ pub struct History {
     pub(super) forecasts: Forecasts,
     pub(super) tiers: Option<Arc<Tiers>>,
     pub(super) notices: Option<Arc<Notices>>,
+    pub(super) rewinds: Rewinds,
 }
 
 /// The growth of a topic since polling started.
@@ -200,6 +202,7 @@ impl History {
             bytes: of_topics(&self.bytes),
             groups: self.groups.iter().filter(is_whole).map(|(id, series)| (id.clone(), series.clone())).collect(),
             commit_rhythms: self.commit_rhythms.visible_to(grants),
+            rewinds: self.rewinds.of_topics(|topic| grants.show(Resource::Topic(topic))),
             ..History::default()
         }
     }

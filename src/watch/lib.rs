@@ -31,6 +31,7 @@ pub mod poller;
 pub mod recording;
 #[doc(hidden)]
 pub mod redaction;
+mod rewinds;
 pub mod rows;
 pub mod samples;
 pub mod search;

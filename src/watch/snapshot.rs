@@ -73,7 +73,10 @@ impl ClusterSnapshot {
     pub(super) fn update_history(&mut self, part: Part, at: i64) {
         match part {
             Part::Groups => self.history.push_groups(&self.snapshot.groups, at),
-            Part::Ends => self.history.push_ends(&self.snapshot.topics, at),
+            Part::Ends => {
+                self.history.push_ends(&self.snapshot.topics, at);
+                self.history.rewinds.push(&self.snapshot.topics, self.seen.last(Part::Partitions), at);
+            }
             Part::Sizes => self.history.push_sizes(&self.snapshot.topics, at),
             Part::Moves => self.snapshot.moves.iter().for_each(|moves| self.history.push_moves(moves, at)),
             _ => {}

@@ -86,6 +86,6 @@ impl Topics {
 }
 
 /// Returns whether two IDs prove that a topic was recreated. An upgrade gives IDs to existing topics (KIP-516).
-pub(super) fn is_other_topic(before: Uuid, after: Uuid) -> bool {
+pub(crate) fn is_other_topic(before: Uuid, after: Uuid) -> bool {
     before != after && before != Uuid::ZERO && after != Uuid::ZERO
 }
