@@ -14,9 +14,12 @@ pub struct DiskUsage {
 }
 
 impl DiskUsage {
-    /// The usage in percent above which records that were set aside are deleted. It is below the limit of the
-    /// `disk-full` finding, so that moving replicas away always ends that finding.
-    pub const SET_ASIDE_LIMIT: u8 = 80;
+    /// The usage in percent above which records that were set aside for a routine cause are deleted. It is below the
+    /// limit of the `disk-full` finding, so that moving replicas away always ends that finding.
+    pub const ROUTINE_LIMIT: u8 = 80;
+
+    /// The usage in percent above which the others are deleted too. They may have no other copy.
+    pub const SET_ASIDE_LIMIT: u8 = 95;
 
     /// Queries the file system that contains `path`.
     pub fn of(path: &Path) -> Result<DiskUsage, FileError> {

@@ -77,10 +77,9 @@ pub fn follow_log_start(entry: &Entry, log_start: i64, lost_ends: &[i64]) -> Res
     if entry.path.exists() { Manifest { log_start, ..manifest.clone() }.write(&entry.path) } else { Ok(()) }
 }
 
-/// Returns how many bytes must give way on the disk of `log_dir`. `max_percent` is `log.retention.disk.usage.percent`.
+/// Returns how many bytes must give way to bring the disk of `log_dir` down to `max_percent`.
 pub fn space_to_free(log_dir: &Path, max_percent: u8) -> u64 {
-    let above =
-        DiskUsage::of(log_dir).map_or(0, |usage| usage.bytes_above(max_percent.min(DiskUsage::SET_ASIDE_LIMIT)));
+    let above = DiskUsage::of(log_dir).map_or(0, |usage| usage.bytes_above(max_percent));
     // A tiny disk can count as full below the limit.
     above.max(Space::of(log_dir).map_or(0, |space| (2 * space.reserve).saturating_sub(space.free)))
 }
@@ -101,7 +100,7 @@ pub fn free_space_at_startup(log_dir: &Path) {
         return;
     }
     match list(log_dir) {
-        Ok(entries) => _ = give_way(&entries, space_to_free(log_dir, 100), |_| {}),
+        Ok(entries) => _ = give_way(&entries, space_to_free(log_dir, DiskUsage::SET_ASIDE_LIMIT), |_| {}),
         Err(error) => warn!(%error, "cannot list the records that were set aside"),
     }
 }

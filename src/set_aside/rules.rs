@@ -25,11 +25,12 @@ pub fn below_log_start(segments: &[Segment], log_start: i64, end: impl FnOnce(&S
     }
 }
 
-/// Returns the entries that give way to free `bytes`, oldest first, each with the number of its leading segments.
+/// Returns the entries that give way to free `bytes`, each with the number of its leading segments. Those with a
+/// routine cause go first, and then the oldest.
 pub fn giving_way<'a>(entries: impl IntoIterator<Item = &'a Entry>, bytes: u64) -> Vec<(&'a Entry, usize)> {
     let mut ours: Vec<_> =
         entries.into_iter().filter_map(|entry| Some((entry.manifest.as_ref()?.at_ms, entry))).collect();
-    ours.sort_by_key(|(at_ms, _)| *at_ms);
+    ours.sort_by_key(|(at_ms, entry)| (!entry.is_routine(), *at_ms));
     let (mut plan, mut freed) = (Vec::new(), 0_u64);
     for (_, entry) in ours {
         let before = freed;

@@ -70,7 +70,6 @@ type ActivePartitions = HashMap<PartitionKey, (Arc<Partition>, Option<Offset>)>;
 /// Maintains the logs until the broker shuts down. Meanwhile, recovery threads open the logs that no request has opened
 /// yet. Tasks on `runtime` take over the logs that turn out to be corrupt.
 pub fn run(broker: &Broker, runtime: &Handle) {
-    broker.replicas.note_stray_logs();
     std::thread::scope(|scope| {
         let mut housekeeper = Housekeeper::new(broker);
         let mut orders: Option<ScopedJoinHandle<'_, ()>> = None;

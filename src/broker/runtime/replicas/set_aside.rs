@@ -8,10 +8,11 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use super::Replicas;
+use crate::runtime::partition::Partition;
 use logbus_log::files::delete_dir_name;
 use logbus_model::{TimestampMs, Uuid};
 use logbus_removal::set_aside::MANIFEST_FILE;
-use logbus_removal::{FileError, Order, retire};
+use logbus_removal::{DiskUsage, FileError, Order, retire};
 use logbus_set_aside::{Entry, give_way, paths_in, rules, space_to_free};
 
 /// What is set aside, by directory.
@@ -32,13 +33,6 @@ impl Replicas {
             Ok(paths) => paths.iter().for_each(|path| self.reread_set_aside(path)),
             Err(error) => warn!(%error, "cannot list the records that were set aside"),
         }
-    }
-
-    /// Notes the stray logs of all log directories.
-    pub(crate) fn note_stray_logs(&self) {
-        let files = self.dirs.iter().flat_map(|dir| std::fs::read_dir(dir.path())).flatten().flatten();
-        let strays = files.filter(|file| file.file_name().as_encoded_bytes().ends_with(b"-stray"));
-        strays.for_each(|stray| self.note_set_aside(&stray.path()));
     }
 
     fn reread_set_aside(&self, path: &Path) {
@@ -85,7 +79,7 @@ impl Replicas {
             let proof = if entry.manifest.is_some() { entry.path.join(MANIFEST_FILE) } else { entry.path.clone() };
             if !proof.exists() {
                 self.reread_set_aside(&entry.path);
-            } else if rules::is_expired(entry, retention_ms, now) {
+            } else if rules::is_expired(entry, retention_ms, now) && !self.is_copying_again(entry) {
                 self.change_set_aside(&entry.path, |entry| match entry.has_tails()? {
                     true => entry.delete_oldest(usize::MAX, Order::Expired).map(drop),
                     false => entry.delete(Order::Expired),
@@ -94,24 +88,38 @@ impl Replicas {
         }
     }
 
+    /// Returns whether a tail's replica has yet to fetch its records again. Until then, they may have no other copy.
+    fn is_copying_again(&self, entry: &Entry) -> bool {
+        let replica = entry.topic_id.and_then(|id| self.by_id(id, entry.partition.partition).ok());
+        let is_behind = |replica: Arc<Partition>| !replica.is_unopened() && !replica.lock().state.is_in_sync();
+        !entry.is_replica && replica.is_some_and(is_behind)
+    }
+
     /// Makes what is set aside give way on each disk that is above `max_percent` or the limit for such records.
     pub(crate) fn limit_set_aside(&self, max_percent: u8) {
         if self.set_aside.entries.lock().is_empty() {
             return;
         }
         for dir in self.dirs.iter() {
-            self.free_set_aside(dir.path(), space_to_free(dir.path(), max_percent));
+            let above = |limit: u8| space_to_free(dir.path(), limit.min(max_percent));
+            let (routine, any) = (above(DiskUsage::ROUTINE_LIMIT), above(DiskUsage::SET_ASIDE_LIMIT));
+            let freed = self.free_where(dir.path(), routine, Entry::is_routine);
+            self.free_set_aside(dir.path(), any.saturating_sub(freed));
         }
     }
 
     /// Deletes the oldest records that are set aside in `log_dir`, until `bytes` are freed. Returns the bytes freed.
     /// The record of a loss stays.
     pub(crate) fn free_set_aside(&self, log_dir: &Path, bytes: u64) -> u64 {
+        self.free_where(log_dir, bytes, |_| true)
+    }
+
+    fn free_where(&self, log_dir: &Path, bytes: u64, may_go: fn(&Entry) -> bool) -> u64 {
         if bytes == 0 {
             return 0;
         }
         let entries = self.online_set_aside();
-        let own = entries.iter().map(|entry| &**entry).filter(|entry| entry.log_dir == log_dir);
+        let own = entries.iter().map(|entry| &**entry).filter(|entry| entry.log_dir == log_dir && may_go(entry));
         give_way(own, bytes, |entry| self.reread_set_aside(&entry.path))
     }
 
@@ -138,11 +146,4 @@ impl Replicas {
             self.set_aside.entries.lock().remove(&entry.path);
         }
     }
-}
-
-impl Replicas {
-    pub(crate) fn free_set_aside(&self, _: &Path, _: u64) -> u64 {
-        0
-    }
-    pub(crate) fn delete_set_aside_of(&self, _: &std::collections::HashSet<logbus_model::Uuid>) {}
 }
