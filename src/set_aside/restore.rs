@@ -14,7 +14,9 @@ use crate::deletion::LOST_END_FILE;
 use crate::entry::{logs, segments};
 use crate::error::IoContext as _;
 use crate::{Entry, Error, batches, list};
-use logbus_log::files::{DirKind, DirLock, FileKind, parse_file_name, read_partition_metadata, stray_dir_name};
+use logbus_log::files::{
+    DirKind, DirLock, FileKind, distrust_checkpoints, parse_file_name, read_partition_metadata, stray_dir_name,
+};
 use logbus_model::{Offset, TimestampMs};
 use logbus_removal::set_aside::{self, MANIFEST_FILE, Manifest};
 use logbus_removal::{Conclusion, remove_derived, rename, sync_dir};
@@ -92,7 +94,7 @@ impl Restore<'_> {
             checkpoints::forget(dir, partition, &self.owner)?;
         }
         checkpoints::reset(log_dir, partition, log_start, &self.owner)?;
-        prepare_recovery(stray, log_start)?;
+        prepare_recovery(stray, log_start, &self.owner)?;
         // The indexes are rebuilt, which makes recovery verify every batch.
         remove_derived_files(stray, |_, kind| matches!(kind, FileKind::OffsetIndex | FileKind::TimeIndex))?;
         checkpoints::raise_high_watermark(log_dir, partition, end, &self.owner)?;
@@ -171,9 +173,15 @@ fn start_markers(log: &Path) -> Result<Vec<(i64, PathBuf)>, Error> {
 }
 
 /// Makes recovery verify the whole log, and start it at `log_start`.
-fn prepare_recovery(log: &Path, log_start: i64) -> Result<(), Error> {
+fn prepare_recovery(log: &Path, log_start: i64, owner: &Owner) -> Result<(), Error> {
     for (_, marker) in start_markers(log)?.iter().filter(|(start, _)| *start > log_start) {
         remove_derived(marker)?;
+    }
+    distrust_checkpoints(log, Offset(log_start))?;
+    for file in std::fs::read_dir(log).at("list", log)?.flatten() {
+        if file.file_name().as_encoded_bytes().starts_with(b"logbus-") {
+            owner.adopt(&file.path())?;
+        }
     }
     Ok(())
 }

@@ -81,7 +81,7 @@ impl Restore<'_> {
             let cut = self.find_cut(&live, first)?;
             check_space(&log, &live, &cut, missing)?;
             checkpoints::reset(log_dir, partition, log_start, &self.owner)?;
-            prepare_recovery(&log, log_start)?;
+            prepare_recovery(&log, log_start, &self.owner)?;
             self.drop_derived_state(&log, &live, &cut)?;
             restored.replaced.extend(self.make_way(&log, &live, &cut, log_start)?);
             missing.iter().try_for_each(|source| self.add(&log, source))?;
