@@ -31,6 +31,9 @@ pub struct Args {
     /// Discard without asking for confirmation
     #[arg(short, long, requires = "discard")]
     yes: bool,
+    /// Show what --discard would delete, without deleting it
+    #[arg(long, requires = "discard", conflicts_with = "restore")]
+    dry_run: bool,
     #[command(flatten)]
     output: Listing,
 }
@@ -166,6 +169,10 @@ impl Args {
         let size = format::size(affected.iter().map(|entry| entry.bytes()).sum::<u64>());
         let ids = Vec::from_iter(affected.iter().map(|entry| entry.id.as_str())).join(", ");
         let what = format!("{ids} ({size} of {})", entry.partition);
+        if self.dry_run {
+            note!("dry run: would discard {what}");
+            return print_out(&self.render(&affected)?);
+        }
         let report = if self.output.is_table() { format!("Discarded {what}\n") } else { self.render(&affected)? };
         if !self.yes && confirm::is_interactive() {
             confirm::ask(&format!("Permanently delete {what}?"))?;
@@ -206,7 +213,7 @@ impl Args {
         if *invalid_bytes > 0 {
             note!("warning: {} of invalid data stays set aside as {id}", format::size(*invalid_bytes));
         }
-        if !replaced.is_empty() && DiskUsage::of(path).is_ok_and(|disk| disk.percent() > DiskUsage::SET_ASIDE_LIMIT) {
+        if !replaced.is_empty() && DiskUsage::of(path).is_ok_and(|disk| disk.percent() > DiskUsage::ROUTINE_LIMIT) {
             note!("warning: the disk is so full that the broker will delete what is set aside");
         }
         note!("{NEXT_START}");
