@@ -152,8 +152,8 @@ fn loss(all: &[&Notice]) -> Option<Finding> {
     let lost = LostRecords {
         topic: topic.clone(),
         partition,
-        first_offset: ranges.first()?.0,
-        last_offset: ranges.last()?.1.saturating_sub(1),
+        first_offset: ranges.first().map_or(-1, |(first, _)| *first),
+        last_offset: ranges.last().map_or(-1, |(_, end)| end.saturating_sub(1)),
         brokers: all.iter().map(|notice| notice.broker).collect(),
         bytes: total_bytes(all),
         expires_ms: all.iter().filter_map(|notice| notice.expires_ms).max(),
@@ -163,7 +163,11 @@ fn loss(all: &[&Notice]) -> Option<Finding> {
         last => format!("{} to {}", format::grouped(*first), format::grouped(last)),
     }));
     let noun = if lost.first_offset == lost.last_offset { "offset" } else { "offsets" };
-    let cause = format!("{topic}-{partition} lost the committed {noun} {offsets}");
+    let cause = if ranges.is_empty() {
+        format!("{topic}-{partition} lost all records with its disk; their offsets are unknown")
+    } else {
+        format!("{topic}-{partition} lost the committed {noun} {offsets}")
+    };
     let mut effects = vec![match main.bytes.filter(|bytes| *bytes > 0) {
         Some(bytes) => format!("broker {} has set aside {} ({})", main.broker, format::size(bytes), main.reason),
         None => format!("broker {} has no copy ({})", main.broker, main.reason),

@@ -34,13 +34,20 @@ impl Log {
     #[doc(hidden)]
     pub fn settle_expected_records(&mut self, now: TimestampMs) -> Result<Option<Offsets>, LogError> {
         let lost = self.committed_to().and_then(|committed| Offsets::between(self.end, committed));
-        if lost.is_some() {
-            let manifest = Manifest::new(Conclusion::Missing, self.start, now);
-            self.begin_tail(&Manifest { truncated_to: Some(self.end.0), lost, ..manifest })?;
-        }
+        lost.into_iter().try_for_each(|lost| self.record_loss(lost, now))?;
         self.markers.clear(&self.dir, Marker::CommittedTo)?;
         self.entries.add();
         Ok(lost)
+    }
+
+    /// Records a loss that leaves nothing to set aside.
+    ///
+    /// # Errors
+    /// [`LogError`] if the record cannot be written.
+    #[doc(hidden)]
+    pub fn record_loss(&mut self, lost: Offsets, now: TimestampMs) -> Result<(), LogError> {
+        let manifest = Manifest::new(Conclusion::Missing, self.start, now);
+        self.begin_tail(&Manifest { truncated_to: Some(self.end.0), lost: Some(lost), ..manifest }).map(drop)
     }
 
     /// Stops expecting records above `offset`, because the caller records their loss itself.

@@ -36,6 +36,9 @@ pub struct Offsets {
 }
 
 impl Offsets {
+    /// Stands for all records of a log whose disk is gone, so that its offsets are unknown.
+    pub const UNKNOWN: Offsets = Offsets { first: -1, end: 0 };
+
     /// Returns the offsets from `first` up to `end`, or `None` if there are none.
     pub fn between(first: Offset, end: Offset) -> Option<Offsets> {
         (first < end).then_some(Offsets { first: first.0, end: end.0 })

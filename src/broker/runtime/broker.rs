@@ -254,6 +254,17 @@ impl Broker {
         true
     }
 
+    /// Reports the loss if a replica has just been elected, and `before` that was in a directory that this broker lacks.
+    fn report_lost_disk(&self, before: &MetadataImage, (topic_id, index): ReplicaKey) {
+        let state = before.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
+        let directory = state.filter(|state| state.leader != self.id).and_then(|state| state.directory_of(self.id));
+        if directory.is_some_and(|id| !DirectoryId::is_reserved(id) && self.replicas.dirs().by_id(id).is_none())
+            && let Ok(replica) = self.replicas.by_id(topic_id, index)
+        {
+            replica.report_lost_disk().unwrap_or_else(|error| self.replicas.handle_log_error(&replica, &error));
+        }
+    }
+
     /// Handles a replica whose log is corrupt. If it is in the ISR with another active replica, it is reported to the
     /// controller as lost, which removes it from the ISR and from leadership. It then fetches the corrupt part again.
     /// The last in-sync replica keeps its data, and so does an eligible leader replica (KIP-966). Returns whether
@@ -382,6 +393,9 @@ impl Broker {
                         tracing::warn!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election; other replicas will discard records that this one lacks");
                     }
                     self.replicas.place(Placement { name, topic_id, assignment, directory, is_given_up, config });
+                    if is_given_up {
+                        self.report_lost_disk(&update.old, (topic_id, partition));
+                    }
                     self.report_directory(topic_id, partition, &state);
                     self.update_fetcher(topic_id, partition, &state);
                     self.schedule_reopen_if_broken(topic_id, partition);

@@ -152,7 +152,9 @@ impl Args {
                     row.reason.to_owned(),
                     display::or_empty(row.set_aside_ms, |at| style.ago(at, now)),
                     style.size(row.bytes as i64),
-                    display::or_empty(row.first_lost_offset.zip(row.last_lost_offset), |(a, b)| format!("{a}-{b}")),
+                    display::or_empty(row.first_lost_offset.zip(row.last_lost_offset), |(first, last)| {
+                        if first < 0 { "unknown".to_owned() } else { format!("{first}-{last}") }
+                    }),
                     row.kind.to_owned(),
                     display::or_empty(row.first_offset, |offset| offset.to_string()),
                     row.path.clone(),

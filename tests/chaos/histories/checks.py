@@ -162,7 +162,7 @@ def reported_losses(world: World) -> list[str]:
         findings = [finding for check in json.loads(done.stdout)["data"] for finding in check.get("findings", [])]
     except (ValueError, KeyError):
         raise Violation("stuck", f"`health` exits with {done.returncode}: {done.stderr.strip()}") from None
-    return [json.dumps(finding) for finding in findings if finding["id"] == FINDING and finding["level"] == "fail"]
+    return [json.dumps(finding) for finding in findings if finding["id"].startswith(FINDING) and finding["level"] == "fail"]
 
 
 def check_losses_are_reported(world: World, log_sizes: dict[int, int]) -> None:

@@ -22,6 +22,20 @@ impl Partition {
         Ok(())
     }
 
+    /// Records that this replica starts without the records that its lost disk had, unless it has found its log elsewhere.
+    pub(crate) fn report_lost_disk(&self) -> Result<(), LogError> {
+        let inner = &mut *self.inner.lock();
+        if inner.unopened.is_some() || self.is_offline() || inner.log.made().is_some_and(Log::has_dir) {
+            return Ok(());
+        }
+        error!(partition = %self.name, "committed records were lost: the only replica starts with an empty log, and its offsets are unknown because \
+             its disk is gone. See `logbus storage set-aside`");
+        self.ensure_topic_id(inner)?;
+        inner.log.record_loss(Offsets::UNKNOWN, TimestampMs::now())?;
+        self.note_set_aside(&inner.log);
+        Ok(())
+    }
+
     /// Truncates a follower's log where it diverges from the leader's.
     pub(super) fn truncate_divergence(&self, inner: &mut Inner, to: Offset) -> Result<(), LogError> {
         let (now, is_uncertain) = (TimestampMs::now(), inner.has_stale_high_watermark);
