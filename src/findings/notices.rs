@@ -142,7 +142,7 @@ pub fn checks(notices: &Notices) -> Vec<Check> {
 
 fn losses(notices: &Notices) -> Vec<Finding> {
     let mut by_partition: BTreeMap<(&str, i32), Vec<&Notice>> = BTreeMap::new();
-    notices.of_kind(LOST).for_each(|n| by_partition.entry((&n.topic, n.partition)).or_default().push(n));
+    notices.of_kind(LOST).for_each(|n| by_partition.entry((n.topic.as_str(), n.partition)).or_default().push(n));
     by_partition.values().filter_map(|all| loss(all)).collect()
 }
 

@@ -15,9 +15,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Fetches the notices of `brokers`. Those in `down` get no request, because it would only wait.
 pub async fn fetch_notices(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i32>) -> Notices {
-    let requests =
-        brokers.iter().filter(|id| !down.contains(id)).map(|&id| async move { (id, fetch(cluster, id).await) });
-    let responses = join_all(requests).await;
+    let running = Vec::from_iter(brokers.iter().copied().filter(|id| !down.contains(id)));
+    let responses = join_all(running.into_iter().map(|id| async move { (id, fetch(cluster, id).await) })).await;
     let sends_notices = responses.iter().any(|(_, response)| matches!(response, Ok(Some(_))));
     if !sends_notices && responses.iter().any(|(_, response)| response.is_ok()) {
         // The brokers that did not respond are of the same kind, so nothing is unknown.
