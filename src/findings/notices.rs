@@ -164,7 +164,7 @@ fn loss(all: &[&Notice]) -> Option<Finding> {
     }));
     let noun = if lost.first_offset == lost.last_offset { "offset" } else { "offsets" };
     let cause = if ranges.is_empty() {
-        format!("{topic}-{partition} lost all records with its disk; their offsets are unknown")
+        format!("{topic}-{partition} lost the records that only its former disk had, if any; their offsets are unknown")
     } else {
         format!("{topic}-{partition} lost the committed {noun} {offsets}")
     };

@@ -72,7 +72,9 @@ pub(crate) fn classify_tail(
 
 /// Returns whether an entry can plausibly follow a batch that starts at offset `next`.
 fn can_follow(entry: &LogEntry, next: Offset) -> bool {
-    entry.header.is_some() && entry.base_offset > next && entry.base_offset - next < 1 << 24
+    // Of a compressed legacy message, only the last offset is known.
+    let offset = if entry.header.is_some() { entry.base_offset } else { entry.last_offset };
+    offset > next && offset - next < 1 << 24
 }
 
 /// Returns whether a sector that overlaps `range` has only zeros. `bytes` start with the range, where the batch with offset

@@ -21,9 +21,9 @@ pub use checkpoint::{
     parse_leader_epochs, parse_offsets, read_leader_epochs, read_offsets, render_leader_epochs, render_offsets,
     write_leader_epochs, write_offsets,
 };
-#[doc(hidden)]
-pub use clean_shutdown::read_clean_shutdown;
 pub use clean_shutdown::{CLEAN_SHUTDOWN_FILE, take_clean_shutdown, write_clean_shutdown};
+#[doc(hidden)]
+pub use clean_shutdown::{mark_starting, read_clean_shutdown};
 #[doc(hidden)]
 pub use disk_failure::{discard_unsynced_after_failure, probe_disk, record_disk_failure};
 pub use lock::DirLock;

@@ -5,7 +5,7 @@ use super::handle::Log;
 use super::markers::Marker;
 use logbus_model::{Offset, TimestampMs};
 use logbus_removal::Conclusion;
-use logbus_removal::set_aside::{Manifest, Offsets, Tail};
+use logbus_removal::set_aside::{Manifest, Offsets, Tail, tails};
 
 impl Log {
     /// Returns the offset up to which records were committed, if the log has ended below it.
@@ -32,21 +32,47 @@ impl Log {
     /// # Errors
     /// [`LogError`] if the record of the loss cannot be written.
     #[doc(hidden)]
-    pub fn settle_expected_records(&mut self, now: TimestampMs) -> Result<Option<Offsets>, LogError> {
+    pub fn settle_expected_records(
+        &mut self,
+        conclusion: Conclusion,
+        now: TimestampMs,
+    ) -> Result<Option<Offsets>, LogError> {
         let lost = self.committed_to().and_then(|committed| Offsets::between(self.end, committed));
-        lost.into_iter().try_for_each(|lost| self.record_loss(lost, now))?;
+        lost.into_iter().try_for_each(|lost| self.record_loss(conclusion, lost, now))?;
         self.markers.clear(&self.dir, Marker::CommittedTo)?;
         self.entries.add();
         Ok(lost)
     }
 
-    /// Records a loss that leaves nothing to set aside.
+    /// Records the holes that have not been reported yet as lost, and returns them.
+    ///
+    /// # Errors
+    /// [`LogError`] if the record of a loss cannot be written.
+    #[doc(hidden)]
+    pub fn settle_holes(&mut self, now: TimestampMs) -> Result<Vec<Offsets>, LogError> {
+        let known = self.markers.get(Marker::LostTo).unwrap_or_default();
+        let holes = self.corruption.iter().flat_map(|corruption| &corruption.holes).filter(|hole| hole.end > known);
+        let holes: Vec<_> = holes.filter_map(|hole| Offsets::between(hole.start, hole.end)).collect();
+        for hole in &holes {
+            self.record_loss(Conclusion::Missing, *hole, now)?;
+            ignore_disk_full(self.markers.set(&self.dir, Marker::LostTo, Offset(hole.end)))?;
+        }
+        Ok(holes)
+    }
+
+    /// Records a loss, with the tail that was set aside where it starts, if there is one.
     ///
     /// # Errors
     /// [`LogError`] if the record cannot be written.
     #[doc(hidden)]
-    pub fn record_loss(&mut self, lost: Offsets, now: TimestampMs) -> Result<(), LogError> {
-        let manifest = Manifest::new(Conclusion::Missing, self.start, now);
+    pub fn record_loss(&mut self, conclusion: Conclusion, lost: Offsets, now: TimestampMs) -> Result<(), LogError> {
+        let manifests = tails(&self.dir)?.into_iter().filter_map(|dir| Some((Manifest::read(&dir).ok()??, dir)));
+        let has_them = |manifest: &Manifest| manifest.truncated_to == Some(lost.first) && manifest.lost.is_none();
+        let tail = manifests.filter(|(manifest, _)| has_them(manifest)).max_by_key(|(manifest, _)| manifest.at_ms);
+        if let Some((manifest, dir)) = tail.filter(|_| conclusion == Conclusion::Missing) {
+            return ignore_disk_full(Manifest { lost: Some(lost), ..manifest }.write(&dir).map_err(Into::into));
+        }
+        let manifest = Manifest::new(conclusion, self.start, now);
         self.begin_tail(&Manifest { truncated_to: Some(self.end.0), lost: Some(lost), ..manifest }).map(drop)
     }
 

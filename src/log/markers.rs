@@ -23,13 +23,21 @@ pub(crate) enum Marker {
     CompactedTo,
     /// Records up to the offset were committed, and this log lacks some of them.
     CommittedTo,
+    /// The holes below the offset have been reported.
+    LostTo,
     /// The log start offset, while the disk is too full for its checkpoint file.
     StartsAt,
 }
 
 impl Marker {
-    const ALL: [Marker; 5] =
-        [Marker::TruncatingTo, Marker::RebuildingFrom, Marker::CompactedTo, Marker::CommittedTo, Marker::StartsAt];
+    const ALL: [Marker; 6] = [
+        Marker::TruncatingTo,
+        Marker::RebuildingFrom,
+        Marker::CompactedTo,
+        Marker::CommittedTo,
+        Marker::LostTo,
+        Marker::StartsAt,
+    ];
 
     const fn prefix(self) -> &'static str {
         match self {
@@ -37,6 +45,7 @@ impl Marker {
             Marker::RebuildingFrom => "logbus-rebuilding-from-",
             Marker::CompactedTo => "logbus-compacted-to-",
             Marker::CommittedTo => "logbus-committed-to-",
+            Marker::LostTo => "logbus-lost-to-",
             Marker::StartsAt => "logbus-starts-at-",
         }
     }
@@ -66,7 +75,7 @@ impl Markers {
         let offsets = self.0.iter().filter(|(kind, _)| *kind == marker).map(|(_, offset)| *offset);
         match marker {
             Marker::TruncatingTo | Marker::RebuildingFrom => offsets.min(),
-            Marker::CompactedTo | Marker::CommittedTo | Marker::StartsAt => offsets.max(),
+            Marker::CompactedTo | Marker::CommittedTo | Marker::LostTo | Marker::StartsAt => offsets.max(),
         }
     }
 

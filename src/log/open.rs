@@ -1,5 +1,6 @@
 //! Opens a log, and repairs and reports any inconsistency left by an unclean shutdown.
 
+mod holes;
 mod listing;
 mod producers;
 mod scan;
@@ -123,6 +124,7 @@ impl Log {
         let dir: Arc<Path> = Arc::from(dir);
         let mut report = RecoveryReport::default();
         let mut found = list_file_names(&dir)?;
+        let has_retired = found.iter().any(|name| name.ends_with(".log.deleted"));
         if finish_swaps(&dir, &found, &mut report)? {
             found = list_file_names(&dir)?;
         }
@@ -167,9 +169,11 @@ impl Log {
         };
         log.epochs.is_durable = topic.is_tiered;
         let recovered = log.recover_segments(&listing, &trust, now, &mut report)?;
+        let head = if has_retired { None } else { log.keep_log_start(&trust, now)? };
         log.recover_offsets(spec, &listing.snapshots, now, &mut report)?;
         log.verify_epochs(&mut report)?;
         log.recover_producers(listing.snapshots, &recovered, now, &mut report)?;
+        log.find_holes(head, &trust, &mut report)?;
         log.finish_recovery(spec, &recovered)?;
         log.segments.iter().for_each(Segment::release);
         if !spec.clean_shutdown && log.end < spec.written && log.lost_end == Offset::ZERO {
@@ -252,6 +256,8 @@ impl Log {
             self.segments.iter_mut().filter(changed).try_for_each(Segment::sync_files)?;
             self.sync_entries_now()?;
             if self.markers.get(Marker::CompactedTo).is_some_and(|offset| offset > self.end) {
+                // The log was restored, with whatever holes it has.
+                ignore_disk_full(self.markers.set(&self.dir, Marker::LostTo, self.end))?;
                 self.lower_markers()?;
             }
             self.markers.clear(&self.dir, Marker::RebuildingFrom)?;

@@ -134,11 +134,15 @@ impl Log {
             if segment.end > high_watermark || (is_active && segment.size == 0) {
                 break;
             }
-            let too_large =
-                config.retention_bytes.is_some_and(|max_bytes| remaining.saturating_sub(max_bytes) >= segment.size);
+            let too_large = config
+                .retention_bytes
+                .is_some_and(|max_bytes| remaining.saturating_sub(max_bytes) >= segment.size.max(1));
             let too_old = match config.retention_ms {
-                // An empty segment that the cleaner left must not hold up those after it.
-                Some(_) if segment.size == 0 => true,
+                // An empty segment, which the cleaner or a loss has left, expires with the next one that has records.
+                Some(ms) if segment.size == 0 => match (i..self.segments.len()).find(|i| self.segments[*i].size > 0) {
+                    Some(next) => self.is_expired(next, &self.closed_segment(next)?, ms, now)?,
+                    None => true,
+                },
                 Some(ms) => self.is_expired(i, &segment, ms, now)?,
                 None => false,
             };

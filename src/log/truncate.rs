@@ -114,6 +114,7 @@ impl Log {
         self.rebuild_producers(now)?;
         if self.active().next_offset()? < self.end {
             // The log was truncated inside a gap, so only the name of a new segment can hold its end.
+            ignore_disk_full(self.markers.set(&self.dir, Marker::LostTo, self.end))?;
             let rolled = self.roll(self.end, now).and_then(|()| self.create_active(None));
             ignore_disk_full(rolled.and_then(|()| self.sync_entries_now()))?;
         }
@@ -139,9 +140,11 @@ impl Log {
             ignore_disk_full(self.markers.set(&self.dir, Marker::CompactedTo, limit))?;
             self.sync_entries_now()?;
         }
-        if self.markers.get(Marker::StartsAt).is_some_and(|start| start > self.end) {
-            self.markers.clear(&self.dir, Marker::StartsAt)?;
-            self.sync_entries_now()?;
+        for marker in [Marker::StartsAt, Marker::LostTo] {
+            if self.markers.get(marker).is_some_and(|offset| offset > self.end) {
+                self.markers.clear(&self.dir, marker)?;
+                self.sync_entries_now()?;
+            }
         }
         Ok(())
     }

@@ -34,6 +34,8 @@ pub(super) struct Corruption {
     /// Base offsets of the corrupt segments. Never empty.
     segments: BTreeSet<Offset>,
     reported: BTreeSet<String>,
+    /// The offsets that recovery found no segment for.
+    pub(super) holes: Vec<std::ops::Range<Offset>>,
 }
 
 impl FileSlice {
@@ -134,6 +136,7 @@ impl Log {
     pub(super) fn retain_corruption(&mut self, bases: impl RangeBounds<Offset>) {
         self.corruption.take_if(|damage| {
             damage.segments.retain(|base| bases.contains(base));
+            damage.holes.retain(|hole| bases.contains(&hole.start));
             damage.segments.is_empty()
         });
     }

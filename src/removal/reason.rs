@@ -63,10 +63,12 @@ pub enum Conclusion {
     Duplicate,
     /// A copy for a move between log directories cannot be continued.
     UnfinishedMove,
-    /// An operator restored other records in their place.
+    /// A restored log, or the copy that a move made, has taken their place.
     Replaced,
-    /// The log ends below an offset that was committed. There may be no records to set aside.
+    /// The log lacks offsets that were committed. There are no records to set aside.
     Missing,
+    /// The log has lost all of its segments, and starts again at its former end. That start offset is no order.
+    Emptied,
 }
 
 impl Conclusion {
@@ -84,6 +86,7 @@ impl Conclusion {
             Conclusion::UnfinishedMove => "unfinished-move",
             Conclusion::Replaced => "replaced",
             Conclusion::Missing => "missing",
+            Conclusion::Emptied => "emptied",
         }
     }
 }

@@ -36,7 +36,7 @@ pub struct Offsets {
 }
 
 impl Offsets {
-    /// Stands for all records of a log whose disk is gone, so that its offsets are unknown.
+    /// Stands for the records of a disk that is gone, whose offsets are unknown.
     pub const UNKNOWN: Offsets = Offsets { first: -1, end: 0 };
 
     /// Returns the offsets from `first` up to `end`, or `None` if there are none.
@@ -63,12 +63,24 @@ pub struct Manifest {
     /// Offsets that had been committed, and that the partition no longer has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<Offsets>,
+    /// The high watermark of a replica that was reassigned while its broker was down, until the leader has confirmed that it
+    /// has those records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconfirmed_end: Option<i64>,
 }
 
 impl Manifest {
     /// Returns a manifest with only the fields that every one has.
     pub const fn new(reason: Conclusion, log_start: Offset, now: TimestampMs) -> Manifest {
-        Manifest { reason, at_ms: now.0, partition: None, log_start: log_start.0, truncated_to: None, lost: None }
+        Manifest {
+            reason,
+            at_ms: now.0,
+            partition: None,
+            log_start: log_start.0,
+            truncated_to: None,
+            lost: None,
+            unconfirmed_end: None,
+        }
     }
 
     /// Reads the manifest in `dir`. Returns `None` if there is none.

@@ -10,7 +10,7 @@ use crate::{Entry, Segment, batches, list, rules};
 use logbus_log::files::{FileKind, Space, segment_file_name};
 use logbus_model::Offset;
 use logbus_removal::set_aside::{Manifest, tails};
-use logbus_removal::{DiskUsage, FileError, Order, delete_dir, delete_file, remove_derived};
+use logbus_removal::{Conclusion, DiskUsage, FileError, Order, delete_dir, delete_file, remove_derived};
 
 /// Holds a log start offset that the partition reached through a loss, because the record of that loss may go first.
 pub(crate) const LOST_END_FILE: &str = "logbus-lost-end";
@@ -52,7 +52,7 @@ impl Entry {
 
     /// Returns whether the partition is known to have reached this log start offset through a loss.
     pub(crate) fn is_lost_end(&self, log_start: i64) -> bool {
-        self.lost().is_some_and(|lost| lost.end == log_start)
+        (self.reason() == Conclusion::Emptied.name() && self.lost().is_some_and(|lost| lost.end == log_start))
             || fs::read_to_string(self.path.join(LOST_END_FILE)).is_ok_and(|text| text.trim().parse() == Ok(log_start))
     }
 }

@@ -43,14 +43,16 @@ fn bases(entry: &Entry) -> Option<Vec<i64>> {
 }
 
 #[test]
-fn the_oldest_records_give_way_but_not_the_report_of_a_loss_or_a_foreign_directory() {
+fn routine_records_give_way_first_but_not_the_report_of_a_loss_or_a_foreign_directory() {
     let root = tempfile::tempdir().unwrap();
     let lost = Some(Offsets { first: 30, end: 40 });
     let all = [(None, None), (Some(3), None), (Some(2), None), (Some(1), lost)]
         .map(|(at, lost)| stray(root.path(), at, lost));
     let needed = 2 * all[0].bytes() + 1;
     assert!(give_way(&all, needed, |_| {}) >= needed);
-    assert_eq!(all.each_ref().map(bases), [Some(vec![0, 10, 20]), Some(vec![10, 20]), None, Some(vec![])]);
+    assert_eq!(all.each_ref().map(bases), [Some(vec![0, 10, 20]), None, None, Some(vec![10, 20])]);
+    assert!(give_way([&Entry::read(&all[3].path).unwrap().unwrap()], u64::MAX, |_| {}) > 0);
+    assert_eq!(bases(&all[3]), Some(vec![]));
     assert_eq!(all.each_ref().map(|entry| rules::is_expired(entry, 10, TimestampMs(12))), [false, false, true, true]);
     assert_eq!(all.each_ref().map(|entry| rules::past_retention(entry, 0, TimestampMs(i64::MAX))), [0, 3, 3, 3]);
 }

@@ -14,6 +14,7 @@ use super::config_rules::effective_config;
 use super::controller_link::ControllerLink;
 use super::directory_reports::DirectoryReports;
 use super::groups::GroupCoordinator;
+use super::log_dirs::LogDir;
 use super::metadata::MetadataCache;
 use super::metrics::Metrics;
 use super::moves::mover::Mover;
@@ -28,7 +29,7 @@ use super::session_changes::SessionChanges;
 use super::transactions::TransactionCoordinator;
 use logbus_config::{BrokerConfig, TopicConfig};
 use logbus_model::{
-    BrokerId, ErrorCode, LeaderEpoch, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid,
 };
 use logbus_state::fetch_session::FetchSessions;
 use logbus_state::metadata::{
@@ -203,6 +204,9 @@ impl Broker {
     fn report_directory(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
         let assigned = state.directory_of(self.id);
         let Ok(replica) = self.replicas.by_id(topic_id, partition) else { return };
+        if replica.is_broken() && (state.leader == BrokerId::NONE || state.leader == self.id) {
+            return;
+        }
         let Some(log_dir) = self.replicas.dirs().at(&replica.log_dir()) else { return };
         let dir = log_dir.id();
         if let Some(future) = self.replicas.futures().of((topic_id, partition))
@@ -265,9 +269,23 @@ impl Broker {
         }
     }
 
+    /// Reports a loss if the only replica of a partition is in a directory that was restored from an older copy. Other
+    /// replicas would report what they have to truncate.
+    fn report_older_disk(&self, (topic_id, index): ReplicaKey, state: &PartitionImage) {
+        let dir = state.directory_of(self.id).and_then(|id| self.replicas.dirs().by_id(id));
+        if state.replicas.len() == 1
+            && dir.is_some_and(LogDir::has_missed_a_run)
+            && let Ok(replica) = self.replicas.by_id(topic_id, index)
+        {
+            let reported = replica.report_unknown_loss("the log directory is a copy from before the broker's last run");
+            reported.unwrap_or_else(|error| self.replicas.handle_log_error(&replica, &error));
+        }
+    }
+
     /// Handles a replica whose log is corrupt. If it is in the ISR with another active replica, it is reported to the
     /// controller as lost, which removes it from the ISR and from leadership. It then fetches the corrupt part again.
-    /// The last in-sync replica keeps its data, and so does an eligible leader replica (KIP-966). Returns whether
+    /// The last in-sync replica keeps its data, and so does an eligible leader replica (KIP-966). If it cannot serve any, it
+    /// is reported too, so that the partition shows as offline. Returns whether
     /// another replica can serve the partition.
     pub fn handle_corrupt_replica(&self, partition: &Arc<Partition>) -> bool {
         let (topic_id, index) = partition.key();
@@ -275,7 +293,7 @@ impl Broker {
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return false };
         let has_other = state.isr.iter().any(|id| *id != self.id && image.is_active(*id));
         if state.isr.contains(&self.id) || state.elr().contains(&self.id) {
-            if has_other {
+            if has_other || partition.is_broken() {
                 self.directories.submit((topic_id, index), DirectoryId::LOST);
             }
         } else if state.leader != BrokerId::NONE && partition.is_broken() && partition.reopen() {
@@ -335,7 +353,7 @@ impl Broker {
 
     /// Compares the log directories with the first update after the broker has caught up.
     pub(crate) fn reconcile(&self, first: &MetadataUpdate) {
-        self.replicas.dirs().set_previous_epoch(first.changes.replaced_epoch(self.id));
+        self.replicas.dirs().compare_with_previous_run(first.changes.replaced_registration(self.id));
         let deleted = first.changes.removed_topics(&first.new);
         self.replicas.reconcile(Reconciliation { me: self.id, image: &first.new, deleted: &deleted });
     }
@@ -392,7 +410,16 @@ impl Broker {
                     if is_leader && state.recovery == RecoveryState::Recovering && state.replicas.len() > 1 {
                         tracing::warn!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election; other replicas will discard records that this one lacks");
                     }
+                    let is_ambiguous = self.replicas.dirs().copies_of(&name).nth(1).is_some();
                     self.replicas.place(Placement { name, topic_id, assignment, directory, is_given_up, config });
+                    if is_ambiguous
+                        && directory.is_some_and(|id| self.replicas.dirs().all_online() && id != DirectoryId::LOST)
+                    {
+                        self.directories.submit((topic_id, partition), DirectoryId::LOST);
+                    }
+                    if update.old.offset() < Offset::ZERO {
+                        self.report_older_disk((topic_id, partition), &state);
+                    }
                     if is_given_up {
                         self.report_lost_disk(&update.old, (topic_id, partition));
                     }

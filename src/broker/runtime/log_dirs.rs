@@ -17,8 +17,8 @@ use super::durations::Durations;
 use super::offset_checkpoints::{CheckpointFile, OffsetCheckpoints};
 use super::pending_maintenance::PartitionKey;
 use logbus_log::files::{
-    DirKind, DirLock, MetaProperties, discard_unsynced_after_failure, free_space_for_startup, read_clean_shutdown,
-    record_disk_failure, take_clean_shutdown,
+    DirKind, DirLock, MetaProperties, discard_unsynced_after_failure, free_space_for_startup, mark_starting,
+    read_clean_shutdown, record_disk_failure, take_clean_shutdown,
 };
 use logbus_log::{FoundLog, LogError, RecoverySpec, scan_log_dir};
 use logbus_model::{BrokerId, Offset, TopicPartition, Uuid};
@@ -111,8 +111,10 @@ pub struct LogDir {
     id: Uuid,
     /// The broker epoch from the clean shutdown marker. `None` after an unclean shutdown.
     clean_epoch: Option<i64>,
-    /// Whether the broker ran again after that shutdown, so that this is an older copy of the directory.
-    is_older_copy: AtomicBool,
+    /// Whether a start has found that marker before, and ended without changing a log.
+    was_started: bool,
+    /// Whether the directory is known to be as the broker's previous run left it, or known not to be.
+    is_current: OnceLock<bool>,
     /// The error that took the directory offline.
     failure: OnceLock<String>,
     disk_space: Arc<DiskSpace>,
@@ -140,6 +142,7 @@ impl LogDir {
             warn!(dir = %path.display(), "the log directory failed in the previous run; verifying all records that were not synced");
         }
         let clean_epoch = read_clean_shutdown(path)?;
+        let was_started = clean_epoch.is_some() && mark_starting(path);
         let checkpoints = OffsetCheckpoints::open(path);
         let mut missing: HashSet<_> = checkpoints.high_watermarks.partitions().cloned().collect();
         let (mut unclaimed, mut futures) = (HashSet::new(), HashMap::new());
@@ -159,7 +162,8 @@ impl LogDir {
             path: Arc::from(path),
             id: meta.directory_id.unwrap_or(Uuid::ZERO),
             clean_epoch,
-            is_older_copy: AtomicBool::new(false),
+            was_started,
+            is_current: OnceLock::new(),
             failure: OnceLock::new(),
             disk_space: Arc::default(),
             syncs: Arc::default(),
@@ -262,7 +266,12 @@ impl LogDir {
     /// Returns whether a log with these checkpoints may be older than the one that the broker last ran with. After a crash,
     /// only the written offsets show that it is the same disk.
     pub(super) fn may_be_older_copy(&self, spec: RecoverySpec) -> bool {
-        if spec.clean_shutdown { self.is_older_copy.load(Ordering::Relaxed) } else { spec.written == Offset::ZERO }
+        if spec.clean_shutdown { self.is_current.get() != Some(&true) } else { spec.written == Offset::ZERO }
+    }
+
+    /// Returns whether the directory is a copy from before the broker's previous run.
+    pub(super) fn has_missed_a_run(&self) -> bool {
+        self.is_current.get() == Some(&false)
     }
 
     /// Returns the directories of deleted partitions that the previous run did not remove.
@@ -414,10 +423,15 @@ impl LogDirs {
         self.allows_writes.store(true, Ordering::Release);
     }
 
-    /// Compares the clean shutdown markers with the epoch of the broker's previous registration, if that is known.
-    pub(super) fn set_previous_epoch(&self, previous: Option<i64>) {
+    /// Compares the clean shutdown markers with the epoch and directories of the broker's previous registration.
+    pub(super) fn compare_with_previous_run(&self, previous: Option<(i64, &[Uuid])>) {
+        let Some((epoch, dirs)) = previous else { return };
         for dir in &self.dirs {
-            dir.is_older_copy.store(dir.clean_epoch != previous, Ordering::Relaxed);
+            let Some(clean_epoch) = dir.clean_epoch.filter(|clean| (0..=epoch).contains(clean)) else { continue };
+            // A directory that the previous run could not open, or did not get to use, has missed nothing.
+            if clean_epoch == epoch || (dirs.contains(&dir.id) && !dir.was_started) {
+                let _ = dir.is_current.set(clean_epoch == epoch);
+            }
         }
     }
 

@@ -397,7 +397,9 @@ impl Partition {
         }
         if !was_leader && inner.state.leads_in(&assignment) && !self.is_offline() {
             let lost_end = inner.log.made().map_or(Offset::ZERO, Log::lost_end);
-            self.lead_with_what_remains(&mut inner, lost_end, assignment.replicas.len())?;
+            if let Err(error) = self.lead_with_what_remains(&mut inner, lost_end, &assignment) {
+                self.on_storage_error_locked(&mut inner, &error);
+            }
         }
         let end = inner.log.end_offset();
         let assigned = inner.state.assign(assignment, end, now);

@@ -3,6 +3,7 @@
 //! Partitions, flushers, log directory moves and replication depend on each other directly, because each passes
 //! partitions to the next.
 
+mod aliases;
 mod checkpoints;
 mod failure;
 mod moving;
@@ -319,13 +320,13 @@ impl Replicas {
         self.has_unopened.store(true, Ordering::Release);
     }
 
-    /// Opens queued logs until none is left or `stop` returns `true`, and calls `on_broken` for each broken one.
+    /// Opens queued logs until none is left or `stop` returns `true`, and calls `on_broken` for each corrupt one.
     /// Several threads may call this concurrently.
     pub fn open_waiting(&self, stop: impl Fn() -> bool, on_broken: impl Fn(&Arc<Partition>)) {
         while !stop() {
             let Some(partition) = self.unopened.lock().pop() else { return };
             self.ensure_open(&partition);
-            if partition.is_broken() {
+            if partition.is_broken() || partition.has_damage() {
                 on_broken(&partition);
             }
         }

@@ -1,5 +1,7 @@
 //! Applies retention and DeleteRecords to the records that are set aside, so that none outlives a deletion by order.
 
+mod confirmation;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +10,11 @@ use futures_util::future::join_all;
 use tokio::runtime::Handle;
 use tracing::debug;
 
+use self::confirmation::confirm_with_leader;
 use super::broker::Broker;
 use super::pending_maintenance::PartitionKey;
-use super::storage_notices::LOST;
 use logbus_model::{BrokerId, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::{Conclusion, Order};
 use logbus_set_aside::{Entry, follow_log_start, rules};
 use logbus_state::metadata::MetadataImage;
 use logbus_wire::messages::describe_load::{DescribeLoadRequest, StorageNotice};
@@ -43,7 +45,10 @@ pub(super) fn apply_orders(broker: &Broker, runtime: &Handle) {
     };
     let starts = runtime.block_on(async {
         tokio::select! {
-            starts = log_starts(broker, &image, &keys) => starts,
+            starts = async {
+                join_all(by_partition.values().flatten().map(|entry| confirm_with_leader(broker, &image, entry))).await;
+                log_starts(broker, &image, &keys).await
+            } => starts,
             () = stopping => HashMap::new(),
         }
     });
@@ -83,21 +88,21 @@ async fn log_starts(
     starts.retain(|(_, start)| *start > 0);
 
     // The losses are read after the offsets, so that they include the one that moved an offset.
-    let replicas_of = |key: &PartitionKey| state_of(key).into_iter().flat_map(|state| state.replicas.iter().copied());
-    let mut brokers =
-        Vec::from_iter(starts.iter().flat_map(|(key, _)| replicas_of(key)).filter(|id| image.is_active(*id)));
+    // A former replica may hold the record of a loss.
+    let mut brokers = Vec::from_iter(image.brokers().map(|other| other.id).filter(|id| image.is_active(*id)));
     brokers.push(broker.id);
     brokers.sort_unstable();
     brokers.dedup();
+    brokers.retain(|_| !starts.is_empty());
     let responses = join_all(brokers.iter().map(|id| notices_of(broker, *id))).await;
     let silent = Vec::from_iter(brokers.iter().zip(&responses).filter(|(_, sent)| sent.is_none()).map(|(id, _)| *id));
-    let losses = Vec::from_iter(responses.into_iter().flatten().flatten().filter(|notice| notice.kind == LOST));
+    let losses = Vec::from_iter(
+        responses.into_iter().flatten().flatten().filter(|notice| notice.reason == Conclusion::Emptied.name()),
+    );
     let with_losses = |(key, start): (PartitionKey, i64)| {
         let name = image.topic_by_id(key.0)?.name.as_str();
         let own = losses.iter().filter(|loss| loss.topic == name && loss.partition == key.1);
-        replicas_of(&key)
-            .all(|id| !silent.contains(&id))
-            .then(|| (key, (start, own.map(|loss| loss.end_offset).collect())))
+        silent.is_empty().then(|| (key, (start, own.map(|loss| loss.end_offset).collect())))
     };
     starts.into_iter().filter_map(with_losses).collect()
 }

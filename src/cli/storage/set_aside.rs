@@ -29,7 +29,7 @@ pub struct Args {
     #[arg(long, value_name = "ID", conflicts_with_all = ["restore", watch::OPTION])]
     discard: Option<String>,
     /// Discard without asking for confirmation
-    #[arg(short, long, requires = "discard")]
+    #[arg(short, long, visible_alias = "execute", requires = "discard")]
     yes: bool,
     /// Show what --discard would delete, without deleting it
     #[arg(long, requires = "discard", conflicts_with = "restore")]

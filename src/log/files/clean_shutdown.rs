@@ -10,6 +10,15 @@ use crate::error::{IoContext, LogError};
 /// The name of the clean shutdown file.
 pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 
+/// An empty file that shows that a broker has started on the clean shutdown file, and may have registered.
+const STARTING_FILE: &str = "logbus-starting";
+
+/// Records a start that keeps the clean shutdown file for now. Returns `false` only if it is the first for certain.
+#[doc(hidden)]
+pub fn mark_starting(log_dir: &Path) -> bool {
+    fs::File::create_new(log_dir.join(STARTING_FILE)).is_err() || sync_dir(log_dir).is_err()
+}
+
 /// Writes the clean shutdown file with the broker epoch.
 pub fn write_clean_shutdown(log_dir: &Path, broker_epoch: i64) -> Result<(), LogError> {
     let content = format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}");
@@ -24,6 +33,7 @@ pub fn take_clean_shutdown(log_dir: &Path) -> Result<Option<i64>, LogError> {
         logbus_removal::remove_derived(&log_dir.join(CLEAN_SHUTDOWN_FILE))?;
         sync_dir(log_dir)?;
     }
+    logbus_removal::remove_derived(&log_dir.join(STARTING_FILE))?;
     Ok(epoch)
 }
 

@@ -11,6 +11,7 @@ use crate::error::{LogError, ignore_disk_full};
 use crate::files::{FileKind, segment_file_name};
 use crate::handle::Log;
 use crate::markers::Marker;
+use crate::segment::{Disposal, Segment};
 use crate::txn_index::truncate_txn_index;
 use logbus_model::{Offset, TimestampMs, plural};
 use logbus_removal::Conclusion;
@@ -63,7 +64,7 @@ impl Log {
             i += 1;
         }
         if let Some((_, sealed)) = self.segments.split_last() {
-            self.has_pending_indexes = sealed.iter().any(crate::segment::Segment::is_unsealed);
+            self.has_pending_indexes = sealed.iter().any(Segment::is_unsealed);
         }
         if self.epochs.entries() != epochs_before {
             self.epochs.write()?;
@@ -154,7 +155,14 @@ impl Log {
         ));
         let conclusion = if was_durable || follow.is_some() { Conclusion::Corrupt } else { Conclusion::TornTail };
         let manifest = Manifest { truncated_to: Some(end.0), ..Manifest::new(conclusion, trust.log_start, now) };
-        self.set_aside_after(i, valid_bytes, &manifest, &format!("an invalid batch ({reason})"), report)
+        self.set_aside_after(
+            i,
+            valid_bytes,
+            trust.only_torn,
+            &manifest,
+            &format!("an invalid batch ({reason})"),
+            report,
+        )
     }
 
     /// Returns the offsets at the end of closed segment `i` that never reached the disk.
@@ -185,7 +193,7 @@ impl Log {
         let manifest = Manifest::new(Conclusion::LostTail, trust.log_start, now);
         let manifest = Manifest { truncated_to: Some(lost.start.0), ..manifest };
         let cause = format!("the lost offsets {} to {}", lost.start, lost.end + -1);
-        self.set_aside_after(i, self.segments[i].size, &manifest, &cause, report)
+        self.set_aside_after(i, self.segments[i].size, trust.only_torn, &manifest, &cause, report)
     }
 
     /// Sets aside everything after `position` in segment `i`.
@@ -193,6 +201,7 @@ impl Log {
         &mut self,
         i: usize,
         position: u64,
+        may_be_only_copy: bool,
         manifest: &Manifest,
         cause: &str,
         report: &mut RecoveryReport,
@@ -206,6 +215,12 @@ impl Log {
         // If this is interrupted, the next recovery must not trust the checkpoints above the cut.
         ignore_disk_full(self.markers.set(&self.dir, Marker::TruncatingTo, end))?;
         let disposal = self.disposal_for(manifest, bytes)?;
+        let has_no_space = matches!(&disposal, Disposal::SetAside(tail) if tail.dir().is_none());
+        if has_no_space && may_be_only_copy && self.segments[i + 1..].iter().any(|later| later.size > 0) {
+            let reason =
+                format!("the disk is too full to set aside the segments after {cause}; free space and restart");
+            return Err(LogError::corrupt(&self.dir, reason));
+        }
         self.remove_segments_after(i, &disposal)?;
         self.segments[i].cut(position, end, &disposal)
     }

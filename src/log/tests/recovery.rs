@@ -181,7 +181,11 @@ fn detects_a_checkpoint_beyond_a_torn_tail() {
     fs::OpenOptions::new().write(true).open(&path).unwrap().set_len(len - 10).unwrap();
     let (log, report) = reopen(dir.path(), LogConfig::default(), spec);
     assert_eq!(contents(&log), before[..199]);
-    assert!(report.notes.iter().any(|note| note.contains("ignored the checkpoint and")), "{:?}", report.notes);
+    assert!(
+        report.notes.iter().any(|note| note.contains("ignored the checkpointed recovery point")),
+        "{:?}",
+        report.notes
+    );
 }
 
 #[test]

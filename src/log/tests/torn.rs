@@ -185,9 +185,7 @@ fn check_recovery(dir: &Path, whole: &IntactLog, at: usize, torn: Torn, recovery
     let (log, report) = reopen(dir, config(), RecoverySpec::default());
     assert_eq!((log.end_offset(), report.truncated_bytes), (last.offset.next(), 0), "{case}: {:?}", report.notes);
     drop(log);
-    for entry in fs::read_dir(dir).unwrap() {
-        fs::remove_file(entry.unwrap().path()).unwrap();
-    }
+    fs::remove_dir_all(dir).and_then(|()| fs::create_dir(dir)).unwrap();
 }
 
 /// Prefers a directory in memory, which is faster and causes no disk wear.

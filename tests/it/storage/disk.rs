@@ -329,3 +329,25 @@ fn records_deleted_on_a_full_disk_do_not_return_after_a_restart() {
     broker.restart();
     assert_eq!(run(&broker, "consume t --from-beginning --until end"), "c\n");
 }
+
+#[test]
+fn a_missing_directory_on_a_full_disk_takes_only_its_partition_offline() {
+    let Some(disk) = TinyDisk::mount("a full disk", 4) else { return };
+    let metadata = tempfile::tempdir().unwrap();
+    let mut broker = Broker::with(&[
+        &format!("log.dirs={}", disk.path().display()),
+        &format!("metadata.log.dir={}", metadata.path().display()),
+    ]);
+    let client = TestClient::connect(&broker.bootstrap());
+    for topic in ["kept", "missing"] {
+        client.create(topic, 1, &[]);
+        assert_eq!(code(&client.produce(topic, 0, batch_of(b"a", TimestampMs::now()))), ErrorCode::None);
+    }
+    broker.terminate();
+    std::fs::remove_dir_all(disk.path().join("missing-0")).unwrap();
+    let mut rest = std::fs::File::create(disk.path().join("rest")).unwrap();
+    while std::io::Write::write(&mut rest, &[0; 4096]).is_ok_and(|n| n > 0) {}
+    broker.restart();
+    assert!(wait_until(|| ["needs free space", "records were lost"].iter().any(|text| broker.log().contains(text))));
+    assert_eq!(TestClient::connect(&broker.bootstrap()).read("kept", 0, 1), [b"a"]);
+}

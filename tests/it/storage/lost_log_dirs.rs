@@ -121,7 +121,7 @@ fn last_replica_on_a_replaced_disk_leads_only_after_an_unclean_election() {
     assert_eq!(elected.code, 0, "{elected:?}");
     assert!(wait_until(|| jbod.produce("orders", lost) == ErrorCode::None));
     let health = command_result(logbus(["health", "-b", &jbod.broker.bootstrap()]).output().unwrap());
-    assert!(health.out.contains(&format!("orders-{lost} lost all records")), "{health:?}");
+    assert!(health.out.contains(&format!("orders-{lost} lost the records")), "{health:?}");
     jbod.broker.kill();
     jbod.broker.restart();
     assert_eq!(jbod.read(lost), 1);

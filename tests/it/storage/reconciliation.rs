@@ -138,6 +138,7 @@ fn a_linked_partition_directory_is_served_and_goes_with_its_topic() {
     broker.wait_for_log("a symbolic link whose target is missing");
     let refused = TestClient::connect(&broker.bootstrap()).produce("orders", 0, batch_of(b"x", TimestampMs::now()));
     assert_ne!(code(&refused), ErrorCode::None);
+    finding(&broker.bootstrap(), "partitions-offline");
     broker.terminate();
 
     fs::rename(other_disk.path().join("unmounted"), &target).unwrap();
@@ -198,7 +199,11 @@ fn a_log_that_older_metadata_does_not_know_is_set_aside_and_returns_with_the_met
         fs::rename(restore, &current).unwrap();
         broker.restart();
         let expected = (restore == &old).then_some("unknown-topic");
-        assert_eq!(set_aside_reason(&broker.data(), "orders").as_deref(), expected);
+        if expected.is_some() {
+            assert_eq!(set_aside_reason(&broker.data(), "orders").as_deref(), expected);
+            TestClient::connect(&broker.bootstrap()).create("orders", 1, &[]);
+            produce(&broker, "orders", &["of another topic with this name"]);
+        }
     }
     assert_eq!(consume(&broker, "orders"), "b c ");
 }
@@ -288,4 +293,101 @@ fn a_follower_sets_committed_records_aside_when_a_shorter_replica_leads() {
     let files = fs::read_dir(cluster.nodes[1].path("data/orders-0")).unwrap().map(|entry| entry.unwrap().path());
     let saved: Vec<_> = files.filter_map(|dir| fs::read(dir.join("00000000000000000001.log")).ok()).collect();
     assert!(matches!(&saved[..], [batch] if batch.windows(4).any(|bytes| bytes == b"lost")));
+}
+
+/// Returns the output of `health`, once it has a finding that starts with `id`.
+fn finding(bootstrap: &str, id: &str) -> String {
+    let health = || command_result(logbus(["health", "-o", "json", "-b", bootstrap]).output().unwrap());
+    assert!(wait_until(|| health().out.contains(&format!("\"id\": \"{id}"))), "{:?}", health());
+    let result = health();
+    assert_eq!(result.code, 5);
+    result.out
+}
+
+fn remove_segment(dir: &Path, base: i64) {
+    let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let is_part = |path: &PathBuf| path.file_name().unwrap().to_string_lossy().starts_with(&format!("{base:020}."));
+    files.filter(is_part).for_each(|path| fs::remove_file(path).unwrap());
+}
+
+#[test]
+fn a_replica_without_its_first_or_a_middle_segment_fetches_it_again() {
+    let mut cluster = NodeCluster::start(3, "");
+    let value = vec![b'x'; 600_000];
+    for topic in ["first", "middle"] {
+        cluster.tool(&format!("topics create {topic} --assignment 2:1 --config segment.bytes=1048576"));
+        (0..3).for_each(|_| cluster.produce(2, topic, &value));
+    }
+    cluster.nodes[2].stop();
+    let dirs = ["first", "middle"].map(|topic| cluster.nodes[2].path(&format!("data/{topic}-0")));
+    (0..).zip(&dirs).for_each(|(base, dir)| remove_segment(dir, base));
+    cluster.nodes[2].restart();
+    let is_whole = |dir: &PathBuf| {
+        (0..3).all(|base| fs::metadata(dir.join(format!("{base:020}.log"))).is_ok_and(|file| file.len() > 0))
+    };
+    assert!(wait_until(|| dirs.iter().all(is_whole)), "{}", cluster.nodes[2].log());
+    assert!(!cluster.nodes[2].log().contains("records were lost"));
+}
+
+#[test]
+fn the_only_replica_reports_missing_segments_once_and_keeps_its_start() {
+    let mut broker = Broker::start();
+    TestClient::connect(&broker.bootstrap()).create("orders", 1, &["segment.bytes=1048576"]);
+    let value = "x".repeat(600_000);
+    produce(&broker, "orders", &[&value[..]; 4]);
+    broker.terminate();
+    [0, 2].into_iter().for_each(|base| remove_segment(&broker.data().join("orders-0"), base));
+    for _ in 0..2 {
+        broker.restart();
+        assert!(finding(&broker.bootstrap(), "records-lost").contains("orders-0 lost the committed offsets 0, 2"));
+        assert_eq!(tool(&broker, "consume orders --from-beginning --until end").out.lines().count(), 2);
+        broker.terminate();
+    }
+    let names = fs::read_dir(broker.data().join("orders-0")).unwrap().map(|entry| entry.unwrap().file_name());
+    assert_eq!(names.filter(|name| name.to_string_lossy().starts_with("logbus-set-aside-")).count(), 2);
+}
+
+#[test]
+fn two_names_of_one_directory_are_one_log() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut broker, disks) = with_two_disks(root.path(), &["logbus.log.set.aside.retention.ms=0"]);
+    let [first, second] = disks.map(|disk| disk.join("orders-0"));
+    for (from, to) in [(&first, &second), (&second, &first)] {
+        broker.terminate();
+        let _ = fs::remove_file(to);
+        fs::rename(from, to).and_then(|()| std::os::unix::fs::symlink(to, from)).unwrap();
+        broker.restart();
+        broker.wait_for_log("ignoring a second name");
+        assert_eq!(consume(&broker, "orders"), "a b c ");
+    }
+}
+
+#[test]
+fn an_older_copy_of_the_only_log_directory_is_reported() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut broker, [disk, _]) = with_two_disks(root.path(), &[]);
+    broker.terminate();
+    copy_dir(&disk, &root.path().join("copy"));
+    broker.restart();
+    produce(&broker, "orders", &["d"]);
+    broker.terminate();
+    fs::remove_dir_all(&disk).and_then(|()| fs::rename(root.path().join("copy"), &disk)).unwrap();
+    broker.restart();
+    finding(&broker.bootstrap(), "records-lost:orders-0");
+}
+
+#[test]
+fn a_loss_is_reported_although_its_last_copy_was_reassigned_while_its_broker_was_down() {
+    let mut cluster = NodeCluster::start(3, "log.initial.task.delay.ms=0\nlog.retention.check.interval.ms=500");
+    cluster.tool("topics create orders --assignment 2:1");
+    cluster.produce(2, "orders", b"kept");
+    cluster.nodes[1].stop();
+    cluster.produce(2, "orders", b"lost");
+    cluster.nodes[2].stop();
+    cluster.nodes[1].restart();
+    let elect = || logbus(["partitions", "elect", "orders:0", "--unclean", "--yes", "-b", cluster.address(0)]).output();
+    assert!(wait_until(|| elect().is_ok() && cluster.isr(0, "orders") == [1]));
+    move_replica(&cluster, "orders", 1);
+    cluster.nodes[2].restart();
+    assert!(finding(cluster.address(0), "records-lost").contains("orders-0 lost the committed offset 1"));
 }

@@ -1,6 +1,6 @@
 //! Handles requests to move a replica to another log directory (`ReplicaManager.alterReplicaLogDirs`).
 
-use tracing::info;
+use tracing::{info, warn};
 
 use super::mover::Mover;
 use logbus_log::files::future_dir_name;
@@ -57,6 +57,10 @@ impl Mover {
             return ErrorCode::ReplicaNotAvailable;
         };
         let Some(dir) = self.replicas.dirs().by_id(to) else { return ErrorCode::LogDirNotFound };
+        if dir.partition_path(name).symlink_metadata().is_ok() {
+            warn!(partition = %name, dir = %dir.partition_path(name).display(), "cannot move the replica, because its name is taken in the destination");
+            return ErrorCode::KafkaStorageError;
+        }
         let Some(path) = self.replicas.new_copy(name, dir) else { return ErrorCode::InvalidTopicException };
         self.replicas.begin_move(&partition, dir, path);
         ErrorCode::None

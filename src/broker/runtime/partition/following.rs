@@ -255,7 +255,7 @@ impl Partition {
                 .committed_to()
                 .is_some_and(|to| end >= to || (response.records.is_empty() && inner.state.is_in_sync()))
             {
-                self.settle_missing_records(inner)?;
+                self.settle_missing_records(inner, Conclusion::Missing)?;
             }
         }
         inner.has_stale_high_watermark = false;

@@ -13,25 +13,49 @@ use logbus_removal::{Conclusion, Order};
 
 impl Partition {
     /// Records the loss of the committed records that the log lacks. Call it once no leader can supply them.
-    pub(super) fn settle_missing_records(&self, inner: &mut Inner) -> Result<(), LogError> {
+    pub(super) fn settle_missing_records(&self, inner: &mut Inner, conclusion: Conclusion) -> Result<(), LogError> {
         let Some(log) = inner.log.made_mut().filter(|log| log.committed_to().is_some()) else { return Ok(()) };
-        if let Some(lost) = log.settle_expected_records(TimestampMs::now())? {
+        if let Some(lost) = log.settle_expected_records(conclusion, TimestampMs::now())? {
             self.report_loss(lost, "this replica's log ends before them, and no other replica can supply them");
             self.note_set_aside(log);
         }
         Ok(())
     }
 
+    /// Records the holes of a log as lost. Call it if no other replica is in sync.
+    pub(super) fn settle_holes(&self, inner: &mut Inner) -> Result<(), LogError> {
+        let Some(log) = inner.log.made_mut().filter(|log| log.damaged().is_some()) else { return Ok(()) };
+        for hole in log.settle_holes(TimestampMs::now())? {
+            self.report_loss(hole, "no segment has them, and no other replica is in sync");
+            self.note_set_aside(log);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the open log has a part that is corrupt or missing.
+    pub(crate) fn has_damage(&self) -> bool {
+        self.inner.lock().log.made().is_some_and(|log| log.damaged().is_some())
+    }
+
     /// Records that this replica starts without the records that its lost disk had, unless it has found its log elsewhere.
     pub(crate) fn report_lost_disk(&self) -> Result<(), LogError> {
-        let inner = &mut *self.inner.lock();
-        if inner.unopened.is_some() || self.is_offline() || inner.log.made().is_some_and(Log::has_dir) {
+        let has_log = self.is_unopened() || self.inner.lock().log.made().is_some_and(Log::has_dir);
+        if has_log {
+            Ok(())
+        } else {
+            self.report_unknown_loss("the only replica starts with an empty log, because its disk is gone")
+        }
+    }
+
+    /// Records a loss whose offsets are unknown.
+    pub(crate) fn report_unknown_loss(&self, cause: &str) -> Result<(), LogError> {
+        let inner = &mut *self.lock();
+        if self.is_offline() {
             return Ok(());
         }
-        error!(partition = %self.name, "committed records were lost: the only replica starts with an empty log, and its offsets are unknown because \
-             its disk is gone. See `logbus storage set-aside`");
+        error!(partition = %self.name, "committed records were lost at unknown offsets: {cause}. See `logbus storage set-aside`");
         self.ensure_topic_id(inner)?;
-        inner.log.record_loss(Offsets::UNKNOWN, TimestampMs::now())?;
+        inner.log.record_loss(Conclusion::Missing, Offsets::UNKNOWN, TimestampMs::now())?;
         self.note_set_aside(&inner.log);
         Ok(())
     }
@@ -78,11 +102,11 @@ impl Partition {
 pub(crate) fn set_replica_aside(
     name: &TopicPartition,
     path: &Path,
-    conclusion: Conclusion,
-    log_start: Offset,
+    manifest: Manifest,
 ) -> Result<Option<PathBuf>, LogError> {
+    let conclusion = manifest.reason;
     let stray = path.with_file_name(stray_dir_name(name));
-    if !set_aside::replica(path, &stray, name, Manifest::new(conclusion, log_start, TimestampMs::now()))? {
+    if !set_aside::replica(path, &stray, name, manifest)? {
         return Ok(None);
     }
     let (dir, reason) = (stray.display(), conclusion.name());

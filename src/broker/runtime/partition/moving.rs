@@ -12,6 +12,7 @@ use super::{Inner, LogDirContext, Partition, set_replica_aside};
 use logbus_log::files::{delete_dir_name, sync_dir};
 use logbus_log::{AppendError, FileSlice, Log, LogError, ReadError};
 use logbus_model::{Offset, TimestampMs};
+use logbus_removal::set_aside::Manifest;
 use logbus_removal::{Conclusion, Order, rename, retire};
 use logbus_state::moves::{Span, divergence_offset};
 
@@ -156,7 +157,7 @@ impl Partition {
         let deleted_dir = old_dir.with_file_name(delete_dir_name(&self.name));
         // What the old log has set aside must outlive it.
         let renamed = if keeps_old {
-            set_replica_aside(&self.name, &old_dir, Conclusion::Duplicate, start)
+            set_replica_aside(&self.name, &old_dir, Manifest::new(Conclusion::Replaced, start, now))
         } else {
             retire(&old_dir, &deleted_dir, Order::Moved)
                 .map(|existed| existed.then_some(deleted_dir))

@@ -13,7 +13,9 @@ use logbus_log::tiered::RemotePart;
 use logbus_log::{CatchUp, Log, LogConfig, LogError, RecoverySpec, TopicTraits};
 use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_removal::Conclusion;
+use logbus_removal::set_aside::Manifest;
 use logbus_state::group_commit::GroupCommit;
+use logbus_state::partition::Assignment;
 
 impl Partition {
     /// Opens the log, and recovers it after an unclean shutdown. If that fails, the partition goes offline. Recovery
@@ -31,7 +33,7 @@ impl Partition {
             (unopened, inner.log.path(), Arc::clone(&inner.config.log))
         };
         let now = TimestampMs::now();
-        let mut opened = self.try_open(&path, config, &unopened, now);
+        let mut opened = self.try_open(&path, config, &unopened, now).map_err(|error| offline_if_full(&path, error));
         if let (Ok(log), Some(owner)) = (&mut opened, self.background.maintenance.owner()) {
             owner.log_opened(&self.log_dir(), self.name(), log);
         }
@@ -42,7 +44,9 @@ impl Partition {
                     inner.state.recall(unopened.high_watermark);
                 }
                 self.install_log(inner, log);
-                self.condition.apply(Event::Opened);
+                if !self.is_broken() {
+                    self.condition.apply(Event::Opened);
+                }
             }
             Err(failure) => {
                 error!(partition = %self.name, error = %failure, "cannot open the log");
@@ -66,9 +70,9 @@ impl Partition {
         if let Err(error) = inner.log.set_tiered(is_tiered) {
             self.on_storage_error_locked(inner, &error);
         }
-        let replicas = inner.state.assignment().replicas.len();
+        let assignment = inner.state.assignment().clone();
         if inner.state.is_leader()
-            && let Err(error) = self.lead_with_what_remains(inner, lost_end, replicas)
+            && let Err(error) = self.lead_with_what_remains(inner, lost_end, &assignment)
         {
             self.on_storage_error_locked(inner, &error);
         }
@@ -85,7 +89,8 @@ impl Partition {
     pub fn begin_behind(&self, lost_end: Offset) -> Result<(), LogError> {
         let mut inner = self.inner.lock();
         if inner.state.is_leader() {
-            self.lead_with_what_remains(&mut inner, lost_end, 1)?;
+            let assignment = inner.state.assignment().clone();
+            self.lead_with_what_remains(&mut inner, lost_end, &assignment)?;
             inner.init_state(TimestampMs::steady());
         }
         Ok(())
@@ -97,17 +102,23 @@ impl Partition {
         &self,
         inner: &mut Inner,
         lost_end: Offset,
-        replicas: usize,
+        assignment: &Assignment,
     ) -> Result<(), LogError> {
         (inner.has_stale_high_watermark, inner.may_be_older_copy) = (false, false);
-        // Followers would take a higher log start offset for an order, and delete the records that they still have.
-        let resumes = lost_end > inner.log.end_offset() && (replicas == 1 || inner.log.is_tiered());
-        if resumes {
-            self.ensure_topic_id(inner)?;
-            inner.log.expect_records_to(lost_end)?;
+        // Otherwise this replica hands over its leadership, and fetches the holes again.
+        if assignment.isr.len() <= 1 {
+            self.settle_holes(inner)?;
         }
-        self.settle_missing_records(inner)?;
-        if resumes { self.resume_after_lost_end(inner, lost_end) } else { Ok(()) }
+        // Followers would take a higher log start offset for an order, and delete the records that they still have.
+        if lost_end <= inner.log.end_offset() || (assignment.replicas.len() > 1 && !inner.log.is_tiered()) {
+            return self.settle_missing_records(inner, Conclusion::Missing);
+        }
+        let resumed = self.ensure_topic_id(inner).and_then(|()| {
+            inner.log.expect_records_to(lost_end)?;
+            self.settle_missing_records(inner, Conclusion::Emptied)?;
+            self.resume_after_lost_end(inner, lost_end)
+        });
+        resumed.map_err(|failure| offline_if_full(inner.log.dir(), failure))
     }
 
     /// Restarts an empty log at `lost_end`. Offsets must not go backwards even if all records are lost, because groups
@@ -204,7 +215,11 @@ impl Partition {
         };
         let replicas = self.background.maintenance.owner();
         if is_foreign {
-            let stray = set_replica_aside(&self.name, path, Conclusion::UnknownTopic, unopened.spec.log_start_offset)?;
+            let stray = set_replica_aside(
+                &self.name,
+                path,
+                Manifest::new(Conclusion::UnknownTopic, unopened.spec.log_start_offset, now),
+            )?;
             replicas.zip(stray).inspect(|(replicas, stray)| replicas.records_set_aside(stray));
             return Ok(Log::new_lazy(path, config, Offset::ZERO, now));
         }
@@ -248,6 +263,15 @@ impl Partition {
         }
         Ok(())
     }
+}
+
+/// Makes a full disk take only this log offline, and not its whole log directory.
+fn offline_if_full(dir: &Path, failure: LogError) -> LogError {
+    if !failure.is_full() {
+        return failure;
+    }
+    let reason = format!("its repair needs free space ({failure}); free some and restart the broker");
+    LogError::Corrupt { path: dir.to_owned(), reason }
 }
 
 /// Runs blocking disk work. On a multi-threaded runtime, the worker's other tasks are first handed to another thread.

@@ -1,6 +1,7 @@
 //! Compares the log directories with the metadata, once, when a starting broker has caught up.
 
 use std::collections::HashSet;
+use std::path::PathBuf;
 
 use tracing::{error, info, warn};
 
@@ -20,9 +21,11 @@ impl Replicas {
     /// before the first partition is placed.
     pub(crate) fn reconcile(&self, metadata: Reconciliation<'_>) {
         let online = || self.dirs.iter().filter(|dir| !dir.is_offline());
+        let linked = self.ignore_aliases(metadata);
+        let strays: HashSet<_> = self.dirs.iter().flat_map(LogDir::strays).map(|stray| &stray.partition).collect();
         for dir in online() {
             for name in dir.unclaimed() {
-                self.reconcile_log(dir, &name, metadata)
+                self.reconcile_log(dir, &name, strays.contains(&name), metadata)
                     .unwrap_or_else(|error| self.cannot_reconcile(dir, &name, &error));
             }
             for name in dir.unclaimed_futures() {
@@ -35,7 +38,7 @@ impl Replicas {
         for name in twice.collect::<Vec<_>>() {
             self.choose_among_copies(&name, metadata);
         }
-        self.take_back_strays(metadata);
+        self.take_back_strays(metadata, &linked);
     }
 
     fn cannot_reconcile(&self, dir: &LogDir, name: &TopicPartition, failure: &LogError) {
@@ -43,10 +46,16 @@ impl Replicas {
         self.handle_dir_error(dir, failure);
     }
 
-    fn reconcile_log(&self, dir: &LogDir, name: &TopicPartition, metadata: Reconciliation<'_>) -> Result<(), LogError> {
+    fn reconcile_log(
+        &self,
+        dir: &LogDir,
+        name: &TopicPartition,
+        has_stray: bool,
+        metadata: Reconciliation<'_>,
+    ) -> Result<(), LogError> {
         let is_assigned = metadata.assigned(name).is_some();
         // The topic ID of a log is checked when it is opened, so that a start need not read every directory.
-        let is_unambiguous = || metadata.deleted.is_empty() && self.dirs.copies_of(name).nth(1).is_none();
+        let is_unambiguous = || !has_stray && metadata.deleted.is_empty() && self.dirs.copies_of(name).nth(1).is_none();
         if is_metadata_log(name) || (is_assigned && is_unambiguous()) {
             return Ok(());
         }
@@ -59,11 +68,17 @@ impl Replicas {
             }
             LogOwner::Unknown | LogOwner::Unused => return Ok(()),
         };
-        let log_start = dir.checkpointed(name).0.log_start_offset;
+        let (spec, high_watermark) = dir.checkpointed(name);
+        let log_start = spec.log_start_offset;
         match metadata.verdict(name, topic_id) {
             Verdict::Hosted => return Ok(()),
             Verdict::TopicDeleted => self.schedule_deletion(name, &path, Order::TopicDeleted, 0),
-            Verdict::NotAssigned => self.set_log_aside(name, &path, Conclusion::NotAssigned, log_start),
+            Verdict::NotAssigned => {
+                // An unclean election may have preceded the reassignment.
+                let manifest = Manifest::new(Conclusion::NotAssigned, log_start, TimestampMs::now());
+                let unconfirmed_end = Some(high_watermark.0).filter(|end| *end > log_start.0);
+                self.set_log_aside_with(name, &path, Manifest { unconfirmed_end, ..manifest });
+            }
             Verdict::UnknownTopic => self.set_log_aside(name, &path, Conclusion::UnknownTopic, log_start),
         }
         dir.claim(name);
@@ -103,9 +118,12 @@ impl Replicas {
 
     /// Starts tracking the stray logs. One that an older copy of the metadata did not know becomes the replica's log again,
     /// if the metadata now relies on records that this broker would otherwise lack.
-    fn take_back_strays(&self, metadata: Reconciliation<'_>) {
+    fn take_back_strays(&self, metadata: Reconciliation<'_>, linked: &HashSet<PathBuf>) {
         let mut strays: Vec<_> =
             self.dirs.iter().flat_map(|dir| dir.strays().iter().map(move |log| (dir, log))).collect();
+        // A stray log that a live one links to must not expire.
+        strays
+            .retain(|(_, log)| linked.is_empty() || !log.path.canonicalize().is_ok_and(|path| linked.contains(&path)));
         strays.sort_by_cached_key(|(_, log)| Manifest::read(&log.path).ok().flatten().map(|manifest| -manifest.at_ms));
         for (dir, log) in strays {
             match self.take_back(dir, log, metadata) {

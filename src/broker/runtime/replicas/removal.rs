@@ -13,7 +13,7 @@ use crate::runtime::partition::{Partition, set_replica_aside};
 use logbus_log::files::{self, LogOwner};
 use logbus_log::{Log, LogError};
 use logbus_model::{ErrorCode, Offset, PartitionId, TimestampMs, TopicPartition, Uuid};
-use logbus_removal::set_aside::MANIFEST_FILE;
+use logbus_removal::set_aside::{MANIFEST_FILE, Manifest};
 use logbus_removal::{Conclusion, Order};
 
 /// Why a replica leaves this broker, which decides what happens to its log.
@@ -144,7 +144,12 @@ impl Replicas {
 
     /// Renames a log's directory to a stray log.
     pub(super) fn set_log_aside(&self, name: &TopicPartition, path: &Path, conclusion: Conclusion, log_start: Offset) {
-        match set_replica_aside(name, path, conclusion, log_start) {
+        self.set_log_aside_with(name, path, Manifest::new(conclusion, log_start, TimestampMs::now()));
+    }
+
+    pub(super) fn set_log_aside_with(&self, name: &TopicPartition, path: &Path, manifest: Manifest) {
+        let conclusion = manifest.reason;
+        match set_replica_aside(name, path, manifest) {
             // A full disk has no space for the manifest, without which the log would never give way.
             Ok(Some(stray)) if conclusion == Conclusion::NotAssigned && !stray.join(MANIFEST_FILE).exists() => {
                 self.schedule_deletion(name, &stray, Order::OutOfSpace, 0);

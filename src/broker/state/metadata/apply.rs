@@ -164,7 +164,8 @@ impl MetadataImage {
     fn register_broker(&mut self, record: &RegisterBrokerRecord, changes: &mut MetadataChanges) {
         let id = BrokerId(record.broker_id);
         let previous = Arc::make_mut(&mut self.brokers).insert(id, Arc::new(BrokerRegistration::from_record(record)));
-        changes.replaced_epochs.extend(previous.map(|previous| (id, previous.epoch)));
+        let previous = previous.filter(|previous| previous.incarnation != record.incarnation_id);
+        changes.replaced.extend(previous.map(|previous| (id, (previous.epoch, previous.log_dirs.to_vec()))));
         changes.brokers.insert(id);
     }
 

@@ -11,8 +11,8 @@ use logbus_model::{BrokerId, PartitionId, TopicName, Uuid};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetadataChanges {
     topics: BTreeMap<Uuid, (Option<TopicName>, BTreeSet<PartitionId>)>,
-    /// The epoch that each broker had before its latest registration.
-    pub(super) replaced_epochs: BTreeMap<BrokerId, i64>,
+    /// The epoch and the log directories that each broker had before its latest registration.
+    pub(super) replaced: BTreeMap<BrokerId, (i64, Vec<Uuid>)>,
     /// Resources whose dynamic config was changed or removed.
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers that were registered, changed or unregistered.
@@ -103,7 +103,7 @@ impl MetadataChanges {
             entry.0 = name.or(entry.0.take());
             entry.1.extend(partitions);
         }
-        self.replaced_epochs.extend(later.replaced_epochs);
+        self.replaced.extend(later.replaced);
         self.configs.extend(later.configs);
         self.brokers.extend(later.brokers);
         self.controllers |= later.controllers;
@@ -148,10 +148,11 @@ impl MetadataChanges {
         deleted.filter_map(|id| Some((old.topic_by_id(id)?.name.clone(), id))).collect()
     }
 
-    /// Returns the epoch that a broker had before its latest registration, if these changes include that record.
+    /// Returns the epoch and the log directories that a broker had before its latest registration, if these changes include
+    /// that record.
     #[doc(hidden)]
-    pub fn replaced_epoch(&self, broker: BrokerId) -> Option<i64> {
-        self.replaced_epochs.get(&broker).copied()
+    pub fn replaced_registration(&self, broker: BrokerId) -> Option<(i64, &[Uuid])> {
+        self.replaced.get(&broker).map(|(epoch, dirs)| (*epoch, &dirs[..]))
     }
 
     /// Returns the names of all topics that these changes delete, by ID, including those that they also create.

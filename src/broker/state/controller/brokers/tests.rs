@@ -182,7 +182,7 @@ fn after_a_controller_failover() -> (Cluster, [i32; 3]) {
 }
 
 fn restart(cluster: &mut Cluster, id: i32) {
-    register(cluster, &registration(id, 700 + id as u128), 1).unwrap();
+    register(cluster, &registration(id, 9_000 + id as u128), 1).unwrap();
     cluster.sessions.touch(BrokerId(id), true, Offset::NONE, TimestampMs(1));
     heartbeat(cluster, id, false, 1).unwrap();
 }
