@@ -33,12 +33,11 @@ impl Pass<'_> {
     ) -> Result<Option<Compacted>, LogError> {
         let Pass { partition, rules, now, .. } = *self;
         let Some(wanted) = self.range()? else { return Ok(None) };
-        // A record may only be removed once the record that replaces it would survive a power failure.
-        if partition.lock().log.recovery_point() < wanted.end {
-            partition.sync(now, Log::prepare_checkpoint)?;
-        }
+        // A record may only be removed once the record that replaces it would survive a power failure. So must its commit
+        // marker, which may be anywhere in the log.
+        partition.sync(now, Log::prepare_checkpoint)?;
         let mut inner = partition.lock();
-        let durable = inner.state.high_watermark().min(inner.log.recovery_point());
+        let durable = inner.state.high_watermark().min(inner.log.recovery_point()).min(wanted.end);
         let Some(range) = self.range_below(&mut inner, durable)? else { return Ok(None) };
         let mut compaction = inner.log.compaction(&range)?;
         let keeps_tombstones = has_replica_outside_isr(&inner);

@@ -180,14 +180,17 @@ pub(super) fn check(node: &Node, allowed: &Allowed) -> Result<(), String> {
     if !consumed.is_sorted_by(|a, b| a.offset < b.offset) {
         return Err("duplicate records".to_owned());
     }
+    // A follower that crashed while it emptied its log has a prefix of it, without the records that replaced others.
+    let is_being_emptied = allowed.max_start > end;
     let is_replaced = |old: &Consumed| {
         let by_later = expected.iter().any(|new| new.key == old.key && new.offset > old.offset);
-        node.policy.is_compacted() && old.offset < truth.cleaned && (by_later || old.value.is_none())
+        let may_go = by_later || old.value.is_none() || is_being_emptied;
+        node.policy.is_compacted() && old.offset < truth.cleaned && may_go
     };
     if let Some(record) = expected.iter().find(|record| !consumed.contains(record) && !is_replaced(record)) {
         return Err(format!("hole: {record:?} is missing"));
     }
-    if latest_values(&consumed) != latest_values(&expected) {
+    if !is_being_emptied && latest_values(&consumed) != latest_values(&expected) {
         return Err(format!(
             "deleted key: the keys are {:?}, not {:?}",
             latest_values(&consumed),

@@ -108,6 +108,15 @@ impl Workload {
         self.truth.recovered(&node);
         done.push(Done { name: Some(format!("Recover to {}", node.end())), during, after: self.truth.clone() });
 
+        if self.policy.is_compacted() && self.truth.max_start > node.end() {
+            // The follower fetches again, and finishes emptying its log.
+            let before = self.truth.clone();
+            self.start_over(&node, self.truth.max_start);
+            trace::end_step();
+            let during = Allowed { synced: 0, written: 0, ..before.until(&self.truth) };
+            done.push(Done { name: Some("StartOver again".to_owned()), during, after: self.truth.clone() });
+        }
+
         // Histories differ in what they leave out, so that some go for long without a sync or a checkpoint.
         let steps: Vec<_> = STEPS.iter().copied().filter(|step| *step == Step::Produce || !rng.one_in(4)).collect();
         for _ in 0..5 + rng.below(35) {
@@ -215,16 +224,7 @@ impl Workload {
             Step::StartOver if open.is_empty() && rng.one_in(2) => {
                 // The leader's record that this replica never gets.
                 let at = self.batch(None, 0, rng).last().unwrap().offset + 1;
-                node.follow(self.next_epoch());
-                if self.policy == Policy::Tiered {
-                    node.restart_after_remote(at, &self.truth);
-                    self.truth.copied = at;
-                } else {
-                    node.start_over(at);
-                    self.truth.max_start = at;
-                }
-                self.truth.min_start = self.truth.max_start;
-                self.truth.synced = at;
+                self.start_over(node, at);
             }
             Step::Move => return Ok(node.continue_move(rng.pick(&[2, 100, 100]))),
             Step::DeleteCopiedSegments if self.policy == Policy::Tiered => {
@@ -241,6 +241,19 @@ impl Workload {
             assert_eq!(node.end(), self.truth.end, "{step:?}");
         }
         Ok(true)
+    }
+
+    fn start_over(&mut self, node: &Node, at: i64) {
+        node.follow(self.next_epoch());
+        if self.policy == Policy::Tiered {
+            node.restart_after_remote(at, &self.truth);
+            self.truth.copied = at;
+        } else {
+            node.start_over(at);
+            self.truth.max_start = at;
+        }
+        self.truth.min_start = self.truth.max_start;
+        (self.truth.synced, self.truth.written, self.truth.end) = (at, at, at);
     }
 
     /// Adds a batch of random keys to the truth, `gap` offsets after its end.
