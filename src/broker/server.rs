@@ -280,11 +280,11 @@ async fn join_cluster(broker: &Broker, lifecycle: Option<&Lifecycle>) {
         _ = broker.controller.leadership().wait_for(|now| now.leader.is_some()).await;
         return;
     };
+    let (reports, metadata) = (Arc::clone(&broker.directories), Arc::clone(&broker.metadata));
+    tokio::spawn(directory_reports::run(reports, broker.id, metadata, broker.controller.clone()));
     _ = lifecycle.state().wait_for(|state| *state == BrokerState::Running).await;
     broker.metadata.wait_unfenced(broker.id).await;
     broker.replicas.started();
     broker.replication.start();
-    let (reports, metadata) = (Arc::clone(&broker.directories), Arc::clone(&broker.metadata));
-    tokio::spawn(directory_reports::run(reports, broker.id, metadata, broker.controller.clone()));
     tokio::spawn(isr::run(broker.isr_context(), Arc::new(broker.controller.clone())));
 }

@@ -1,5 +1,7 @@
 //! The broker state that request handlers use: partitions, the metadata image and the configuration.
 
+mod lost_logs;
+
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -14,7 +16,6 @@ use super::config_rules::effective_config;
 use super::controller_link::ControllerLink;
 use super::directory_reports::DirectoryReports;
 use super::groups::GroupCoordinator;
-use super::log_dirs::LogDir;
 use super::metadata::MetadataCache;
 use super::metrics::Metrics;
 use super::moves::mover::Mover;
@@ -37,7 +38,7 @@ use logbus_state::metadata::{
     RecoveryState, TRANSACTION_FEATURE,
 };
 use logbus_state::partition::{Assignment, ReplicaEligibility};
-use logbus_state::reconcile::{Reconciliation, waits_for_other_replica};
+use logbus_state::reconcile::Reconciliation;
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
 
@@ -241,47 +242,6 @@ impl Broker {
         }
     }
 
-    /// Keeps a replica offline if its log has vanished and no other replica leads. As the leader, it would make the
-    /// others truncate their logs. Returns whether it does.
-    fn waits_for_missing_log(&self, name: &TopicPartition, topic_id: Uuid, state: &PartitionImage) -> bool {
-        let Some(dir) = self.replicas.dirs().missing_log(name).filter(|_| waits_for_other_replica(state, self.id))
-        else {
-            return false;
-        };
-        if state.directory_of(self.id) != Some(DirectoryId::LOST) {
-            let TopicPartition { topic, partition } = name;
-            tracing::error!(partition = %name, dir = %dir.partition_path(name).display(), "the replica is offline until another one leads, because its directory is missing. Restore it and restart \
-                 the broker, or start another replica and, if needed, run `logbus partitions elect {topic}:{partition} \
-                 --unclean`");
-            self.directories.submit((topic_id, name.partition), DirectoryId::LOST);
-        }
-        true
-    }
-
-    /// Reports the loss if a replica has just been elected, and `before` that was in a directory that this broker lacks.
-    fn report_lost_disk(&self, before: &MetadataImage, (topic_id, index): ReplicaKey) {
-        let state = before.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
-        let directory = state.filter(|state| state.leader != self.id).and_then(|state| state.directory_of(self.id));
-        if directory.is_some_and(|id| !DirectoryId::is_reserved(id) && self.replicas.dirs().by_id(id).is_none())
-            && let Ok(replica) = self.replicas.by_id(topic_id, index)
-        {
-            replica.report_lost_disk().unwrap_or_else(|error| self.replicas.handle_log_error(&replica, &error));
-        }
-    }
-
-    /// Reports a loss if the only replica of a partition is in a directory that was restored from an older copy. Other
-    /// replicas would report what they have to truncate.
-    fn report_older_disk(&self, (topic_id, index): ReplicaKey, state: &PartitionImage) {
-        let dir = state.directory_of(self.id).and_then(|id| self.replicas.dirs().by_id(id));
-        if state.replicas.len() == 1
-            && dir.is_some_and(LogDir::has_missed_a_run)
-            && let Ok(replica) = self.replicas.by_id(topic_id, index)
-        {
-            let reported = replica.report_unknown_loss("the log directory is a copy from before the broker's last run");
-            reported.unwrap_or_else(|error| self.replicas.handle_log_error(&replica, &error));
-        }
-    }
-
     /// Handles a replica whose log is corrupt. If it is in the ISR with another active replica, it is reported to the
     /// controller as lost, which removes it from the ISR and from leadership. It then fetches the corrupt part again.
     /// The last in-sync replica keeps its data, and so does an eligible leader replica (KIP-966). If it cannot serve any, it
@@ -391,7 +351,7 @@ impl Broker {
         self.groups.on_metadata(&self.in_force.load(), update);
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
         let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
-        let mut has_removals = false;
+        let (mut has_removals, mut lost) = (false, Vec::new());
         for change in update.changes.for_broker(self.id, &update.old, &update.new) {
             match change {
                 LocalChange::Lead { topic, topic_id, partition, state, .. }
@@ -417,11 +377,17 @@ impl Broker {
                     {
                         self.directories.submit((topic_id, partition), DirectoryId::LOST);
                     }
-                    if update.old.offset() < Offset::ZERO {
-                        self.report_older_disk((topic_id, partition), &state);
-                    }
-                    if is_given_up {
-                        self.report_lost_disk(&update.old, (topic_id, partition));
+                    let is_first = update.old.offset() < Offset::ZERO;
+                    if is_first && self.is_on_older_disk(&state) {
+                        lost.push((
+                            (topic_id, partition),
+                            "the log directory is a copy from before the broker's last run",
+                        ));
+                    } else if is_given_up && self.has_left_lost_disk(&update.old, (topic_id, partition)) {
+                        lost.push((
+                            (topic_id, partition),
+                            "the only replica starts with an empty log, because its disk is gone",
+                        ));
                     }
                     self.report_directory(topic_id, partition, &state);
                     self.update_fetcher(topic_id, partition, &state);
@@ -451,6 +417,13 @@ impl Broker {
         }
         if let Some(tiering) = self.replicas.tiering() {
             tiering.on_placed(self, update);
+        }
+        for ((topic_id, index), cause) in lost {
+            if let Ok(replica) = self.replicas.by_id(topic_id, index) {
+                replica
+                    .report_unknown_loss(cause)
+                    .unwrap_or_else(|error| self.replicas.handle_log_error(&replica, &error));
+            }
         }
         // Include topics that had no replica here, because groups coordinated here may have consumed them.
         let deleted = update.changes.deleted_topics(&update.old, &update.new);

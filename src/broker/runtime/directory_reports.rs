@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
 use super::controller_link::ControllerLink;
@@ -29,6 +29,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 pub struct DirectoryReports {
     pending: Mutex<BTreeMap<ReplicaKey, Uuid>>,
     wake: Notify,
+    sent: Condvar,
 }
 
 impl DirectoryReports {
@@ -41,6 +42,11 @@ impl DirectoryReports {
     /// Drops the pending assignment of a removed replica.
     pub fn forget(&self, replica: ReplicaKey) {
         self.pending.lock().remove(&replica);
+    }
+
+    /// Blocks until the controller has all assignments, or for `timeout`.
+    pub(crate) fn wait_until_sent(&self, timeout: Duration) {
+        self.sent.wait_while_for(&mut self.pending.lock(), |pending| !pending.is_empty(), timeout);
     }
 
     fn next_batch(&self) -> Vec<(ReplicaKey, Uuid)> {
@@ -60,6 +66,7 @@ impl DirectoryReports {
                 pending.remove(replica);
             }
         }
+        self.sent.notify_all();
     }
 }
 

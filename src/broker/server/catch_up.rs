@@ -4,11 +4,15 @@
 //! (`MetadataLoader.stillNeedToCatchUp`).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::runtime::broker::Broker;
 use crate::runtime::metadata::Updates;
 use logbus_model::Uuid;
 use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataUpdate};
+
+/// How long the start waits for the controller to learn where the replicas are.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Applies updates until the node stops. `history` has every update since the node loaded its snapshot. The broker has
 /// caught up once it sees its own registration with `incarnation`, which a dedicated controller does not have.
@@ -37,6 +41,10 @@ pub(super) fn follow(broker: &Broker, mut history: Updates, incarnation: Option<
     let first = from_empty(&image, replayed);
     broker.reconcile(&first);
     broker.apply(&first);
+    if broker.has_lost_replica(&image) {
+        // The controller elects a leader when it unfences a broker, and not when it learns that a replica is back.
+        broker.directories.wait_until_sent(REPORT_TIMEOUT);
+    }
     broker.metadata.served_up_to(image.offset());
     drop((first, update, image));
     while let Some(update) = updates.blocking_recv() {

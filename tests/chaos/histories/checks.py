@@ -185,5 +185,9 @@ def check_losses_are_reported(world: World, log_sizes: dict[int, int]) -> None:
 
 def check_no_loss_is_reported(world: World) -> None:
     with world.unless_ignored():
-        if not world.may_report_loss and (findings := world.retry("run `health`", lambda: reported_losses(world))):
+        findings = [] if world.may_report_loss else world.retry("run `health`", lambda: reported_losses(world))
+        # The history does not follow the internal topics, whose unsynced records a power cut may really lose.
+        if any("power cut" in effect for effect, count in world.effects.items() if count):
+            findings = [finding for finding in findings if f'"{FINDING}:__' not in finding]
+        if findings:
             raise Violation("false-alarm", findings[0])

@@ -37,14 +37,9 @@ impl Partition {
         self.inner.lock().log.made().is_some_and(|log| log.damaged().is_some())
     }
 
-    /// Records that this replica starts without the records that its lost disk had, unless it has found its log elsewhere.
-    pub(crate) fn report_lost_disk(&self) -> Result<(), LogError> {
-        let has_log = self.is_unopened() || self.inner.lock().log.made().is_some_and(Log::has_dir);
-        if has_log {
-            Ok(())
-        } else {
-            self.report_unknown_loss("the only replica starts with an empty log, because its disk is gone")
-        }
+    /// Returns whether the replica has a directory.
+    pub(crate) fn has_log(&self) -> bool {
+        self.is_unopened() || self.inner.lock().log.made().is_some_and(Log::has_dir)
     }
 
     /// Records a loss whose offsets are unknown.

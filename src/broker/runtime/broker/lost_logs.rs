@@ -1,0 +1,49 @@
+//! Recognizes the replicas whose log has vanished, or is older than the one that the metadata relies on.
+
+use super::Broker;
+use crate::runtime::log_dirs::LogDir;
+use logbus_model::{TopicPartition, Uuid};
+use logbus_state::metadata::{DirectoryId, MetadataImage, PartitionImage};
+use logbus_state::reconcile::waits_for_other_replica;
+use logbus_state::replication::ReplicaKey;
+
+impl Broker {
+    /// Keeps a replica offline if its log has vanished and no other replica leads. As the leader, it would make the
+    /// others truncate their logs. Returns whether it does.
+    pub(super) fn waits_for_missing_log(&self, name: &TopicPartition, topic_id: Uuid, state: &PartitionImage) -> bool {
+        let Some(dir) = self.replicas.dirs().missing_log(name).filter(|_| waits_for_other_replica(state, self.id))
+        else {
+            return false;
+        };
+        if state.directory_of(self.id) != Some(DirectoryId::LOST) {
+            let TopicPartition { topic, partition } = name;
+            tracing::error!(partition = %name, dir = %dir.partition_path(name).display(), "the replica is offline until another one leads, because its directory is missing. Restore it and restart \
+                 the broker, or start another replica and, if needed, run `logbus partitions elect {topic}:{partition} \
+                 --unclean`");
+            self.directories.submit((topic_id, name.partition), DirectoryId::LOST);
+        }
+        true
+    }
+
+    /// Returns whether a replica has just been elected without a log, and `before` that was in a directory that this broker
+    /// lacks.
+    pub(super) fn has_left_lost_disk(&self, before: &MetadataImage, (topic_id, index): ReplicaKey) -> bool {
+        let state = before.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
+        let directory = state.filter(|state| state.leader != self.id).and_then(|state| state.directory_of(self.id));
+        directory.is_some_and(|id| !DirectoryId::is_reserved(id) && self.replicas.dirs().by_id(id).is_none())
+            && self.replicas.by_id(topic_id, index).is_ok_and(|replica| !replica.has_log())
+    }
+
+    /// Returns whether the only replica of a partition is in a directory that was restored from an older copy. Other
+    /// replicas would report what they have to truncate.
+    pub(super) fn is_on_older_disk(&self, state: &PartitionImage) -> bool {
+        let dir = state.directory_of(self.id).and_then(|id| self.replicas.dirs().by_id(id));
+        state.replicas.len() == 1 && dir.is_some_and(LogDir::has_missed_a_run)
+    }
+
+    /// Returns whether the controller has a replica of this broker in a lost directory.
+    pub(crate) fn has_lost_replica(&self, image: &MetadataImage) -> bool {
+        let mut states = image.topics().flat_map(|topic| topic.iter());
+        states.any(|(_, state)| state.directory_of(self.id) == Some(DirectoryId::LOST))
+    }
+}
