@@ -8,6 +8,9 @@ pub mod net;
 pub mod runtime;
 pub mod server;
 #[cfg(test)]
+#[path = "../../tests/skips/skip.rs"]
+mod skip;
+#[cfg(test)]
 mod tests;
 
 pub use runtime::broker::Broker;

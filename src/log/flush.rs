@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::error::{IoContext, LogError};
+use super::error::{IoContext, LogError, ignore_disk_full};
 use super::files::{FileKind, replace_unsynced, segment_file_name, sync_dir};
 use super::handle::Log;
 use super::markers::Marker;
@@ -263,6 +263,14 @@ impl Log {
         let ticket = self.unsynced_files();
         let ticket = self.fence_on_error(ticket)?;
         self.flushed(&ticket, ticket.sync(), now)?;
+        // The topic may stop being compacted, and the cleaner's checkpoint may be lost.
+        let gaps_below =
+            if self.is_compacted { Some(self.active().base) } else { self.markers.get(Marker::CompactedTo) };
+        if let Some(offset) =
+            gaps_below.filter(|offset| *offset > self.markers.get(Marker::GapsBelow).unwrap_or(self.start))
+        {
+            ignore_disk_full(self.markers.set(&self.dir, Marker::GapsBelow, offset))?;
+        }
         self.markers.clear(&self.dir, Marker::CompactedTo)?;
         RetiredFiles(std::mem::take(&mut self.retired).into_iter().map(|(_, path)| path).collect()).remove()?;
         Ok(self.recovery_point)

@@ -24,10 +24,12 @@ impl Log {
         if offset <= self.committed_to().map_or(self.end, |known| known.max(self.end)) {
             return Ok(());
         }
-        ignore_disk_full(self.ensure_dir().and_then(|()| self.markers.set(&self.dir, Marker::CommittedTo, offset)))
+        let written = self.ensure_dir().and_then(|()| self.markers.set(&self.dir, Marker::CommittedTo, offset));
+        ignore_disk_full(written.inspect_err(|_| self.markers.remember(Marker::CommittedTo, offset)))
     }
 
-    /// Stops expecting records. Those that the log still lacks are recorded as lost, and returned.
+    /// Stops expecting records. Those that the log still lacks are recorded as lost, and returned. If the
+    /// disk is too full for that, they are still expected, so that a later call records them.
     ///
     /// # Errors
     /// [`LogError`] if the record of the loss cannot be written.
@@ -38,7 +40,11 @@ impl Log {
         now: TimestampMs,
     ) -> Result<Option<Offsets>, LogError> {
         let lost = self.committed_to().and_then(|committed| Offsets::between(self.end, committed));
-        lost.into_iter().try_for_each(|lost| self.record_loss(conclusion, lost, now))?;
+        if let Some(offsets) = lost
+            && !self.record_loss(conclusion, offsets, now)?
+        {
+            return Ok(lost);
+        }
         self.markers.clear(&self.dir, Marker::CommittedTo)?;
         self.entries.add();
         Ok(lost)
@@ -54,26 +60,33 @@ impl Log {
         let holes = self.corruption.iter().flat_map(|corruption| &corruption.holes).filter(|hole| hole.end > known);
         let holes: Vec<_> = holes.filter_map(|hole| Offsets::between(hole.start, hole.end)).collect();
         for hole in &holes {
-            self.record_loss(Conclusion::Missing, *hole, now)?;
+            if !self.record_loss(Conclusion::Missing, *hole, now)? {
+                break;
+            }
             ignore_disk_full(self.markers.set(&self.dir, Marker::LostTo, Offset(hole.end)))?;
         }
         Ok(holes)
     }
 
-    /// Records a loss, with the tail that was set aside where it starts, if there is one.
+    /// Records a loss, with the tail that was set aside where it starts, if there is one. Returns `false` if the disk is
+    /// too full.
     ///
     /// # Errors
     /// [`LogError`] if the record cannot be written.
     #[doc(hidden)]
-    pub fn record_loss(&mut self, conclusion: Conclusion, lost: Offsets, now: TimestampMs) -> Result<(), LogError> {
+    pub fn record_loss(&mut self, conclusion: Conclusion, lost: Offsets, now: TimestampMs) -> Result<bool, LogError> {
         let manifests = tails(&self.dir)?.into_iter().filter_map(|dir| Some((Manifest::read(&dir).ok()??, dir)));
         let has_them = |manifest: &Manifest| manifest.truncated_to == Some(lost.first) && manifest.lost.is_none();
         let tail = manifests.filter(|(manifest, _)| has_them(manifest)).max_by_key(|(manifest, _)| manifest.at_ms);
         if let Some((manifest, dir)) = tail.filter(|_| conclusion == Conclusion::Missing) {
-            return ignore_disk_full(Manifest { lost: Some(lost), ..manifest }.write(&dir).map_err(Into::into));
+            return match (Manifest { lost: Some(lost), ..manifest }).write(&dir) {
+                Err(error) if error.is_full() => Ok(false),
+                written => Ok(written.map(|()| true)?),
+            };
         }
         let manifest = Manifest::new(conclusion, self.start, now);
-        self.begin_tail(&Manifest { truncated_to: Some(self.end.0), lost: Some(lost), ..manifest }).map(drop)
+        self.begin_tail(&Manifest { truncated_to: Some(self.end.0), lost: Some(lost), ..manifest })
+            .map(|tail| tail.dir().is_some())
     }
 
     /// Stops expecting records above `offset`, because the caller records their loss itself.

@@ -21,6 +21,10 @@ pub(crate) enum Marker {
     /// Compaction has left no gap before a segment that starts above the offset. A clean shutdown removes the marker,
     /// because Kafka would not maintain it.
     CompactedTo,
+    /// Compaction may have left gaps below the offset. It takes the place of [`Marker::CompactedTo`] at a clean shutdown.
+    GapsBelow,
+    /// The log has had a remote part from the offset on, so its first leader epoch may precede its first segment.
+    TieredFrom,
     /// Records up to the offset were committed, and this log lacks some of them.
     CommittedTo,
     /// The holes below the offset have been reported.
@@ -30,10 +34,12 @@ pub(crate) enum Marker {
 }
 
 impl Marker {
-    const ALL: [Marker; 6] = [
+    const ALL: [Marker; 8] = [
         Marker::TruncatingTo,
         Marker::RebuildingFrom,
         Marker::CompactedTo,
+        Marker::GapsBelow,
+        Marker::TieredFrom,
         Marker::CommittedTo,
         Marker::LostTo,
         Marker::StartsAt,
@@ -44,6 +50,8 @@ impl Marker {
             Marker::TruncatingTo => "logbus-truncating-to-",
             Marker::RebuildingFrom => "logbus-rebuilding-from-",
             Marker::CompactedTo => "logbus-compacted-to-",
+            Marker::GapsBelow => "logbus-gaps-below-",
+            Marker::TieredFrom => "logbus-tiered-from-",
             Marker::CommittedTo => "logbus-committed-to-",
             Marker::LostTo => "logbus-lost-to-",
             Marker::StartsAt => "logbus-starts-at-",
@@ -73,10 +81,12 @@ impl Markers {
     #[inline]
     pub(crate) fn get(&self, marker: Marker) -> Option<Offset> {
         let offsets = self.0.iter().filter(|(kind, _)| *kind == marker).map(|(_, offset)| *offset);
-        match marker {
-            Marker::TruncatingTo | Marker::RebuildingFrom => offsets.min(),
-            Marker::CompactedTo | Marker::CommittedTo | Marker::LostTo | Marker::StartsAt => offsets.max(),
-        }
+        if matches!(marker, Marker::TruncatingTo | Marker::RebuildingFrom) { offsets.min() } else { offsets.max() }
+    }
+
+    /// Keeps a marker in memory, because the disk is too full for its file.
+    pub(crate) fn remember(&mut self, marker: Marker, offset: Offset) {
+        self.0.push((marker, offset));
     }
 
     /// Writes a marker durably, and then removes its earlier file.

@@ -105,7 +105,7 @@ impl Log {
         is_tiered: bool,
         now: TimestampMs,
     ) -> Result<(Log, RecoveryReport), LogError> {
-        Log::open_of_topic(dir, config, spec, TopicTraits { is_tiered, compacted_to: None }, now)
+        Log::open_of_topic(dir, config, spec, TopicTraits { is_replica: false, is_tiered, compacted_to: None }, now)
     }
 
     /// Like [`Log::open`], with what is known about the topic.
@@ -169,7 +169,10 @@ impl Log {
         };
         log.epochs.is_durable = topic.is_tiered;
         let recovered = log.recover_segments(&listing, &trust, now, &mut report)?;
-        let head = if has_retired { None } else { log.keep_log_start(&trust, now)? };
+        // Retention advances the first leader epoch after it renames a segment, and before it removes that file.
+        let has_first_epoch =
+            topic.is_replica && !has_retired && !topic.is_tiered && log.markers.get(Marker::TieredFrom).is_none();
+        let head = if has_first_epoch { log.keep_log_start(&trust, now)? } else { None };
         log.recover_offsets(spec, &listing.snapshots, now, &mut report)?;
         log.verify_epochs(&mut report)?;
         log.recover_producers(listing.snapshots, &recovered, now, &mut report)?;
@@ -249,6 +252,9 @@ impl Log {
             self.segments[first..].iter_mut().for_each(|segment| segment.indexes.add());
         }
         self.expect_records_to(spec.high_watermark)?;
+        if self.start < self.local_start_offset() {
+            self.mark_tiered()?;
+        }
         let is_marked = |marker| self.markers.get(marker).is_some();
         if (is_marked(Marker::RebuildingFrom) || is_marked(Marker::TruncatingTo)) && !self.has_pending_indexes {
             let active = self.active().base;

@@ -190,8 +190,11 @@ impl Log {
 
     /// Renames the files of the first segment for deletion, once what that relies on is durable.
     pub(super) fn retire_first(&mut self, order: Order) -> Result<Vec<std::path::PathBuf>, LogError> {
-        if self.is_tiered && self.epochs.file.unsynced().is_some() {
-            ignore_disk_full(self.epochs.write_durably())?;
+        if self.is_tiered {
+            self.mark_tiered()?;
+            if self.epochs.file.unsynced().is_some() {
+                ignore_disk_full(self.epochs.write_durably())?;
+            }
         }
         // Otherwise a power cut could bring back the previous segment without this one, or lose the next.
         if self.has_unsynced_entries() {
@@ -256,8 +259,8 @@ impl Log {
             let kept = self.create_active(None);
             self.fence_unless_disk_full(kept)?;
         }
-        let result = self.retire_first(order).and_then(|files| RetiredFiles(files).remove());
-        let result = result.and_then(|()| self.follow_first_segment());
+        let files = self.retire_first(order).map(RetiredFiles);
+        let result = files.and_then(|files| self.follow_first_segment().and_then(|()| files.remove()));
         self.fence_on_error(result).map(|()| Some(segment))
     }
 

@@ -6,9 +6,10 @@ mod upload;
 pub use self::upload::{IndexFiles, SegmentToCopy};
 pub use super::time::first_record;
 
-use super::error::LogError;
+use super::error::{LogError, ignore_disk_full};
 use super::files::{FileKind, segment_file_name, write_atomically};
 use super::handle::Log;
+use super::markers::Marker;
 use super::producers::ProducerStates;
 use super::retention::ClosedSegment;
 use super::segment::{Disposal, Segment};
@@ -55,6 +56,14 @@ impl Log {
         self.check_fence()?;
         let result = self.follow_first_segment();
         self.fence_on_error(result)
+    }
+
+    /// Records that the log has a remote part, for a start after tiering was switched off.
+    pub(super) fn mark_tiered(&mut self) -> Result<(), LogError> {
+        if !self.has_dir || self.markers.get(Marker::TieredFrom).is_some() {
+            return Ok(());
+        }
+        ignore_disk_full(self.markers.set(&self.dir, Marker::TieredFrom, self.start))
     }
 
     /// Returns the first offset that can be read from disk.
@@ -123,6 +132,7 @@ impl Log {
         if !other.is_tiered {
             return self.set_tiered(false);
         }
+        self.mark_tiered()?;
         self.epochs.replace(other.epochs.entries())?;
         (self.is_tiered, self.epochs.is_durable, self.start) = (true, true, other.start);
         Ok(())
@@ -141,6 +151,7 @@ impl Log {
 
     /// After a crash at any step, recovery finds a prefix of the old log or the whole new one.
     fn replace_with_remote(&mut self, part: &RemotePart, now: TimestampMs) -> Result<(), LogError> {
+        self.mark_tiered()?;
         let base = self.segments[0].base;
         self.truncate_tail(base, &Disposal::Delete(Order::Tiered), now)?;
         let snapshot = self.dir.join(segment_file_name(part.end, FileKind::Snapshot));

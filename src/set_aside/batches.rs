@@ -20,6 +20,7 @@ pub(crate) struct Batch {
     pub(crate) offsets: Range<i64>,
     pub(crate) epoch: i32,
     pub(crate) crc: u32,
+    pub(crate) is_transactional: bool,
 }
 
 impl Batch {
@@ -36,6 +37,7 @@ pub(crate) struct Summary {
     pub(crate) valid: Vec<Range<u64>>,
     pub(crate) first: Option<Batch>,
     pub(crate) last: Option<Batch>,
+    pub(crate) has_transactions: bool,
 }
 
 impl Summary {
@@ -55,6 +57,7 @@ pub(crate) fn summarize(path: &Path, base: i64) -> Result<Summary, FileError> {
             Some(run) if run.end == batch.bytes.start => run.end = batch.bytes.end,
             _ => summary.valid.push(batch.bytes.clone()),
         }
+        summary.has_transactions |= batch.is_transactional;
         summary.first.get_or_insert_with(|| batch.clone());
         summary.last = Some(batch);
         ControlFlow::Continue(())
@@ -133,6 +136,7 @@ impl Window {
                 offsets: allowed.start..offset + 1,
                 epoch: -1,
                 crc: old_crc,
+                is_transactional: false,
             }));
         }
         if BatchHeader::parse(head).is_err() {
@@ -142,6 +146,7 @@ impl Window {
             bytes,
             offsets: offset..offset.saturating_add(i64::from(header.last_offset_delta.max(0)) + 1),
             epoch: header.leader_epoch.0,
+            is_transactional: header.is_transactional(),
             crc: header.crc,
         }))
     }

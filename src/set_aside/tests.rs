@@ -61,11 +61,14 @@ fn routine_records_give_way_first_but_not_the_report_of_a_loss_or_a_foreign_dire
 fn a_replica_that_gives_way_keeps_the_loss_that_its_tail_records() {
     let root = tempfile::tempdir().unwrap();
     let entry = stray(root.path(), Some(2), None);
-    let lost = Some(Offsets { first: 30, end: 40 });
-    Tail::begin(&entry.path, &Manifest { lost, ..Manifest::new(Conclusion::Missing, Offset(0), TimestampMs(1)) })
-        .unwrap();
+    let lost = Offsets { first: 30, end: 40 };
+    Tail::begin(
+        &entry.path,
+        &Manifest { lost: Some(lost), ..Manifest::new(Conclusion::Missing, Offset(0), TimestampMs(1)) },
+    )
+    .unwrap();
     entry.delete_oldest(usize::MAX, Order::OutOfSpace).unwrap();
-    assert_eq!(Vec::from_iter(list(root.path()).unwrap().iter().filter_map(Entry::lost)), [lost.unwrap()]);
+    assert_eq!(Vec::from_iter(list(root.path()).unwrap().iter().filter_map(Entry::lost)), [lost]);
 }
 
 #[test]
@@ -130,4 +133,20 @@ fn invalid_bytes_stay_set_aside_and_the_batches_after_them_are_restored() {
     // The replica has fetched the corrupt batch again.
     let (log, _, restored) = restore_tail(&[(0, batches(0..7, 0))], &[(5, torn)]);
     assert_eq!((log, restored.gap), (batches(0..10, 0), None));
+}
+
+#[test]
+fn a_tail_is_not_restored_across_a_gap_that_may_have_had_a_transactions_marker() {
+    let root = tempfile::tempdir().unwrap();
+    let log = root.path().join("t-0");
+    fs::create_dir(&log).unwrap();
+    let manifest = Manifest { truncated_to: Some(1), ..Manifest::new(Conclusion::LostTail, Offset(0), TimestampMs(1)) };
+    let aside = Tail::begin(&log, &manifest).unwrap().dir().unwrap().to_owned();
+    let mut open = BatchBuilder::new(BuilderOptions { transactional: true, ..BuilderOptions::default() });
+    open.append(&RecordToWrite::default());
+    fs::write(segment(&log, 0), open.build().unwrap()).unwrap();
+    fs::write(segment(&aside, 2), batches(2..4, 0)).unwrap();
+    let refused = restore(&Entry::read(&aside).unwrap().unwrap(), &[root.path().to_owned()], TimestampMs(2));
+    assert!(matches!(refused, Err(Error::Refused { problem, .. }) if problem.contains("has transactions")));
+    assert!(segment(&aside, 2).exists());
 }

@@ -262,6 +262,7 @@ impl<'a> Housekeeper<'a> {
                     // Checkpoint entries that could not be lowered on the full disk must be written before appends
                     // resume.
                     broker.replicas.write_lowered(dir);
+                    for_each_open(broker, |partition| partition.record_pending_losses());
                 }
                 dir.disk_space().mark_available(dir.path());
             }

@@ -20,13 +20,11 @@ impl Log {
         trust: &Trust,
         now: TimestampMs,
     ) -> Result<Option<Range<Offset>>, LogError> {
-        // Retention advances the first leader epoch after each deletion. A power cut may keep only the deletion.
-        let is_evidence = !self.is_tiered && (trust.is_clean() || trust.has_page_cache);
         let start = self.epochs.entries().first().map(|(_, start)| (*start).max(trust.log_start));
         let (Some(start), Some(first)) = (start, self.segments.first().map(|first| first.base)) else {
             return Ok(None);
         };
-        if !is_evidence || start >= first {
+        if start >= first {
             return Ok(None);
         }
         let mut empty = Segment::new(Arc::clone(&self.dir), start, 0, now);

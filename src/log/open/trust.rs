@@ -8,6 +8,8 @@ use logbus_model::Offset;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicTraits {
+    /// Whether it is a replica's current log, whose first segment may go only by order.
+    pub is_replica: bool,
     /// Whether the log keeps a start offset and leader epochs below its first segment.
     pub is_tiered: bool,
     /// The offset up to which the log may have been compacted. `None` if a cleaner may have been anywhere.
@@ -37,7 +39,10 @@ impl Trust {
             durable,
             indexed: markers.get(Marker::RebuildingFrom).map_or(durable, |from| from.min(durable)),
             has_page_cache: spec.written > Offset::ZERO,
-            compacted_to: topic.compacted_to.unwrap_or(Trust::EVERYTHING),
+            compacted_to: topic
+                .compacted_to
+                .unwrap_or(Trust::EVERYTHING)
+                .max(markers.get(Marker::GapsBelow).unwrap_or_default()),
             log_start: spec.log_start_offset,
             only_torn: spec.only_torn,
         }

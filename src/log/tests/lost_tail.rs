@@ -29,7 +29,7 @@ fn with_gap(kept: usize, is_compacted: bool) -> tempfile::TempDir {
 
 fn recover(dir: &Path, recovery_point: i64, compacted_to: Option<i64>) -> Log {
     let spec = RecoverySpec { recovery_point: Offset(recovery_point), only_torn: true, ..RecoverySpec::default() };
-    let topic = TopicTraits { is_tiered: false, compacted_to: compacted_to.map(Offset) };
+    let topic = TopicTraits { is_replica: true, is_tiered: false, compacted_to: compacted_to.map(Offset) };
     Log::open_of_topic(dir, LogConfig::default().into(), spec, topic, NOW).unwrap().0
 }
 
@@ -110,4 +110,34 @@ fn retention_keeps_a_segment_whose_time_index_lost_its_last_entries() {
     let (mut log, _) = reopen(dir.path(), config, RecoverySpec { clean_shutdown: true, ..RecoverySpec::default() });
     assert_eq!(log.delete_old_segments(Offset(3), NOW + 500).unwrap(), []);
     assert_eq!(log.delete_old_segments(Offset(3), NOW + 2_000).unwrap().len(), 1);
+}
+
+#[test]
+fn a_log_without_its_first_segment_keeps_its_start_and_counts_as_corrupt() {
+    let dir = with_gap(2, false);
+    std::fs::remove_file(dir.path().join(segment_file_name(Offset(0), FileKind::Log))).unwrap();
+    let log = recover(dir.path(), 60, Some(0));
+    assert_eq!((log.start_offset(), log.damaged(), log.end_offset()), (Offset(0), Some(Offset(0)), Offset(60)));
+}
+
+#[test]
+fn a_log_that_was_once_compacted_keeps_its_gaps_without_any_checkpoint() {
+    let dir = with_gap(1, false);
+    let mut log = recover(dir.path(), 60, None);
+    log.set_compacted(true);
+    log.close_clean(NOW).unwrap();
+    let log = recover(dir.path(), 0, Some(0));
+    assert_eq!((log.end_offset(), log.damaged()), (Offset(60), None));
+}
+
+#[test]
+fn segments_that_tiering_deleted_are_not_missing_after_it_is_switched_off() {
+    let dir = with_gap(2, false);
+    let mut log = recover(dir.path(), 60, Some(0));
+    log.set_tiered(true).unwrap();
+    log.set_deletable_end(Offset(20));
+    assert_eq!(log.delete_copied_segments(Offset(20), NOW).unwrap().len(), 1);
+    log.close_clean(NOW).unwrap();
+    let log = recover(dir.path(), 60, Some(0));
+    assert_eq!((log.start_offset(), log.damaged()), (Offset(20), None));
 }

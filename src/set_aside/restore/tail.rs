@@ -33,6 +33,11 @@ impl Source<'_> {
         self.summary.valid_bytes() == self.segment.bytes
     }
 
+    /// Returns whether invalid bytes lie between records that are restored. Those at the very end do not.
+    fn skips_bytes(&self, is_last: bool) -> bool {
+        !self.is_intact() && (!is_last || self.summary.valid.len() > 1 || self.first.bytes.start > 0)
+    }
+
     /// Returns the offset after which the restored segment is named.
     fn base(&self) -> i64 {
         if self.first.bytes.start == 0 { self.segment.base } else { self.first.offsets.start }
@@ -79,13 +84,18 @@ impl Restore<'_> {
         }
         if let Some(first) = missing.first() {
             let cut = self.find_cut(&live, first)?;
+            let gap = Some(cut.end.max(log_start)..first.base()).filter(|gap| cut.kept > 0 && !gap.is_empty());
+            let skips_bytes = missing.iter().enumerate().any(|(i, source)| source.skips_bytes(i + 1 == missing.len()));
+            if gap.is_some() || skips_bytes {
+                self.refuse_transactions(&live[..cut.kept], missing)?;
+            }
             check_space(&log, &live, &cut, missing)?;
             checkpoints::reset(log_dir, partition, log_start, &self.owner)?;
             prepare_recovery(&log, log_start, &self.owner)?;
             self.drop_derived_state(&log, &live, &cut)?;
             restored.replaced.extend(self.make_way(&log, &live, &cut, log_start)?);
             missing.iter().try_for_each(|source| self.add(&log, source))?;
-            restored.gap = Some(cut.end.max(log_start)..first.base()).filter(|gap| cut.kept > 0 && !gap.is_empty());
+            restored.gap = gap;
         }
         checkpoints::raise_high_watermark(log_dir, partition, end, &self.owner)?;
         if invalid_bytes == 0 {
@@ -95,6 +105,23 @@ impl Restore<'_> {
             intact.try_for_each(|source| delete_file(&source.segment.path, Order::Moved))?;
         }
         Ok(restored)
+    }
+
+    /// Refuses to join records across a gap that may have had a transaction's marker. The producer's next marker would then
+    /// commit aborted records, or abort committed ones.
+    fn refuse_transactions(&self, kept: &[Segment], missing: &[Source<'_>]) -> Result<(), Error> {
+        let mut has_transactions = missing.iter().any(|source| source.summary.has_transactions);
+        for segment in kept.iter().rev() {
+            has_transactions = has_transactions || batches::summarize(&segment.path, segment.base)?.has_transactions;
+        }
+        if !has_transactions {
+            return Ok(());
+        }
+        let Entry { id, partition, path, .. } = self.entry;
+        let problem = format!(
+            "records are missing before or within {id}, and {partition} has transactions that they may have ended"
+        );
+        Err(refuse(problem, format!("`logbus dump-log {} -p` prints the records", path.display())))
     }
 
     fn sources(&self) -> Result<Vec<Source<'_>>, Error> {

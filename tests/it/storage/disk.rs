@@ -351,3 +351,32 @@ fn a_missing_directory_on_a_full_disk_takes_only_its_partition_offline() {
     assert!(wait_until(|| ["needs free space", "records were lost"].iter().any(|text| broker.log().contains(text))));
     assert_eq!(TestClient::connect(&broker.bootstrap()).read("kept", 0, 1), [b"a"]);
 }
+
+#[test]
+fn a_loss_that_is_found_on_a_full_disk_is_reported_once_there_is_space() {
+    let Some(disk) = TinyDisk::mount("a full disk", 4) else { return };
+    let metadata = tempfile::tempdir().unwrap();
+    let mut broker = Broker::with(&[
+        &format!("log.dirs={}", disk.path().display()),
+        &format!("metadata.log.dir={}", metadata.path().display()),
+    ]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    let batch = batch_of(b"a", TimestampMs::now());
+    (0..2).for_each(|_| assert_eq!(code(&client.produce("t", 0, batch.clone())), ErrorCode::None));
+    broker.terminate();
+    let segment = std::fs::File::options().write(true).open(disk.path().join("t-0/00000000000000000000.log"));
+    segment.unwrap().set_len(batch.len() as u64).unwrap();
+    let mut rest = std::fs::File::create(disk.path().join("rest")).unwrap();
+    let mut fill_up = || while std::io::Write::write(&mut rest, &[0; 4096]).is_ok_and(|n| n > 0) {};
+    // The start would free the blocks of these.
+    [".kafka_cleanshutdown", "t-0/00000000000000000002.snapshot"]
+        .iter()
+        .for_each(|name| std::fs::remove_file(disk.path().join(name)).unwrap());
+    fill_up();
+    broker.restart();
+    broker.wait_for_log("committed records were lost at offsets 1 to 1");
+    rest.set_len(0).unwrap();
+    let health = || command_result(logbus(["health", "-b", &broker.bootstrap()]).output().unwrap()).out;
+    assert!(wait_until(|| health().contains("t-0 lost the committed offset 1")), "{}", health());
+}

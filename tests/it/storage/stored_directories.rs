@@ -24,6 +24,9 @@
 //! are on disk.
 //!
 //! Format 8 (f22e2889): the same records in transactions, and an aborted one. The remote indexes have checksums.
+//!
+//! Format 9 (ca249722), after a kill: `orders` has lost its third record, whose torn batch is set aside. A whole replica is
+//! set aside too, and the compacted topic `prices` has a marker.
 
 use std::process::Command;
 
@@ -127,6 +130,30 @@ fn directories_of_formats_7_and_8_serve_their_remote_records_from_the_snapshot_o
         );
         assert!(!broker.log().contains("ignoring the snapshot"), "{}", broker.log());
     }
+}
+
+fn start_on_format_9() -> Broker {
+    let directory = unpack("format-9.tar.gz");
+    let listed = logbus(["storage", "set-aside", "-o", "csv"]).arg(directory.path().join("data")).output().unwrap();
+    let listed = command_result(listed).out;
+    assert!(listed.contains("orders-0,torn-tail") && listed.contains("moved-0,not-assigned"), "{listed}");
+    Broker::in_directory(directory, &["logbus.log.set.aside.retention.ms=9000000000000"])
+}
+
+#[test]
+fn format_9_directory_keeps_its_loss_and_what_is_set_aside() {
+    let broker = start_on_format_9();
+    assert_eq!(tool(&broker.bootstrap(), "consume orders --from-beginning --until end").out, "a\nb\n");
+    assert!(tool(&broker.bootstrap(), "consume prices --from-beginning --until end").out.ends_with("c\nd\n"));
+    let health = || command_result(logbus(["health", "-b", &broker.bootstrap()]).output().unwrap());
+    assert!(wait_until(|| health().out.contains("orders-0 lost the committed offset 2")), "{:?}", health());
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn apache_kafka_starts_on_a_directory_with_records_that_are_set_aside() {
+    let Some(kafka) = switch_to_kafka(start_on_format_9(), &[]) else { return };
+    assert_eq!(tool(&kafka.bootstrap(), "consume orders --from-beginning --until end").out, "a\nb\n");
 }
 
 /// Stops the broker and starts Apache Kafka on a copy of its directory.

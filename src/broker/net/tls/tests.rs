@@ -15,8 +15,7 @@ use logbus_credentials::ListenerTls;
 use logbus_log::FileSlice;
 use logbus_model::{self as model, Offset};
 
-#[path = "../../../../tests/skips/skip.rs"]
-mod skip;
+use crate::skip;
 
 type Client = tokio_rustls::client::TlsStream<TcpStream>;
 

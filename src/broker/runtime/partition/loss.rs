@@ -32,6 +32,18 @@ impl Partition {
         Ok(())
     }
 
+    /// Records the losses of a leader that a full disk had no space for. Call it before appends resume.
+    pub(crate) fn record_pending_losses(&self) -> Result<(), LogError> {
+        let inner = &mut *self.inner.lock();
+        if !inner.state.is_leader() {
+            return Ok(());
+        }
+        if inner.state.assignment().isr.len() <= 1 {
+            self.settle_holes(inner)?;
+        }
+        self.settle_missing_records(inner, Conclusion::Missing)
+    }
+
     /// Returns whether the open log has a part that is corrupt or missing.
     pub(crate) fn has_damage(&self) -> bool {
         self.inner.lock().log.made().is_some_and(|log| log.damaged().is_some())

@@ -226,7 +226,11 @@ impl Partition {
         let is_tiered = self.inner.lock().log.is_tiered();
         // A topic that is not compacted now may have been before.
         let cleaned = replicas.map(|replicas| replicas.cleaner_checkpoint(&self.log_dir(), &self.name));
-        let topic = TopicTraits { is_tiered, compacted_to: cleaned.filter(|_| self.config().compaction.is_none()) };
+        let topic = TopicTraits {
+            is_replica: true,
+            is_tiered,
+            compacted_to: cleaned.filter(|_| self.config().compaction.is_none()),
+        };
         let (log, report) = Log::open_of_topic(path, config, unopened.spec, topic, now)?;
         if owner == LogOwner::Unused
             && log.has_dir()

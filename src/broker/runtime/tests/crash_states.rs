@@ -10,8 +10,6 @@ mod disk;
 mod node;
 mod oracle;
 mod rng;
-#[path = "../../../../tests/skips/skip.rs"]
-mod skip;
 mod trace;
 mod workload;
 
@@ -110,7 +108,7 @@ fn setting(name: &str, default: usize) -> usize {
 #[test]
 fn every_crash_state_recovers_without_loss_holes_or_resurrected_records() {
     if let Err(reason) = trace::record(|| Ok(())) {
-        return skip::skip("crash states", &reason);
+        return crate::skip::skip("crash states", &reason);
     }
     // Recovery syncs often, which costs nothing on tmpfs.
     let root = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
