@@ -243,7 +243,7 @@ fn set_aside_check(notices: &Notices) -> Option<Check> {
     Some(counting(CheckId::SetAside, level, unusual.len(), detail, next))
 }
 
-fn counting(id: CheckId, level: Level, value: usize, detail: String, next: String) -> Check {
+pub(crate) fn counting(id: CheckId, level: Level, value: usize, detail: String, next: String) -> Check {
     Check {
         check: id.title(),
         level,

@@ -169,6 +169,7 @@ pub(crate) async fn check_health(
     if let Err(reason) = connect {
         report.add_unknown(CheckId::Connectors, reason);
     }
+    report.add_rewound(state.data.monitor.read(logbus_watch::findings::of_cluster));
     let data = ClusterHealth {
         cluster_id: cluster_id_of(&path).to_owned(),
         level: level_name(report.level()),
