@@ -312,7 +312,7 @@ impl Node {
     pub(super) fn delete_copied_segments(&self, count: usize, now: i64) -> i64 {
         let planned = self.partition().planned_log(true, TimestampMs(now)).unwrap().unwrap();
         let bases = planned.local.segments.iter().map(|segment| segment.base);
-        let end = bases.take(count + 1).filter(|base| *base <= planned.local.last_stable).last().unwrap_or_default();
+        let end = bases.take(count + 1).filter(|base| *base <= planned.local.last_stable).max().unwrap_or_default();
         let log_start = planned.local.start;
         let plan = Plan { log_start, local_start: end, deletable_end: end, roll: false, copy: vec![], delete: vec![] };
         self.partition().apply_plan(&planned, &plan, TimestampMs(now)).unwrap();
