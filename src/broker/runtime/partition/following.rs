@@ -68,6 +68,11 @@ impl Partition {
         Ok(FollowerState::new(epoch, &inner.log))
     }
 
+    /// Truncates a log that is known to be corrupt, before its first fetch. A fetch at its end would let it rejoin the ISR.
+    pub(crate) fn prepare_first_fetch(&self, state: &mut FollowerState) -> Option<FollowerOutcome> {
+        self.truncate_corruption(&mut self.inner.lock(), state, TimestampMs::steady())
+    }
+
     /// Returns the log start offset, which a follower sends to its leader.
     pub fn log_start(&self) -> Offset {
         self.lock().log.start_offset()

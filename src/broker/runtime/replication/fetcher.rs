@@ -221,9 +221,10 @@ impl Fetcher {
             Command::Follow(partition, epoch) => {
                 let key = partition.replica_key();
                 match partition.follow(epoch) {
-                    Ok(state) => {
+                    Ok(mut state) => {
+                        let outcome = partition.prepare_first_fetch(&mut state).unwrap_or(FollowerOutcome::Nothing);
                         self.partitions.insert(key, FetchedPartition { partition, state, in_sync: false });
-                        self.changed.push(key);
+                        self.handle_outcome(key, outcome);
                     }
                     // The partition is offline, or the metadata has changed and another command will follow.
                     Err(_) => drop(self.leave(&key)),
