@@ -54,6 +54,8 @@ const HANDLING: &[(&str, Handling)] = &[
     // The example checks for drift.
     ("logbus plan -f cluster.yaml -o json", Handling::ExitCodes(&[0, 1])),
     ("logbus quorum add", Handling::Skip("it needs a controller that is not a voter yet; dynamic_quorum.rs has one")),
+    // The quorum of a local cluster is static, so the preview refuses. dynamic_quorum.rs removes a voter.
+    ("logbus quorum remove", Handling::ExitCodes(&[1])),
     ("logbus runbook", Handling::ExitCodes(&[0, 5])),
     ("logbus tokens", Handling::Skip("tokens need an authenticated client; the security tests have one")),
     ("logbus top --record", Handling::LongRunning),
