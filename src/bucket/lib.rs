@@ -193,7 +193,7 @@ impl Bucket {
     }
 
     /// Like [`Bucket::delete`]. In a file system, it also removes the staging files that a killed writer left for this
-    /// key, and syncs the deletion. Nobody may be writing the object.
+    /// key, and syncs the deletion. The object must have no writer.
     pub async fn delete_for_good(&self, key: &str) -> Result<(), BucketError> {
         let Store::Directory(directory) = &self.store else { return self.delete(key).await };
         directory.delete_for_good(key).await.map_err(|failure| self.error("delete", key, failure))

@@ -65,7 +65,7 @@ pub struct Log {
     pub(super) is_tiered: bool,
     /// The offset up to which the segments of a tiered log are known to have a remote copy.
     pub(super) deletable_end: Offset,
-    /// Whether a cleaner may leave gaps, which recovery must then tell from lost records.
+    /// Whether a cleaner may leave gaps, which recovery must then distinguish from lost records.
     pub(super) is_compacted: bool,
     pub(super) markers: Markers,
     /// The creations and removals of segments and transaction indexes in the directory.
@@ -133,7 +133,7 @@ impl Log {
         Ok(())
     }
 
-    /// Tells the log whether its topic is compacted.
+    /// Sets whether the topic is compacted.
     #[doc(hidden)]
     pub const fn set_compacted(&mut self, is_compacted: bool) {
         self.is_compacted = is_compacted;

@@ -1,4 +1,4 @@
-//! Empty files in a log's directory, whose names tell recovery an offset: `logbus-truncating-to-812`.
+//! Empty files in a log's directory, whose names hold an offset for recovery: `logbus-truncating-to-812`.
 //!
 //! A name is written atomically, needs no data block on a full disk, survives any copy, and costs recovery no read.
 

@@ -12,7 +12,7 @@ pub(crate) const LOST: &str = "records-lost";
 const SET_ASIDE: &str = "records-set-aside";
 /// Records were set aside in normal operation.
 const ROUTINE: &str = "routine-set-aside";
-/// Stands for the notices of one kind that did not fit. Its reason is that kind.
+/// Represents the notices of one kind that did not fit. Its reason is that kind.
 const OMITTED: &str = "omitted";
 
 /// Limits a response to a few hundred kilobytes. It applies to each kind, so that many of one kind never hide another.
@@ -54,7 +54,7 @@ fn of_set_aside(entry: &Entry, retention_ms: i64) -> Option<StorageNotice> {
     })
 }
 
-/// Keeps the first notices of each kind, and adds one that stands for the rest.
+/// Keeps the first notices of each kind, and adds one that represents the rest.
 pub(crate) fn bounded(mut notices: Vec<StorageNotice>) -> Vec<StorageNotice> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     notices.retain(|notice| {

@@ -199,7 +199,7 @@ impl Tiering {
     /// Applies the topic configs of a metadata update. Call it before its partitions are placed, because a log that is
     /// opened without tiered storage gives up its remote part.
     pub(super) fn on_metadata(&self, broker: &Broker, update: &MetadataUpdate) {
-        // An image that is older than the previous one lacks topics and configs that nobody removed.
+        // An image that is older than the previous one lacks topics and configs that were not deleted.
         let is_newer = update.new.offset() > update.old.offset();
         let mut orders = Vec::new();
         for id in update.changes.topics().filter(|id| update.new.topic_by_id(*id).is_none()) {

@@ -47,7 +47,7 @@ pub(super) fn configured_rules(broker: &Broker, image: &MetadataImage, topic: &s
 }
 
 impl Tiering {
-    /// Returns a topic's rules. A deletion that was ordered stands, even if its config was unset since.
+    /// Returns a topic's rules. An ordered deletion still applies, even if its config was unset since.
     pub(super) fn rules_of(&self, broker: &Broker, image: &MetadataImage, topic: &TopicImage) -> Rules {
         let rules = configured_rules(broker, image, topic.name.as_str());
         let is_ordered = || self.orders.get(topic.id) == Some(Ordered::TieringDisabled);
