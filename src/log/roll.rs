@@ -18,7 +18,7 @@ impl Log {
         if last - self.end <= i64::from(i32::MAX) {
             return self.roll(self.end, now);
         }
-        self.markers.set(&self.dir, Marker::CompactedTo, first)?;
+        self.mark_compacted_to(first)?;
         self.roll(first, now)
     }
 
@@ -55,8 +55,19 @@ impl Log {
         if !self.is_compacted || self.markers.get(Marker::CompactedTo).is_some() {
             return Ok(());
         }
-        let base = self.active().base;
-        ignore_disk_full(self.markers.set(&self.dir, Marker::CompactedTo, base))
+        ignore_disk_full(self.mark_compacted_to(self.active().base))
+    }
+
+    /// Records that a gap before a segment that starts at or below `offset` is no loss. The segments before it are synced
+    /// first, because recovery could not tell any longer that a power cut took their tails.
+    pub(super) fn mark_compacted_to(&mut self, offset: Offset) -> Result<(), LogError> {
+        if self.recovery_point < offset.min(self.end) {
+            let first = self.segment_index(self.recovery_point);
+            let mut unsynced = self.segments[first..].iter_mut().take_while(|segment| segment.base < offset);
+            unsynced.try_for_each(Segment::sync_files)?;
+            self.sync_entries_now()?;
+        }
+        self.markers.set(&self.dir, Marker::CompactedTo, offset)
     }
 
     /// Creates the files of the empty active segment.

@@ -137,7 +137,7 @@ impl Log {
         let limit = if has_gap { self.end } else { self.active().base };
         let compacted_to = self.markers.get(Marker::CompactedTo);
         if compacted_to.is_some_and(|offset| offset > limit) || (has_gap && compacted_to != Some(limit)) {
-            ignore_disk_full(self.markers.set(&self.dir, Marker::CompactedTo, limit))?;
+            ignore_disk_full(self.mark_compacted_to(limit))?;
             self.sync_entries_now()?;
         }
         for marker in [Marker::StartsAt, Marker::LostTo] {

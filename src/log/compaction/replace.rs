@@ -116,7 +116,7 @@ impl Log {
             // Nothing synced can be lost, so this also covers the other swaps of the pass.
             let synced = self.segments[self.segment_index(self.recovery_point)].base;
             let limit = if self.markers.get(Marker::CompactedTo).is_some() { synced } else { self.active().base };
-            self.markers.set(&self.dir, Marker::CompactedTo, limit.max(next_base))?;
+            self.mark_compacted_to(limit.max(next_base))?;
         } else if rewritten.changes_markers {
             self.sync_entries_now()?;
         }
