@@ -139,8 +139,10 @@ impl Move {
 /// Returns the step that makes the future log consistent with the current log, if one is needed.
 fn repair(status: &MoveStatus) -> Option<Step> {
     let MoveStatus { current, copy, parted, .. } = *status;
-    if copy.end < current.start || copy.start > current.start {
-        // The future log ends before the current log starts, or lacks its first records.
+    // Below its start, the current log has no leader epochs to compare with. The future log may have diverged there, and
+    // miss the end of a transaction.
+    let has_nothing_in_common = copy.start < copy.end && parted.unwrap_or(copy.end) <= current.start;
+    if has_nothing_in_common || copy.end < current.start || copy.start > current.start {
         return Some(Step::StartOver(current.start));
     }
     if parted.is_some() {

@@ -25,6 +25,8 @@ use self::workload::{Done, STEPS, Workload};
 
 const CRASHES_PER_HISTORY: usize = 4;
 const STATES_PER_CRASH: usize = 20;
+/// Seeds that found a rare fault. They run whenever `CRASH_SEED` is not set.
+const RARE_SEEDS: [usize; 2] = [648, 694];
 
 /// How often each kind of step took effect, and each kind of crash was checked.
 type Counts = BTreeMap<String, usize>;
@@ -115,7 +117,8 @@ fn every_crash_state_recovers_without_loss_holes_or_resurrected_records() {
     let (live, scratch) = (root.path().join("live"), root.path().join("scratch"));
     let histories = setting("CRASH_STATES", 2_400).div_ceil(CRASHES_PER_HISTORY * STATES_PER_CRASH);
     let (mut counts, mut failures) = (Counts::new(), Vec::new());
-    for seed in (setting("CRASH_SEED", 0)..).take(histories) {
+    let rare = RARE_SEEDS.into_iter().filter(|seed| *seed >= histories && std::env::var_os("CRASH_SEED").is_none());
+    for seed in (setting("CRASH_SEED", 0)..).take(histories).chain(rare) {
         let policy = Policy::ALL[seed % Policy::ALL.len()];
         let (rng, dirs) = (Rng::new(seed as u64), [&*live, &*scratch]);
         let mut history = History { rng, policy, dirs, counts: &mut counts, log: Vec::new() };

@@ -75,6 +75,13 @@ fn truncates_a_diverged_future_log_first() {
 }
 
 #[test]
+fn future_log_starts_over_if_it_cannot_be_compared_with_the_current_log() {
+    assert_eq!(Move::new(TO).next(&status((50, 90), (40, 50)), NOW), Step::StartOver(Offset(50)));
+    let parted = MoveStatus { parted: Some(Offset(50)), ..status((50, 90), (40, 70)) };
+    assert_eq!(Move::new(TO).next(&parted, NOW), Step::StartOver(Offset(50)));
+}
+
+#[test]
 fn cancelled_move_reverts_a_possible_assignment() {
     let mut moving = Move::new(TO);
     assert!(!moving.may_be_assigned(DirAssignmentState::No));
