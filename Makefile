@@ -155,7 +155,7 @@ screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js
 
 parity-stored:
-	scripts/parity --logbus $(QUICK) --stored tests/golden/parity
+	scripts/parity --logbus $(QUICK) --stored tests/data/golden/parity
 
 # The tests' profile, so that build scripts and macros are compiled only once.
 lint: ## Check formatting, and run clippy and the shell, Python and JavaScript linters
@@ -182,8 +182,8 @@ parity: setup release ## Compare the Kafka-named tools with Kafka's, on one and 
 	scripts/parity --jars .cache/kafka-libs --logbus $(RELEASE) --nodes 3 $(PARITY)
 
 parity-record: setup test-build ## Record the output of Kafka's tools, which make test compares with ours
-	mkdir -p tests/golden/parity
-	scripts/parity --jars .cache/kafka-libs --logbus $(QUICK) --on logbus --record tests/golden/parity $(PARITY)
+	mkdir -p tests/data/golden/parity
+	scripts/parity --jars .cache/kafka-libs --logbus $(QUICK) --on logbus --record tests/data/golden/parity $(PARITY)
 
 runbooks: setup ## Run every runbook on a broken cluster and on a healthy one
 	cargo test --profile quick --test it -- --include-ignored runbooks

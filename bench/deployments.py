@@ -9,7 +9,7 @@ import clusters
 
 import machine
 
-STORES = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "tests/fixtures/tls")
+STORES = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "tests/data/fixtures/tls")
 TLS = {
     "ssl.keystore.location": f"{STORES}/broker.p12",
     "ssl.keystore.password": "changeit",

@@ -1,4 +1,4 @@
-"""The history of what clients did and saw, in the format of src/sim/history, first one file a client program.
+"""The history of what clients did and saw, in the format of src/broker/sim/history, first one file a client program.
 
 A client's line is the time in microseconds, a tab and the event. All clocks are this machine's monotonic one, so that
 sorting the lines of all clients by time gives an order in which nothing stands before what caused it.

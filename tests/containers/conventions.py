@@ -20,7 +20,7 @@ from confluent_kafka import Consumer, Producer
 from modules import MODULES, RUN, Module, advertise, settings
 from sandbox import Container, Image, enter_namespaces, mounted_image, run
 
-FIXTURES = Path(__file__).resolve().parents[1] / "fixtures/tls"
+FIXTURES = Path(__file__).resolve().parents[1] / "data/fixtures/tls"
 NUMBERS = itertools.count(1)
 # Replaced by the address at which the host reaches a container.
 PUBLISHED = "{client}"

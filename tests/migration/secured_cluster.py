@@ -11,7 +11,7 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "bench"))
 from machine import free_port
 
-TLS = ROOT / "tests/fixtures/tls"
+TLS = ROOT / "tests/data/fixtures/tls"
 JAVA = ["java", "-Xmx400m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{ROOT}/.cache/kafka-libs/*"]
 LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="admin"'
 LAYOUTS = {

@@ -19,7 +19,7 @@ import flink_cluster
 from flink_cluster import HOST, TIMEOUT_SECONDS, free_port, wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
-TLS = ROOT / "tests/fixtures/tls"
+TLS = ROOT / "tests/data/fixtures/tls"
 JAAS = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 PASSWORD = "it's secret"
 

@@ -255,11 +255,11 @@ mod tests {
     use super::*;
     use logbus_model::Properties;
 
-    /// `tests/golden/kafka-refusals.tsv` lists `name=value` settings with the result of starting Apache Kafka 4.4.0
+    /// `tests/data/golden/kafka-refusals.tsv` lists `name=value` settings with the result of starting Apache Kafka 4.4.0
     /// with them: `OK` or the error message.
     #[test]
     fn rejects_exactly_the_configs_that_kafka_rejects_at_startup() {
-        let golden = include_str!("../../tests/golden/kafka-refusals.tsv");
+        let golden = include_str!("../../../tests/data/golden/kafka-refusals.tsv");
         let mut wrong = Vec::new();
         for line in golden.lines() {
             let (settings, kafka) = line.split_once('\t').unwrap();

@@ -9,7 +9,7 @@ use super::validate::{ConfigValidationError, validate_broker_config};
 const INTRODUCTION: &str = "\
 # Configuration reference
 
-This page is generated from `src/config/table`; do not edit it.
+This page is generated from `src/base/config/table`; do not edit it.
 
 Names, types and defaults match Apache Kafka 4.4. logbus adds `log.cache.bytes`, `log.retention.disk.usage.percent` and
 the settings that start with `logbus.`.
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn committed_settings_page_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/settings.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/settings.md");
         let fresh = settings_markdown();
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &fresh).unwrap();

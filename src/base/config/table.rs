@@ -173,10 +173,10 @@ mod tests {
         }
     }
 
-    /// `tests/golden/kafka-settings.tsv` was extracted from the `ConfigDef`s of Apache Kafka 4.4.0.
+    /// `tests/data/golden/kafka-settings.tsv` was extracted from the `ConfigDef`s of Apache Kafka 4.4.0.
     #[test]
     fn types_defaults_ranges_and_update_modes_match_kafka() {
-        let golden = include_str!("../../tests/golden/kafka-settings.tsv");
+        let golden = include_str!("../../../tests/data/golden/kafka-settings.tsv");
         let mut ours_unseen: HashSet<(&str, &str)> =
             SCOPES.iter().flat_map(|&(scope, label)| all(scope).map(move |s| (label, s.name))).collect();
         for line in golden.lines().skip(1) {

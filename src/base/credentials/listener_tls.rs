@@ -223,7 +223,7 @@ mod tests {
         properties.set("ssl.keystore.password", "changeit");
         properties.set("ssl.truststore.password", "changeit");
         for (key, value) in pairs {
-            let file = format!("{}/../../tests/fixtures/tls/{value}", env!("CARGO_MANIFEST_DIR"));
+            let file = format!("{}/../../../tests/data/fixtures/tls/{value}", env!("CARGO_MANIFEST_DIR"));
             properties.set(key, if key.ends_with(".location") { &file } else { value });
         }
         ListenerTls::new(&properties).map_err(|error| error.0)
@@ -237,7 +237,7 @@ mod tests {
         assert_eq!(leaf.subject, "CN=broker,O=Test");
         let client = tls(&[("ssl.keystore.location", "client.p12")]).unwrap();
         let presented =
-            std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/tls/client.pem")).unwrap();
+            std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/data/fixtures/tls/client.pem")).unwrap();
         let presented = crate::pem::blocks(&String::from_utf8(presented).unwrap()).unwrap();
         let (_, presented) = presented.iter().find(|(label, _)| label == "CERTIFICATE").unwrap();
         assert_eq!(leaf.principal(Some(presented)).unwrap().to_string(), "User:CLIENT");

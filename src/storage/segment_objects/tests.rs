@@ -13,7 +13,7 @@ use logbus_removal::Order;
 use logbus_tiering::{RemotePartition, RemoteSegment, SegmentState};
 
 /// Objects that Aiven's plug-in wrote from the files in `source`.
-const FIXTURES: &str = "../../../tests/fixtures/aiven";
+const FIXTURES: &str = "../../../tests/data/fixtures/aiven";
 const STEM: &str = "my-orders-EREREREREREiIiIiIiIiIg/3/00000000000000000100-----------9ERERERERERA";
 /// The custom metadata that the plug-in returned for the fixture `custom`.
 const CUSTOM: &[u8] = b"\x03\x00\x02\xf6\x18\x01\x08\x08old/eu-\x02\x4f\x4f\

@@ -323,7 +323,7 @@ mod tests {
 
     #[test]
     fn compares_old_message_formats_by_their_own_checksums() {
-        let segment = std::fs::read("../../tests/fixtures/old-formats/v1-none.log").unwrap();
+        let segment = std::fs::read("../../../tests/data/fixtures/old-formats/v1-none.log").unwrap();
         let mut changed = segment.clone();
         changed[12] ^= 1;
         let replica = |bytes: &[u8]| Fetched { high_watermark: 5, records: Bytes::copy_from_slice(bytes) };

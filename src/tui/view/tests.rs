@@ -1,5 +1,5 @@
 //! Renders screens as text from a simulated cluster with an incident. `UPDATE_GOLDEN=1` rewrites the files in
-//! `tests/golden/`.
+//! `tests/data/golden/`.
 
 use std::path::Path;
 
@@ -187,7 +187,7 @@ pub(super) fn press(model: Model, keys: &[Key]) -> Model {
 }
 
 fn golden(name: &str, frames: &[String]) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden").join(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/golden").join(name);
     let text = frames.join("\n");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();

@@ -70,7 +70,7 @@ export async function newPage(browser, options = {}) {
     (message) => message.type() === "error" && page.errors.push(`${message.text()} ${message.location().url}`),
   );
   if (process.env.LOGBUS_CONSOLE_SOURCES) {
-    const source = (route) => join(ROOT, "src/admin/console/static", route.request().url().split("/web/")[1]);
+    const source = (route) => join(ROOT, "src/admin/daemon/console/static", route.request().url().split("/web/")[1]);
     await page.route("**/web/**", (route) => route.fulfill({ path: source(route) }));
   }
   return page;

@@ -8,16 +8,17 @@ use std::path::Path;
 use logbus::config::{Scope, Setting, effect, table};
 
 /// The code of a node.
-const NODE: [&str; 6] = [
-    "broker",
+const NODE: [&str; 7] = [
+    "broker/node",
+    "broker/state",
     "admin/embedded",
-    "cli/broker.rs",
-    "tiering/rules.rs",
-    "tiering/objects/config.rs",
-    "tiering/objects/config",
+    "cli/native/broker.rs",
+    "storage/tiering/rules.rs",
+    "storage/segment_objects/config.rs",
+    "storage/segment_objects/config",
 ];
 /// The code to which a node passes its `ssl.*` and `sasl.*` settings. Other client configs only share a name.
-const SECURITY: [&str; 2] = ["client/security", "credentials"];
+const SECURITY: [&str; 2] = ["clients/client/security", "base/credentials"];
 /// Files and directories that name configs without applying them.
 const EXCLUDED: [&str; 9] = [
     "tests",
@@ -28,21 +29,21 @@ const EXCLUDED: [&str; 9] = [
     "runtime/config_rules.rs",
     "config_rules/tiered.rs",
     "log_dirs/tiered.rs",
-    "objects/config/kafka.rs",
+    "segment_objects/config/kafka.rs",
 ];
 /// The files with getters.
-const GETTERS: [&str; 3] = ["config/broker/getters.rs", "config/broker/listeners.rs", "config/topic.rs"];
+const GETTERS: [&str; 3] = ["base/config/broker/getters.rs", "base/config/broker/listeners.rs", "base/config/topic.rs"];
 
 /// Configs that take effect in a way that the search cannot follow, each with the file and the code that applies it.
 const INDIRECT: [(&str, &str, &str); 8] = [
-    ("broker.id", "config/broker.rs", "id(\"broker.id\")"),
-    ("config.providers", "config/providers.rs", "\"config.providers\""),
-    ("local.retention.bytes", "tiering/rules.rs", "inherit(\"local.retention.bytes\""),
-    ("local.retention.ms", "tiering/rules.rs", "inherit(\"local.retention.ms\""),
-    ("remote.copy.lag.bytes", "tiering/rules.rs", "inherit(\"remote.copy.lag.bytes\""),
-    ("remote.copy.lag.ms", "tiering/rules.rs", "inherit(\"remote.copy.lag.ms\""),
-    ("sasl.oauthbearer.assertion.claim.aud", "client/security/oauth/grant.rs", "[\"aud\", \"iss\", \"sub\"]"),
-    ("sasl.oauthbearer.assertion.claim.sub", "client/security/oauth/grant.rs", "[\"aud\", \"iss\", \"sub\"]"),
+    ("broker.id", "base/config/broker.rs", "id(\"broker.id\")"),
+    ("config.providers", "base/config/providers.rs", "\"config.providers\""),
+    ("local.retention.bytes", "storage/tiering/rules.rs", "inherit(\"local.retention.bytes\""),
+    ("local.retention.ms", "storage/tiering/rules.rs", "inherit(\"local.retention.ms\""),
+    ("remote.copy.lag.bytes", "storage/tiering/rules.rs", "inherit(\"remote.copy.lag.bytes\""),
+    ("remote.copy.lag.ms", "storage/tiering/rules.rs", "inherit(\"remote.copy.lag.ms\""),
+    ("sasl.oauthbearer.assertion.claim.aud", "clients/client/security/oauth/grant.rs", "[\"aud\", \"iss\", \"sub\"]"),
+    ("sasl.oauthbearer.assertion.claim.sub", "clients/client/security/oauth/grant.rs", "[\"aud\", \"iss\", \"sub\"]"),
 ];
 /// A config that reaches an encoder which has only one level.
 const READ_WITHOUT_EFFECT: &str = "compression.lz4.level";

@@ -147,13 +147,13 @@ fn check_kafka_message<M: Message>(version: i16, bytes: &[u8], json: &str) {
     assert_eq!(message.to_bytes(version), bytes, "{} version {version}", M::NAME);
 }
 
-/// `tests/golden/kafka-messages.tsv` contains Apache Kafka 4.4.0's output for the versions that the other
+/// `tests/data/golden/kafka-messages.tsv` contains Apache Kafka 4.4.0's output for the versions that the other
 /// implementation does not support yet. Its columns are message, version, bytes and JSON.
 #[test]
 fn messages_new_in_kafka_4_4_are_read_and_written_as_kafka_does() {
     use logbus::wire::messages as m;
     use logbus::wire::records as r;
-    for line in include_str!("../../golden/kafka-messages.tsv").lines() {
+    for line in include_str!("../../data/golden/kafka-messages.tsv").lines() {
         let [name, version, hex, json] = line.split('\t').collect::<Vec<_>>()[..] else { panic!("{line}") };
         let bytes: Vec<u8> =
             (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect();

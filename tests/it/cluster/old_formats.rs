@@ -24,7 +24,7 @@ const FIXTURES: [&str; 10] = [
 ];
 
 fn fixture(name: &str) -> Vec<u8> {
-    fs::read(repository().join(format!("tests/fixtures/old-formats/{name}.log"))).unwrap()
+    fs::read(repository().join(format!("tests/data/fixtures/old-formats/{name}.log"))).unwrap()
 }
 
 fn directory(node: &Node, topic: &str) -> Option<PathBuf> {

@@ -1,6 +1,6 @@
 //! Checks that `kafka-dump-log` prints the same output as Kafka's tool.
 //!
-//! `tests/golden/dump-log` contains files written by an Apache Kafka 4.3.1 broker (for v0 and v1, by its record
+//! `tests/data/golden/dump-log` contains files written by an Apache Kafka 4.3.1 broker (for v0 and v1, by its record
 //! builder). `cases.txt` lists the command lines. `expected` has the stdout and then the stderr of the 4.4.0 tool, with
 //! shortened paths.
 
@@ -10,7 +10,7 @@ use std::path::Path;
 use logbus::cli::kafka::grammar::usage::Streams;
 use logbus::cli::kafka::node::dump_log;
 
-const FOLDER: &str = "tests/golden/dump-log/";
+const FOLDER: &str = "tests/data/golden/dump-log/";
 
 #[test]
 fn every_golden_case_matches_kafkas_output() {

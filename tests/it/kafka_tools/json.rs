@@ -222,7 +222,7 @@ const CASES: &[Case] = &[
         0,
         &["batch", "record"],
     ),
-    case("kafka-dump-log --files @R/tests/golden/dump-log/txn-0/00000000000000000000.index", 0, &["file"]),
+    case("kafka-dump-log --files @R/tests/data/golden/dump-log/txn-0/00000000000000000000.index", 0, &["file"]),
     case("kafka-dump-log --files /nowhere/0.log", 1, &[]),
     case("kafka-metadata-shell --snapshot @D/data/__cluster_metadata-0/00000000000000000000.log ls /", 0, &["text"]),
     case("kafka-metadata --snapshot /nowhere ls /", 1, &[]),

@@ -50,7 +50,7 @@ fn file_url(directory: &Path) -> String {
 #[test]
 fn a_stored_pruned_backup_is_restored() {
     let (broker, temp) = (Broker::start(), tempfile::tempdir().unwrap());
-    let archive = repository().join("tests/fixtures/transfers/format-7.tar.gz");
+    let archive = repository().join("tests/data/fixtures/transfers/format-7.tar.gz");
     assert!(Command::new("tar").arg("-C").arg(temp.path()).arg("-xzf").arg(archive).status().unwrap().success());
     let restored = done(&broker, &format!("backup restore {}/pruned --execute", temp.path().display()));
     assert!(restored.err.contains("lacks 1 older record"), "{}", restored.err);

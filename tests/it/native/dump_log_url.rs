@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/aiven");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/fixtures/aiven");
 const TOPIC: &str = "my-orders-EREREREREREiIiIiIiIiIg";
 const NAME: &str = "00000000000000000100-----------9ERERERERERA";
 const OTHER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";

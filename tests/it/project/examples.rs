@@ -106,7 +106,7 @@ fn every_command_has_an_example() {
         .filter(|(path, lines)| !lines.iter().any(|line| line.contains(&format!("logbus {path}"))))
         .map(|(path, _)| path)
         .collect();
-    assert!(without.is_empty(), "no example for {without:?}: add one to src/cli/examples.rs");
+    assert!(without.is_empty(), "no example for {without:?}: add one to src/cli/native/examples.rs");
 }
 
 /// A working directory and a three-node cluster for running examples.

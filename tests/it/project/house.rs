@@ -31,12 +31,12 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
         "state machines take time and ids as arguments and return their effects",
     ),
     (
-        "tiering",
+        "storage/tiering",
         &["std::fs", "std::net", "std::thread", "SystemTime", "Instant::now", "TimestampMs::now", "Uuid::random"],
         "plans take time and ids as arguments",
     ),
     (
-        "sim",
+        "broker/sim",
         &[
             "tokio::",
             "std::fs",
@@ -52,10 +52,10 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
         ],
         "the seed alone must determine a run",
     ),
-    ("log", &["tokio::", "TopicConfig", "BrokerConfig"], "the log is synchronous and knows no topics"),
-    ("model", &["tokio::", "std::fs", "std::net", "tracing::"], "it holds plain values"),
-    ("wire", &["tokio::", "std::fs", "std::net"], "codecs see bytes only"),
-    ("config", &["tokio::", "std::fs", "std::net::Tcp"], "it parses text into typed values"),
+    ("storage/log", &["tokio::", "TopicConfig", "BrokerConfig"], "the log is synchronous and knows no topics"),
+    ("base/model", &["tokio::", "std::fs", "std::net", "tracing::"], "it holds plain values"),
+    ("base/wire", &["tokio::", "std::fs", "std::net"], "codecs see bytes only"),
+    ("base/config", &["tokio::", "std::fs", "std::net::Tcp"], "it parses text into typed values"),
 ];
 
 /// Parts of names that macOS lacks, or that mean something else there.
@@ -70,11 +70,11 @@ const LINUX_TEXTS: [&str; 4] = ["\"/proc\"", "\"/proc/", "\"/sys/", "target_os =
 fn only_the_platform_crate_uses_what_only_linux_has() {
     let is_test = |file: &Source| file.module.iter().any(|module| module == "tests");
     let mut wrong = Vec::new();
-    for file in sources().iter().filter(|file| file.crate_dir != "platform" && !is_test(file)) {
+    for file in sources().iter().filter(|file| file.crate_dir != "base/platform" && !is_test(file)) {
         let found = linux_only(&fs::read_to_string(root().join(&file.path)).unwrap());
         wrong.extend(found.iter().map(|name| format!("{}: {name}", file.path.display())));
     }
-    assert!(wrong.is_empty(), "move these to src/platform, and add a portable version:\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "move these to src/base/platform, and add a portable version:\n{}", wrong.join("\n"));
 }
 
 #[test]
@@ -97,9 +97,26 @@ fn linux_only(text: &str) -> Vec<&'static str> {
 }
 
 #[test]
+fn a_crate_depends_only_on_its_own_group_and_on_lower_ones() {
+    let workspace = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    let group_of = |line: &str| Some(line.split_once("\"src/")?.1.split(['/', '"']).next()?.to_owned());
+    let groups: Vec<_> = workspace.lines().take_while(|line| *line != "]").filter_map(group_of).collect();
+    let rank = |group: &str| groups.iter().position(|other| other == group).unwrap();
+    let crate_dirs: BTreeSet<_> = sources().into_iter().map(|file| file.crate_dir).collect();
+    for crate_dir in crate_dirs.iter().filter(|crate_dir| !crate_dir.is_empty()) {
+        let manifest = fs::read_to_string(root().join("src").join(crate_dir).join("Cargo.toml")).unwrap();
+        for package in manifest.lines().filter(|line| line.starts_with("logbus-")) {
+            let declared = format!("{} = ", package.split(['.', ' ']).next().unwrap());
+            let group = workspace.lines().find(|line| line.starts_with(&declared)).and_then(group_of).unwrap();
+            assert!(rank(&group) <= rank(crate_dir.split('/').next().unwrap()), "src/{crate_dir} depends on {package}");
+        }
+    }
+}
+
+#[test]
 fn layers_of_the_broker_import_only_layers_below_them() {
     let mut wrong = Vec::new();
-    for file in sources().iter().filter(|file| file.crate_dir == "broker") {
+    for file in sources().iter().filter(|file| file.crate_dir == "broker/node") {
         let Some((layer, below)) = LAYERS.iter().find(|(layer, _)| file.module.first().is_some_and(|m| m == layer))
         else {
             continue;
@@ -134,21 +151,31 @@ fn pure_crates_use_no_io_clock_or_randomness() {
 const DESTRUCTIVE: &str = "remove_file remove_dir fs::rename renameat unlink( unlinkat set_len( ftruncate .truncate(true) \
     File::create( fs::write( fs::copy( .delete_stream(";
 
+/// The crates that hold a broker's records.
+const STORE_RECORDS: [&str; 7] = [
+    "storage/log",
+    "storage/set_aside",
+    "storage/tiering",
+    "storage/segment_objects",
+    "storage/remote_reader",
+    "broker/state",
+    "broker/node",
+];
+
 /// The files of the broker that may make such a call, and why that is safe.
 const MAY_DESTROY: &[(&str, &str, &str)] = &[
-    ("src/log/files/atomic.rs", ".truncate(true)", "a temporary file"),
-    ("src/log/files/disk_failure.rs", "File::create(", "an empty marker"),
-    ("src/log/files/reserve.rs", "File::create(", "the reserve has no records"),
-    ("src/log/compaction/rewrite.rs", "File::create(", "`.cleaned` files, which no log has loaded"),
-    ("src/log/storage/checkpoint.rs", "File::create(", "a `.part` file"),
-    ("src/broker/runtime/quorum/peers.rs", "File::create(", "a `.part` file"),
-    ("src/broker/runtime/quorum/observer/local_log.rs", "File::create(", "a `.part` file"),
+    ("src/storage/log/files/atomic.rs", ".truncate(true)", "a temporary file"),
+    ("src/storage/log/files/disk_failure.rs", "File::create(", "an empty marker"),
+    ("src/storage/log/files/reserve.rs", "File::create(", "the reserve has no records"),
+    ("src/storage/log/compaction/rewrite.rs", "File::create(", "`.cleaned` files, which no log has loaded"),
+    ("src/storage/log/storage/checkpoint.rs", "File::create(", "a `.part` file"),
+    ("src/broker/node/runtime/quorum/peers.rs", "File::create(", "a `.part` file"),
+    ("src/broker/node/runtime/quorum/observer/local_log.rs", "File::create(", "a `.part` file"),
 ];
 
 #[test]
 fn the_broker_destroys_files_only_through_the_removal_crate() {
-    let stores_records =
-        |file: &&Source| ["log", "broker", "tiering", "removal/"].iter().any(|dir| file.crate_dir.starts_with(dir));
+    let stores_records = |file: &&Source| STORE_RECORDS.contains(&file.crate_dir.as_str());
     let is_test =
         |file: &Source| file.module.iter().any(|module| module.ends_with("tests") || module == "flipped_bits");
     let mut found = BTreeSet::new();
@@ -162,11 +189,12 @@ fn the_broker_destroys_files_only_through_the_removal_crate() {
 
 #[test]
 fn every_rule_names_code_that_exists() {
-    for (crate_dir, ..) in FORBIDDEN {
+    for crate_dir in FORBIDDEN.iter().map(|(crate_dir, ..)| crate_dir).chain(&STORE_RECORDS) {
         assert!(root().join("src").join(crate_dir).join("Cargo.toml").exists(), "src/{crate_dir} is not a crate");
     }
     // A ban on one of our own functions would never fire after a rename.
-    let model: String = sources().into_iter().filter(|file| file.crate_dir == "model").map(|file| file.code).collect();
+    let model: String =
+        sources().into_iter().filter(|file| file.crate_dir == "base/model").map(|file| file.code).collect();
     let banned = FORBIDDEN.iter().flat_map(|(_, words, _)| words.iter()).filter_map(|word| word.split_once("::"));
     for (owner, function) in banned.filter(|(owner, _)| owner.starts_with(char::is_uppercase) && *owner != "Instant") {
         assert!(
@@ -175,7 +203,7 @@ fn every_rule_names_code_that_exists() {
         );
     }
     for (layer, _) in LAYERS {
-        assert!(root().join("src/broker").join(layer).is_dir(), "the broker has no layer {layer}");
+        assert!(root().join("src/broker/node").join(layer).is_dir(), "the broker has no layer {layer}");
     }
 }
 
@@ -184,7 +212,8 @@ fn partitions_replicas_and_replication_do_not_import_in_a_cycle() {
     let order = ["pending_maintenance", "log_dirs", "partition", "replicas", "replication"];
     let rank =
         |path: &[String]| order.iter().position(|name| path.len() > 1 && path[0] == "runtime" && path[1] == *name);
-    for file in sources().iter().filter(|file| file.crate_dir == "broker" && !file.module.iter().any(|m| m == "tests"))
+    for file in
+        sources().iter().filter(|file| file.crate_dir == "broker/node" && !file.module.iter().any(|m| m == "tests"))
     {
         let Some(own) = rank(&file.module) else { continue };
         let upward = imports(file).into_iter().find(|path| rank(path).is_some_and(|other| other > own));

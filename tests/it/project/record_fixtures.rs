@@ -1,4 +1,4 @@
-//! No persisted record may escape the comparison with Kafka's bytes in `src/wire/records/tests.rs`.
+//! No persisted record may escape the comparison with Kafka's bytes in `src/base/wire/records/tests.rs`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,7 +7,7 @@ use crate::support::harness::repository;
 
 #[test]
 fn every_declared_record_is_compared_with_kafkas_bytes() {
-    let records = repository().join("src/wire/records");
+    let records = repository().join("src/base/wire/records");
     let tests = fs::read_to_string(records.join("tests.rs")).unwrap();
     let list = tests.split_once("    codecs! {").unwrap().1.split_once('}').unwrap().0;
     let listed = list.split([' ', ',', ';', '\n']).filter(|word| word.starts_with(char::is_uppercase));

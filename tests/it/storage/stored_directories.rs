@@ -1,4 +1,4 @@
-//! Checks that this version opens the data of every released version. `tests/fixtures/data-directories` has one data
+//! Checks that this version opens the data of every released version. `tests/data/fixtures/data-directories` has one data
 //! directory per format, written by the commit given below and shut down cleanly.
 //!
 //! Format 1 (019bd57): `orders` has config overrides and 600 records in three partitions, half of them compressed with
@@ -39,7 +39,7 @@ fn start_on_fixture(archive: &str, settings: &[&str]) -> Broker {
 
 fn unpack(archive: &str) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
-    let archive = repository().join("tests/fixtures/data-directories").join(archive);
+    let archive = repository().join("tests/data/fixtures/data-directories").join(archive);
     let unpacked = Command::new("tar").arg("-C").arg(directory.path()).arg("-xzf").arg(archive).status().unwrap();
     assert!(unpacked.success());
     directory

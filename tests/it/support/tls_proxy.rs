@@ -1,4 +1,4 @@
-//! A TLS proxy in front of a plaintext listener, with a certificate from `tests/fixtures/tls`.
+//! A TLS proxy in front of a plaintext listener, with a certificate from `tests/data/fixtures/tls`.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub struct TlsProxy {
 
 /// Returns the path of a TLS fixture.
 pub fn fixture(name: &str) -> String {
-    repository().join("tests/fixtures/tls").join(name).display().to_string()
+    repository().join("tests/data/fixtures/tls").join(name).display().to_string()
 }
 
 impl TlsProxy {

@@ -261,7 +261,7 @@ fn alertmanager_is_reminded_of_open_alerts_and_recent_ends() {
     assert_eq!(repeated(&daemon), NOTHING);
 }
 
-const STORED: &[u8] = include_bytes!("../../../tests/fixtures/admin-alerts/version-1.alerts");
+const STORED: &[u8] = include_bytes!("../../../../tests/data/fixtures/admin-alerts/version-1.alerts");
 
 #[test]
 fn a_stored_file_of_version_1_opens() {

@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn users_get_neither_the_daemons_password_nor_its_certificate() {
-        let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/tls");
+        let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/data/fixtures/tls");
         let text = format!(
             "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=P required username=a password=b;\n\
              ssl.keystore.location={fixtures}/client.p12\nssl.keystore.password=changeit\n\

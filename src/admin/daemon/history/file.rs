@@ -166,7 +166,8 @@ mod tests {
 
     #[test]
     fn a_stored_file_of_version_1_opens() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/admin-history/version-1.history");
+        let path =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/admin-history/version-1.history");
         assert_eq!(read(&path).unwrap(), example());
     }
 

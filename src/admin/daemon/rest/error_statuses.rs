@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn rest_docs_list_every_status_and_code() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/rest.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/rest.md");
         let text = std::fs::read_to_string(path).unwrap();
         for refusal in ALL {
             let rows = || text.lines().filter(|line| line.starts_with(&format!("| {} |", refusal.status)));

@@ -1,9 +1,9 @@
-//! Tests with the stores in `tests/fixtures/tls`, which were written by keytool and openssl.
+//! Tests with the stores in `tests/data/fixtures/tls`, which were written by keytool and openssl.
 
 use super::*;
 
 fn fixture(name: &str) -> String {
-    format!("{}/../../tests/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../../../tests/data/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn properties(pairs: &[(&str, &str)]) -> Properties {

@@ -1,5 +1,5 @@
 //! Checks every persisted record against the bytes and the JSON that Apache Kafka made of it.
-//! `tests/fixtures/records/generate.py` writes the fixtures.
+//! `tests/data/fixtures/records/generate.py` writes the fixtures.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -76,7 +76,7 @@ fn declared_name(kafka_name: &str) -> &str {
 }
 
 fn fixtures() -> impl Iterator<Item = (Value, i16)> {
-    include_str!("../../../tests/fixtures/records/kafka.jsonl").lines().map(|line| {
+    include_str!("../../../../tests/data/fixtures/records/kafka.jsonl").lines().map(|line| {
         let fixture: Value = serde_json::from_str(line).unwrap();
         let version = i16::try_from(fixture["version"].as_i64().unwrap()).unwrap();
         (fixture, version)

@@ -10,7 +10,7 @@ use logbus_wire::api::ApiKey;
 pub fn apis_markdown() -> String {
     let mut out = String::from(
         "# APIs\n\n\
-         Generated from `src/broker/api/table.rs`; do not edit. The versions are those of Apache Kafka 4.4.\n\n\
+         Generated from `src/broker/node/api/table.rs`; do not edit. The versions are those of Apache Kafka 4.4.\n\n\
          - **ACLs**: the operations that the client must be authorized for if `authorizer.class.name` is set. Where \
          several are listed,\n  the request determines which apply.\n\
          - **Quota**: the [quotas](broker.md#quotas) that the request counts against.\n\
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn committed_apis_page_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/apis.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/apis.md");
         let fresh = apis_markdown();
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &fresh).unwrap();

@@ -436,7 +436,7 @@ mod tests {
 
     #[test]
     fn help_matches_kafka() {
-        assert_eq!(PARSER.help(), include_str!("../../../../tests/golden/kafka-producer-perf-test.help"));
+        assert_eq!(PARSER.help(), include_str!("../../../../tests/data/golden/kafka-producer-perf-test.help"));
     }
 
     fn run_captured(line: &[&str]) -> (u8, String, String) {

@@ -7,7 +7,7 @@ use logbus_wire::legacy::LegacyMessage;
 use logbus_wire::messages::fetch::{FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData};
 
 fn segment(name: &str) -> Vec<u8> {
-    std::fs::read(format!("../../tests/fixtures/old-formats/{name}.log")).unwrap()
+    std::fs::read(format!("../../../tests/data/fixtures/old-formats/{name}.log")).unwrap()
 }
 
 /// Starts a broker that responds to every fetch with these bytes.

@@ -1,4 +1,4 @@
-//! Byte-for-byte comparisons with files written by Apache Kafka (`tests/fixtures/segments`, created by `Generate.java`
+//! Byte-for-byte comparisons with files written by Apache Kafka (`tests/data/fixtures/segments`, created by `Generate.java`
 //! there).
 
 use super::*;
@@ -9,7 +9,7 @@ use std::fs;
 use std::path::PathBuf;
 
 fn fixtures() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/segments")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/segments")
 }
 
 fn config() -> LogConfig {

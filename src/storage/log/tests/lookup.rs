@@ -109,7 +109,7 @@ fn a_wrong_index_entry_hides_no_batch() {
 #[test]
 fn uses_an_index_with_the_first_offset_of_a_compressed_message() {
     let dir = tempfile::tempdir().unwrap();
-    let segment = include_bytes!("../../../tests/fixtures/old-formats/v1-gzip.log");
+    let segment = include_bytes!("../../../../tests/data/fixtures/old-formats/v1-gzip.log");
     std::fs::write(dir.path().join("00000000000000000000.log"), segment).unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     log.release_idle().unwrap();

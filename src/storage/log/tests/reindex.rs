@@ -112,7 +112,7 @@ fn accepts_preallocated_zeros_and_leaves_a_torn_log_unchanged() {
 /// Uses segments and indexes written by Kafka.
 #[test]
 fn kafkas_indexes_are_rebuilt_byte_for_byte() {
-    let kafkas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/segments/kafka-log/t-0");
+    let kafkas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/segments/kafka-log/t-0");
     let dir = tempfile::tempdir().unwrap();
     let mut before = BTreeMap::new();
     for (name, bytes) in files(&kafkas).into_iter() {

@@ -255,10 +255,10 @@ mod tests {
         assert_eq!(tombstone.payload.as_deref(), Some("<DELETE>"));
     }
 
-    /// The fixtures are from `tests/fixtures/records/generate.py`.
+    /// The fixtures are from `tests/data/fixtures/records/generate.py`.
     #[test]
     fn decodes_every_record_of_the_internal_topics_that_kafka_wrote() {
-        let lines = include_str!("../../../tests/fixtures/records/kafka.jsonl").lines();
+        let lines = include_str!("../../../../tests/data/fixtures/records/kafka.jsonl").lines();
         let fixtures: Vec<Value> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
         let framed = |prefix: &[u8], fixture: &Value| {
             let hex = fixture["hex"].as_str().unwrap();

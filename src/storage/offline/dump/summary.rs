@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     fn summary(file: &str) -> SegmentSummary {
-        let path = Path::new("../../tests/golden/dump-log").join(file);
+        let path = Path::new("../../../tests/data/golden/dump-log").join(file);
         SegmentSummary::read(&path, 0, &mut |_| ()).unwrap()
     }
 
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_flipped_bit_is_a_bad_checksum() {
-        let mut bytes = std::fs::read("../../tests/golden/dump-log/txn-0/00000000000000000000.log").unwrap();
+        let mut bytes = std::fs::read("../../../tests/data/golden/dump-log/txn-0/00000000000000000000.log").unwrap();
         bytes[100] ^= 1;
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), bytes).unwrap();

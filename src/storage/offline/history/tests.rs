@@ -144,7 +144,8 @@ fn a_log_without_its_first_segments_starts_from_a_snapshot() {
 
 #[test]
 fn kafkas_own_log_is_read() {
-    let history = read(Path::new("../../tests/golden/dump-log/__cluster_metadata-0/00000000000000000000.log")).unwrap();
+    let history =
+        read(Path::new("../../../tests/data/golden/dump-log/__cluster_metadata-0/00000000000000000000.log")).unwrap();
     assert!(history.changes.iter().any(|c| c.what.starts_with("registered at ")), "{history:?}");
     assert!(history.changes.iter().any(|c| c.what == "unfenced"));
     let empty = tempfile::tempdir().unwrap();

@@ -199,7 +199,8 @@ fn rejects_other_files_and_newer_versions() {
 #[test]
 fn reads_recordings_of_earlier_versions() {
     let cluster = TestCluster { topics: 1, groups: 1 };
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/recordings/version-1.jsonl.zst");
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/recordings/version-1.jsonl.zst");
     if std::env::var_os("UPDATE_GOLDEN").is_some() && !path.exists() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, recorded(&cluster, 110).0).unwrap();

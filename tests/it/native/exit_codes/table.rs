@@ -56,7 +56,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("cluster resume", "", false, &[("--dir /nowhere", "there is no cluster in /nowhere")]),
     row(
         "cluster history",
-        "--metadata-dir tests/golden/dump-log/__cluster_metadata-0",
+        "--metadata-dir tests/data/golden/dump-log/__cluster_metadata-0",
         false,
         &[
             ("--metadata-dir /nowhere", "cannot read /nowhere: "),
@@ -122,12 +122,12 @@ pub(crate) const TABLE: &[Row] = &[
     ),
     row(
         "partitions reassign apply",
-        "tests/fixtures/plans/plan.json",
+        "tests/data/fixtures/plans/plan.json",
         true,
         &[
             ("/nowhere/plan.json", "cannot read /nowhere/plan.json: "),
             ("Cargo.toml", "Cargo.toml is not a valid reassignment plan: "),
-            ("tests/fixtures/plans/plan.json", "plan: there is no such topic"),
+            ("tests/data/fixtures/plans/plan.json", "plan: there is no such topic"),
         ],
     ),
     row("partitions reassign move", "clicks --onto 1", true, &[("nothing --onto 1", "topic nothing does not exist")]),
@@ -238,7 +238,7 @@ pub(crate) const TABLE: &[Row] = &[
     ),
     row(
         "groups undo-reset",
-        "tests/fixtures/offsets/saved.json",
+        "tests/data/fixtures/offsets/saved.json",
         true,
         &[
             ("/nowhere/offsets.json", "cannot read /nowhere/offsets.json: "),
@@ -262,13 +262,13 @@ pub(crate) const TABLE: &[Row] = &[
     row("export", "", true, &[("--topic nothing", "topic nothing does not exist")]),
     row(
         "plan",
-        "-f tests/fixtures/declared/topics.yaml",
+        "-f tests/data/fixtures/declared/topics.yaml",
         true,
         &[("-f /nowhere/cluster.yaml", "cannot read /nowhere/cluster.yaml: "), ("-f Cargo.toml", "Cargo.toml: ")],
     ),
     row(
         "apply",
-        "-f tests/fixtures/declared/topics.yaml",
+        "-f tests/data/fixtures/declared/topics.yaml",
         true,
         &[("-f /nowhere/cluster.yaml", "cannot read /nowhere/cluster.yaml: ")],
     ),
@@ -374,7 +374,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("brokers throttle", "", true, &[("--rate 1MB --broker 9", "broker 9: no such broker")]),
     row(
         "dump-log",
-        "tests/golden/dump-log/txn-0/00000000000000000000.log",
+        "tests/data/golden/dump-log/txn-0/00000000000000000000.log",
         false,
         &[
             ("/nowhere/00000000000000000000.log", "/nowhere/00000000000000000000.log: no such file"),

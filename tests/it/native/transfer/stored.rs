@@ -1,4 +1,4 @@
-//! What earlier versions stored for a copy, a backup and a named query still works. `tests/fixtures/transfers` has the
+//! What earlier versions stored for a copy, a backup and a named query still works. `tests/data/fixtures/transfers` has the
 //! log directories of two clusters, and the working directory of the commands.
 //!
 //! In the source, `t` has the values `v0` to `v29`, and starts at offset 5. Group `app` is at offset 8. `copy t* t*` was
@@ -16,7 +16,7 @@ use crate::support::harness::{Broker, repository};
 fn resume(archive: &str) {
     let unpack = |part: &str| {
         let (directory, archive) =
-            (tempfile::tempdir().unwrap(), repository().join("tests/fixtures/transfers").join(archive));
+            (tempfile::tempdir().unwrap(), repository().join("tests/data/fixtures/transfers").join(archive));
         let mut tar = Command::new("tar");
         tar.arg("-C").arg(directory.path()).arg("-xzf").arg(archive).args(["--strip-components=1", part]);
         assert!(tar.status().unwrap().success());

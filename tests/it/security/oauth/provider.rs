@@ -1,4 +1,4 @@
-//! A small identity provider on loopback, which signs with the key of `tests/fixtures/tls/broker.pem`.
+//! A small identity provider on loopback, which signs with the key of `tests/data/fixtures/tls/broker.pem`.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

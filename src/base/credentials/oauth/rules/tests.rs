@@ -163,7 +163,7 @@ fn requires_audience_and_issuer_unless_explicitly_unverified() {
 /// A broker verifies with the public key what `Assertion` signs with the private key.
 #[test]
 fn an_assertion_verifies_with_its_public_key() {
-    let rsa = include_str!("../../../../tests/fixtures/tls/broker.pem");
+    let rsa = include_str!("../../../../../tests/data/fixtures/tls/broker.pem");
     let (_, der) = crate::pem::blocks(rsa).unwrap().remove(0);
     let public = signature::RsaKeyPair::from_pkcs8(&der).unwrap();
     let public = signature::RsaPublicKeyComponents::<Vec<u8>>::from(public.public());
@@ -207,7 +207,7 @@ fn an_assertion_verifies_with_its_public_key() {
         since_seconds: 0,
         has_id: false,
     };
-    let encrypted = include_str!("../../../../tests/fixtures/tls/client.pem");
+    let encrypted = include_str!("../../../../../tests/data/fixtures/tls/client.pem");
     for (key, passphrase, expected) in [
         ("no key", None, "no private key in PEM"),
         (ec.as_str(), None, "not a usable RSA key"),

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 macro_rules! segments {
     ($($name:literal)*) => {
-        &[$(($name, include_bytes!(concat!("../../../../tests/fixtures/old-formats/", $name, ".log")))),*]
+        &[$(($name, include_bytes!(concat!("../../../../../tests/data/fixtures/old-formats/", $name, ".log")))),*]
     };
 }
 

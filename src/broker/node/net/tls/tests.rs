@@ -39,7 +39,7 @@ impl TestTransport for KernelStream {
 }
 
 async fn pair<T: TestTransport>() -> Option<(T, Client)> {
-    let file = |name| format!("{}/../../tests/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"));
+    let file = |name| format!("{}/../../../tests/data/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"));
     let mut own = model::Properties::default();
     own.set("ssl.keystore.location", &file("broker.pem"));
     own.set("ssl.keystore.type", "PEM");

@@ -1,4 +1,4 @@
-//! In-memory handshakes between a client and a listener, with the certificates of `tests/fixtures/tls/compat`.
+//! In-memory handshakes between a client and a listener, with the certificates of `tests/data/fixtures/tls/compat`.
 
 use super::*;
 use logbus_credentials::ListenerTls;
@@ -7,7 +7,7 @@ const VERSIONS: [&str; 2] = ["TLSv1.2", "TLSv1.3"];
 const GOOD: &str = "v1-client.pem";
 
 fn fixture(name: &str) -> String {
-    format!("{}/../../tests/fixtures/tls/compat/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../../../tests/data/fixtures/tls/compat/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn settings(key_store: &str, trust_store: &str) -> Properties {

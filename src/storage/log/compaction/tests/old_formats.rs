@@ -49,7 +49,7 @@ fn fixture_records(bytes: &[u8]) -> Vec<Found> {
 
 #[test]
 fn a_tombstone_removes_a_value_of_any_magic_and_codec() {
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/old-formats");
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/old-formats");
     let files = fs::read_dir(fixtures).unwrap().map(|entry| entry.unwrap().path());
     for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "log")) {
         let (dir, segment) = (tempfile::tempdir().unwrap(), fs::read(&file).unwrap());

@@ -1,4 +1,4 @@
-// The responses of the console's API (src/admin/console/api) and of the REST API. Only the type checker reads this file.
+// The responses of the console's API (src/admin/daemon/console/api) and of the REST API. Only the type checker reads this file.
 
 export type Level = "ok" | "not_known" | "warn" | "fail";
 export type Child = Node | string | number | false | null | undefined | Child[];
