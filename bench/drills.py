@@ -9,7 +9,7 @@
 Each makes a cluster with `logbus cluster start` in a temporary directory, and prints what it measured as JSON. The load is
 librdkafka's (`make setup` has it): idempotent, acks=all, default retries; every record carries its partition's number and a
 count, and `move` and `rolling` read everything back and say what was lost, doubled or out of order. Nothing else should run
-meanwhile. `docs/benchmarks.md` has the figures.
+meanwhile. `docs/internals/benchmarks.md` has the figures.
 """
 
 import argparse

@@ -6,7 +6,7 @@
     bench/run.py --quick --rounds 1                a rehearsal: small loads, void runs kept
     bench/run.py --markdown target/bench/FILE.json the tables of readings that are there
 
-Prints one Markdown table of ratios a durability class, and leaves every reading in a JSON file. docs/benchmarks.md says
+Prints one Markdown table of ratios a durability class, and leaves every reading in a JSON file. docs/internals/benchmarks.md says
 how to read them, and what may be claimed.
 """
 

@@ -1,4 +1,4 @@
-# An image that can replace apache/kafka. See docs/containers.md.
+# An image that can replace apache/kafka. See docs/broker/containers.md.
 #
 #     docker build -f packaging/container/Dockerfile -t logbus .
 #

@@ -1,4 +1,4 @@
-# The web console, REST API and metrics for any Kafka cluster, over plain HTTP. See docs/containers.md.
+# The web console, REST API and metrics for any Kafka cluster, over plain HTTP. See docs/broker/containers.md.
 apiVersion: v1
 kind: Service
 metadata:

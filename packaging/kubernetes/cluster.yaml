@@ -1,5 +1,5 @@
 # Three nodes, each a broker and a controller, without TLS or authentication. Clients connect to logbus:9092.
-# See docs/containers.md.
+# See docs/broker/containers.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -38,7 +38,7 @@ async fn check_address(config: &BrokerConfig, host: &str, port: u16) -> Result<(
     let (is_local, is_allowed) = (is_loopback(host, port).await, config.admin_allow_everyone());
     let hint = format!(
         "set logbus.admin.listener=SASL_SSL://{address} to use the TLS and authentication of the listener SASL_SSL \
-         (docs/security.md)"
+         (docs/broker/security.md)"
     );
     if !is_local && !is_allowed && (has_authorizer || !config.has_no_authentication()) {
         return Err((

@@ -1,4 +1,4 @@
-//! Generates `docs/settings.md` from the config table.
+//! Generates `docs/reference/settings.md` from the config table.
 
 use std::fmt::Write as _;
 
@@ -32,7 +32,7 @@ existing Kafka configs work unchanged. The node and the tools [warn about it](br
 | dynamic | Set it at run time on the topic, group or subscription. |
 ";
 
-/// Returns the content of `docs/settings.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` rewrites it.
+/// Returns the content of `docs/reference/settings.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` rewrites it.
 pub fn settings_markdown() -> String {
     let mut out = String::from(INTRODUCTION);
     for (scope, heading) in [
@@ -107,13 +107,13 @@ mod tests {
 
     #[test]
     fn committed_settings_page_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/settings.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/settings.md");
         let fresh = settings_markdown();
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &fresh).unwrap();
         }
         let committed = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(committed == fresh, "docs/settings.md is stale: run UPDATE_GOLDEN=1 cargo test settings");
+        assert!(committed == fresh, "docs/reference/settings.md is stale: run UPDATE_GOLDEN=1 cargo test settings");
     }
 
     #[test]

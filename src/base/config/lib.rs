@@ -2,7 +2,7 @@
 //!
 //! [`table`] has one row per setting: name, type, default, valid values, scope, update mode and description. The rows
 //! define the typed configs ([`BrokerConfig`], [`TopicConfig`]), DescribeConfigs responses ([`describe`]), AlterConfigs
-//! validation ([`validate_topic_config`] and related functions) and `docs/settings.md`.
+//! validation ([`validate_topic_config`] and related functions) and `docs/reference/settings.md`.
 //!
 //! The only I/O is in [`Providers`] and [`system_property`], which read the environment and the files that placeholders
 //! refer to.
@@ -45,4 +45,4 @@ pub use crate::compat::root::*;
 /// The advice for a cluster that still uses ZooKeeper.
 #[doc(hidden)]
 pub const ZOOKEEPER_ROUTES: &str = "migrate the cluster to KRaft with Kafka 3.9 first, or start a new cluster and move the \
-                                    records with `logbus copy`; see docs/migration.md";
+                                    records with `logbus copy`; see docs/broker/migration.md";

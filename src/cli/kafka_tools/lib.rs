@@ -150,7 +150,7 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
     let mode = match report::Mode::from_env() {
         Ok(mode) => mode,
         Err(message) => {
-            note!("error: {message}\nhint: see docs/kafka-tools.md for LOGBUS_OUTPUT and LOGBUS_STRICT");
+            note!("error: {message}\nhint: see docs/tools/kafka-tools.md for LOGBUS_OUTPUT and LOGBUS_STRICT");
             return ExitCode::from(2);
         }
     };

@@ -1,5 +1,5 @@
 //! The structured result of a Kafka-named tool: rows for `LOGBUS_OUTPUT=json`, and an accurate exit code for
-//! `LOGBUS_STRICT=1`. Neither changes the command line. See `docs/kafka-tools.md`.
+//! `LOGBUS_STRICT=1`. Neither changes the command line. See `docs/tools/kafka-tools.md`.
 //!
 //! A tool prints the same text as Kafka's, and also reports here what it found ([`row`]), changed ([`action_done`]) or
 //! could not find ([`missing`]). [`crate::cluster::Failure`] reports cluster errors, and the parsers report usage
@@ -140,7 +140,7 @@ impl ReportState {
         }
     }
 
-    /// Returns the exit code that `docs/exit-codes.md` specifies for a tool that exited with `code`.
+    /// Returns the exit code that `docs/reference/exit-codes.md` specifies for a tool that exited with `code`.
     fn strict_exit(&self, code: u8, stop: Option<&Stop>) -> Exit {
         let offline = self.tool.is_some_and(|tool| tool.offline);
         let is_usage_error = match stop {

@@ -15,7 +15,7 @@ pub struct Tool {
     pub classes: &'static [&'static str],
     /// The parser of its command line.
     pub grammar: Grammar,
-    /// The document kinds that it prints with `LOGBUS_OUTPUT=json`. `docs/kafka-tools.md` lists their fields.
+    /// The document kinds that it prints with `LOGBUS_OUTPUT=json`. `docs/tools/kafka-tools.md` lists their fields.
     pub kinds: &'static [&'static str],
     /// Whether it streams one document per line while it runs.
     pub lines: bool,

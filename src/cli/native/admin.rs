@@ -39,7 +39,7 @@ const DEFAULT_LISTEN: &str = "127.0.0.1:8082";
 Examples:
   logbus admin                        serve http://127.0.0.1:8082 for the current cluster
   logbus admin -C main -C backup      one daemon for two profiles
-  logbus admin --config admin.yaml    with OIDC and roles; see docs/admin-access.md
+  logbus admin --config admin.yaml    with OIDC and roles; see docs/admin/access.md
   logbus admin --listen :8082 --password-file users.htpasswd   read-only for a team"
 )]
 pub struct Args {

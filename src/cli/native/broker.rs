@@ -44,7 +44,7 @@ pub struct Broker {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Take the configuration from KAFKA_* variables, CLUSTER_ID and mounted files, as the apache/kafka image does, and
-    /// format new log directories; see docs/containers.md
+    /// format new log directories; see docs/broker/containers.md
     #[arg(long)]
     from_env: bool,
     /// Write the configuration of --from-env, including passwords, to a file for kafka-storage.sh, and exit

@@ -118,7 +118,9 @@ impl From<LocalError> for CliError {
                      DIR/node-N/server.properties",
             ),
             LocalError::NoNode { .. } => CliError::failed(message).with_hint("`logbus cluster status` lists the nodes"),
-            LocalError::Settings { .. } => CliError::failed(message).with_hint("docs/settings.md lists every setting"),
+            LocalError::Settings { .. } => {
+                CliError::failed(message).with_hint("docs/reference/settings.md lists every setting")
+            }
             LocalError::Plan(_) => CliError::usage(message),
             LocalError::Format(_) => {
                 CliError::failed(message).with_hint("`logbus storage info DIR` shows what a directory contains")

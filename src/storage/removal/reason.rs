@@ -1,4 +1,4 @@
-//! The reasons for removing records. "What can delete records" in `docs/broker.md` lists the evidence for each.
+//! The reasons for removing records. "What can delete records" in `docs/broker/README.md` lists the evidence for each.
 
 use serde::{Deserialize, Serialize};
 

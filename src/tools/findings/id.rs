@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn every_kind_is_documented() {
-        let page = include_str!("../../../docs/findings.md");
+        let page = include_str!("../../../docs/reference/findings.md");
         for name in Kind::ALL.iter().map(|kind| kind.name()) {
             assert!(page.contains(&format!("`{name}`")) || page.contains(&format!("`{name}:")), "{name}");
         }

@@ -1,6 +1,6 @@
 //! Forecasts of when a disk will be full, and of when retention will delete a group's unread records.
 //!
-//! There is no I/O and no clock here. Without enough evidence, there is no forecast. `docs/forecasts.md` has the method.
+//! There is no I/O and no clock here. Without enough evidence, there is no forecast. `docs/tools/forecasts.md` has the method.
 
 pub mod disk;
 mod policy;

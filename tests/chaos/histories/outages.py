@@ -80,7 +80,7 @@ def _elect_unclean(world: World, partition: Expected) -> None:
 
 
 def _accept_loss(world: World, partitions: list[Expected]) -> None:
-    """Gets partitions back into service after their only copy was taken away, as docs/broker.md describes."""
+    """Gets partitions back into service after their only copy was taken away, as docs/broker/README.md describes."""
     for partition in partitions:
         _elect_unclean(world, partition)
         write_to(world, partition, world.dice.randint(1, 4))

@@ -1,5 +1,5 @@
 //! `LOGBUS_OUTPUT=json` and `LOGBUS_STRICT=1`: every Kafka-named tool has JSON output with the fields listed in
-//! `docs/kafka-tools.md`, and an exit code that reflects the result.
+//! `docs/tools/kafka-tools.md`, and an exit code that reflects the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +15,7 @@ use crate::support::harness::{Broker, CommandResult, logbus, repository, run_wit
 
 /// Returns the documented fields for each tool and kind. The value is `true` if the field is required in every row.
 fn documented() -> BTreeMap<(String, String), BTreeMap<String, bool>> {
-    let page = fs::read_to_string(repository().join("docs/kafka-tools.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/tools/kafka-tools.md")).unwrap();
     let words = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<String>>();
     let mut all = BTreeMap::new();
     for line in page
@@ -36,7 +36,7 @@ fn every_json_kind_of_every_tool_is_documented() {
         .flat_map(|tool| tool.kinds.iter().map(|kind| (tool.name.to_owned(), (*kind).to_owned())))
         .collect();
     let described: BTreeSet<(String, String)> = documented().into_keys().collect();
-    assert_eq!(declared, described, "docs/kafka-tools.md has one row per kind");
+    assert_eq!(declared, described, "docs/tools/kafka-tools.md has one row per kind");
 }
 
 /// Runs a command line with both variables set. `@B` is replaced by the bootstrap server option.

@@ -1,4 +1,4 @@
-//! Failures of every native command: one error line, one hint line, and the exit code from `docs/exit-codes.md`. The
+//! Failures of every native command: one error line, one hint line, and the exit code from `docs/reference/exit-codes.md`. The
 //! table has one row per command, and the first test fails if a row is missing.
 
 mod table;

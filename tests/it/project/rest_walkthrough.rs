@@ -1,4 +1,4 @@
-//! Runs the curl walkthrough from `docs/rest.md` as written, on three brokers with a lagging group.
+//! Runs the curl walkthrough from `docs/admin/rest.md` as written, on three brokers with a lagging group.
 
 use std::process::{Command, Stdio};
 
@@ -10,7 +10,7 @@ use crate::support::local_cluster::LocalCluster;
 
 /// Returns the first shell block after a heading.
 fn script(heading: &str) -> String {
-    let page = std::fs::read_to_string(repository().join("docs/rest.md")).unwrap();
+    let page = std::fs::read_to_string(repository().join("docs/admin/rest.md")).unwrap();
     let (_, below) = page.split_once(heading).expect("the heading exists");
     let (_, block) = below.split_once("```sh\n").unwrap();
     block.split_once("```").unwrap().0.to_owned()

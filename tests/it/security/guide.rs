@@ -1,4 +1,4 @@
-//! Runs the commands in docs/security.md verbatim, from an open broker to TLS, SASL and ACLs.
+//! Runs the commands in docs/broker/security.md verbatim, from an open broker to TLS, SASL and ACLs.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -44,7 +44,7 @@ fn the_security_guide_leads_from_plaintext_to_sasl_ssl_and_acls() {
             return skip("the security guide", &format!("no {tool}"));
         }
     }
-    let page = fs::read_to_string(repository().join("docs/security.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/broker/security.md")).unwrap();
     let home = tempfile::tempdir().unwrap();
     let (directory, port) = (home.path(), free_port());
     std::os::unix::fs::symlink(logbus_bin(), directory.join("logbus")).unwrap();

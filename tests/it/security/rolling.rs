@@ -1,4 +1,4 @@
-//! Follows "Change a running cluster" in docs/security.md verbatim. Three nodes move from plaintext to SASL_SSL and
+//! Follows "Change a running cluster" in docs/broker/security.md verbatim. Three nodes move from plaintext to SASL_SSL and
 //! then to certificates from another CA, while a producer and a consumer lose no records.
 
 use std::fs;
@@ -185,7 +185,7 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     if Command::new("openssl").arg("version").stdout(Stdio::null()).status().is_err() {
         return skip(test, "no openssl");
     }
-    let page = fs::read_to_string(repository().join("docs/security.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/broker/security.md")).unwrap();
     let (steps, scripts) = (blocks(&page, SECTION, "properties"), blocks(&page, SECTION, "sh"));
     let [second_listener, inter_node, secure_only] = &steps[..] else { panic!("expected three steps: {steps:?}") };
     let files = tempfile::tempdir().unwrap();

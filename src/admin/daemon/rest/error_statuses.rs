@@ -1,6 +1,6 @@
 //! The error responses of the API: each status, its error codes, and the routes that can return it.
 //!
-//! The OpenAPI document is generated from this table, and tests check `docs/rest.md` and real responses against it.
+//! The OpenAPI document is generated from this table, and tests check `docs/admin/rest.md` and real responses against it.
 
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::{AllOfBuilder, ObjectBuilder, Type};
@@ -106,13 +106,13 @@ mod tests {
 
     #[test]
     fn rest_docs_list_every_status_and_code() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/rest.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/admin/rest.md");
         let text = std::fs::read_to_string(path).unwrap();
         for refusal in ALL {
             let rows = || text.lines().filter(|line| line.starts_with(&format!("| {} |", refusal.status)));
             for code in refusal.codes {
                 let is_there = rows().any(|row| row.split(['|', ',', ' ']).any(|word| word == code.to_string()));
-                assert!(is_there, "the error table in docs/rest.md is missing {} {code}", refusal.status);
+                assert!(is_there, "the error table in docs/admin/rest.md is missing {} {code}", refusal.status);
             }
         }
     }

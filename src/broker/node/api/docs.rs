@@ -1,4 +1,4 @@
-//! Generates `docs/apis.md` from the API table.
+//! Generates `docs/reference/apis.md` from the API table.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use super::table::{Api, Quota, TABLE};
 use crate::runtime::origin::ListenerRole;
 use logbus_wire::api::ApiKey;
 
-/// Renders `docs/apis.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` regenerates it.
+/// Renders `docs/reference/apis.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` regenerates it.
 pub fn apis_markdown() -> String {
     let mut out = String::from(
         "# APIs\n\n\
@@ -65,12 +65,12 @@ mod tests {
 
     #[test]
     fn committed_apis_page_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/apis.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/apis.md");
         let fresh = apis_markdown();
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &fresh).unwrap();
         }
         let committed = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(committed == fresh, "docs/apis.md is out of date: run UPDATE_GOLDEN=1 cargo test apis");
+        assert!(committed == fresh, "docs/reference/apis.md is out of date: run UPDATE_GOLDEN=1 cargo test apis");
     }
 }

@@ -147,7 +147,7 @@ impl Exposure<'_> {
     /// Checks that a daemon without any access control may start.
     fn check_open(&self) -> Result<(), CliError> {
         let hint = "add --password-file FILE or --kafka-login, or access.oidc in the config file; to let everyone in, \
-                    add --anonymous-role viewer (docs/admin-access.md)";
+                    add --anonymous-role viewer (docs/admin/access.md)";
         if !self.listen.is_loopback() {
             let address = &self.listen.text;
             return Err(CliError::usage(format!(

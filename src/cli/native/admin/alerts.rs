@@ -1,4 +1,4 @@
-//! The options and the config section for alerts. `docs/alerts.md` describes them.
+//! The options and the config section for alerts. `docs/admin/alerts.md` describes them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The config file of `logbus admin`. `docs/admin-access.md` describes its keys.
+//! The config file of `logbus admin`. `docs/admin/access.md` describes its keys.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -129,7 +129,7 @@ impl Config {
     pub(super) fn load(path: &Path) -> Result<Config, CliError> {
         let read_error = |e| CliError::file("read", path, &e);
         let invalid = |cause: String| {
-            CliError::usage(format!("{}: {cause}", path.display())).with_hint("docs/admin-access.md describes the file")
+            CliError::usage(format!("{}: {cause}", path.display())).with_hint("docs/admin/access.md describes the file")
         };
         let mut bytes = Vec::new();
         File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)).map_err(read_error)?;

@@ -102,7 +102,7 @@ fn hint(error: &ConfigError, is_from_env: bool) -> &'static str {
             "use `--listener :PORT` to advertise this machine's host name, or `--override \
              advertised.listeners=PLAINTEXT://HOST:PORT`"
         }
-        _ => "see docs/settings.md for all configs",
+        _ => "see docs/reference/settings.md for all configs",
     }
 }
 

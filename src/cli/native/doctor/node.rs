@@ -19,7 +19,7 @@ pub(super) fn read(path: &Path) -> Result<BrokerConfig, CliError> {
     let (config, _) = BrokerConfig::from_properties(&properties).map_err(|e| {
         CliError::failed(format!("{}: {e}", path.display()))
             .with_exit(Exit::ConditionFails)
-            .with_hint("see docs/settings.md for all configs")
+            .with_hint("see docs/reference/settings.md for all configs")
     })?;
     Ok(config)
 }

@@ -154,7 +154,7 @@ impl Args {
             properties.set("node.id", &id.to_string());
         }
         let (config, warnings) = BrokerConfig::from_properties(&properties)
-            .map_err(|e| CliError::failed(e.to_string()).with_hint("see docs/settings.md for all configs"))?;
+            .map_err(|e| CliError::failed(e.to_string()).with_hint("see docs/reference/settings.md for all configs"))?;
         for warning in warnings {
             note!("warning: {warning}");
         }

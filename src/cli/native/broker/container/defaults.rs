@@ -55,7 +55,7 @@ fn refuse_cluster_member(properties: &Properties) -> Result<(), CliError> {
         (
             "KAFKA_CFG_* variables belong to Bitnami's image, but logbus follows the apache/kafka image",
             format!(
-                "remove CFG_ from their names, and set that image's defaults: KAFKA_LOG_DIRS={} {}; see docs/containers.md",
+                "remove CFG_ from their names, and set that image's defaults: KAFKA_LOG_DIRS={} {}; see docs/broker/containers.md",
                 volumes::BITNAMI,
                 one_replica_variables()
             ),

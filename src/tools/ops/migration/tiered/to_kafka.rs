@@ -9,7 +9,7 @@ const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
 const URL: &str = "logbus.remote.storage.url";
 const MANAGER: &str = VISIBLE[0];
 const PLUGIN_HINT: &str =
-    "configure Aiven's plugin for the same bucket; \"Migrate back\" in docs/migration.md lists the settings";
+    "configure Aiven's plugin for the same bucket; \"Migrate back\" in docs/broker/migration.md lists the settings";
 const FILES_HINT: &str = "pass the server.properties of every node";
 
 /// Checks a cluster that has the topics `tiered`.
