@@ -34,7 +34,7 @@ import watched
 import machine
 import wire
 
-sys.path.append(os.path.join(watched.ROOT, "tests/groups"))
+sys.path.append(os.path.join(watched.ROOT, "tests/suites/groups"))
 import programs
 from support import isolate, run
 
@@ -60,7 +60,7 @@ class Cost(NamedTuple):
 
 
 def load(broker: brokers.Process, command: str, *arguments: object) -> Cost:
-    """Runs a command of tests/groups/franz/load, and returns the cost of its measured part."""
+    """Runs a command of tests/suites/groups/franz/load, and returns the cost of its measured part."""
     words = [*programs.franz("load"), command, broker.address, *map(str, arguments)]
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as client:
         assert client.stdout

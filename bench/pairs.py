@@ -207,7 +207,7 @@ def main() -> int:
     tools = brokers.Tools(given.load, given.jars, given.librdkafka, given.group_commit)
     by = Clients(clients.Light(tools, clients.Meter()), clients.Librdkafka(tools, clients.Meter()), JavaClient(tools))
     if tools.missing("librdkafka") and any("librdkafka" in row.name for row in rows):
-        parser.error("there is no librdkafka: scripts/setup-bench-env builds it")
+        parser.error("there is no librdkafka: scripts/setup/bench-env builds it")
     kept: dict[str, list[Result]] = {}
     print(f"| figure | {given.contestants[-1]} | beside | ratio | sure |\n|---|---|---|---|---|", flush=True)
     with contextlib.closing(by.java):

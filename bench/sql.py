@@ -15,7 +15,7 @@ compare  CPU time of --logbus and --baseline in turns, on the same broker. Filte
          --baseline selects only this section.
 
 Every result is verified. Times are from process start to exit, and medians of the rounds. The figures are JSON on
-stdout, and the exit code is 1 if one misses its goal. It needs `make setup` and tests/sql/setup.
+stdout, and the exit code is 1 if one misses its goal. It needs `make setup` and tests/suites/sql/setup.
 """
 
 import argparse
@@ -321,7 +321,7 @@ def parse_options() -> argparse.Namespace:
     if any(count <= 0 or count % 1000 for count in (options.records, options.memory_records)):
         parser.error("--records and --memory-records must be positive multiples of 1000")
     if "speed" in options.sections and not all(map(shutil.which, ("kcat", "jq", str(DUCKDB)))):
-        parser.error("kcat, jq or DuckDB is not installed; run `make setup` and tests/sql/setup")
+        parser.error("kcat, jq or DuckDB is not installed; run `make setup` and tests/suites/sql/setup")
     return options
 
 

@@ -1,4 +1,4 @@
-//! Tests of the Kafka-named tools. `scripts/parity` compares them with Kafka's own tools.
+//! Tests of the Kafka-named tools. `tests/suites/parity/compare.py` compares them with Kafka's own tools.
 
 mod dump_log;
 mod json;

@@ -1,5 +1,5 @@
 //! Integration tests: one binary, with one module per subject. A test whose dependency is missing (kcat, Python
-//! clients, Apache Kafka's jars) calls `skip`, which fails it in CI and in `make test-full`. `scripts/setup-test-env`
+//! clients, Apache Kafka's jars) calls `skip`, which fails it in CI and in `make test-full`. `scripts/setup/test-env`
 //! installs the dependencies.
 
 // Tests may panic, and some helpers of the harness are not used by any current test.

@@ -8,7 +8,7 @@ pub mod net;
 pub mod runtime;
 pub mod server;
 #[cfg(test)]
-#[path = "../../../tests/skips/skip.rs"]
+#[path = "../../../tests/harness/skips/skip.rs"]
 mod skip;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use std::process::Command;
 /// Reports that `what` cannot be tested on this machine.
 ///
 /// # Panics
-/// Panics if skips are not allowed and `tests/skips/excused.txt` does not list the reason.
+/// Panics if skips are not allowed and `tests/harness/skips/excused.txt` does not list the reason.
 pub fn skip(what: &str, reason: &str) {
     let mut scripts = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().map(|folder| folder.join("scripts/skip"));
     let script = scripts.find(|script| script.exists()).expect("the repository has scripts/skip");

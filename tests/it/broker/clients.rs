@@ -159,7 +159,7 @@ impl Clients {
     fn script(&self, client: &str) -> Command {
         let mut python = Command::new(self.python.as_deref().expect("found"));
         let name = if client == "kafka-python" { "kafka_python_client.py" } else { "confluent_client.py" };
-        python.arg(repository().join("tests/clients").join(name));
+        python.arg(repository().join("tests/harness/clients").join(name));
         python
     }
 
@@ -224,7 +224,7 @@ fn flights(python: &Path, count: usize) -> PathBuf {
     if !path.exists() {
         let half_written = tempfile::NamedTempFile::new_in(repository().join(".cache")).expect("a temporary file");
         let mut script = Command::new(python);
-        script.arg(repository().join("tests/clients/flights.py")).arg(count.to_string()).arg(half_written.path());
+        script.arg(repository().join("tests/harness/clients/flights.py")).arg(count.to_string()).arg(half_written.path());
         run("flights.py", &mut script, Stdio::null());
         half_written.persist(&path).expect("a rename within one directory");
     }
@@ -355,7 +355,7 @@ fn idempotent_java_producer_gets_consecutive_offsets_with_every_codec() {
     assert_eq!(offsets, (0..10_000).collect::<Vec<_>>());
 }
 
-/// Runs a program from `tests/clients/java` and returns its stdout.
+/// Runs a program from `tests/harness/clients/java` and returns its stdout.
 pub(super) fn java_program(libs: &str, name: &str, args: &[&str]) -> String {
     let output = program(libs, name).args(args).stdin(Stdio::null()).output().expect("java runs");
     if !output.status.success() {

@@ -108,7 +108,7 @@ fn connect_copies_each_line_once_when_the_source_worker_is_killed() {
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
     let directory = tempfile::tempdir().unwrap();
     // The file connectors are from an older release and need a class that this Kafka version lacks.
-    let libs = with_classes_of(&libs, "tests/clients/java/AppInfoParser.java");
+    let libs = with_classes_of(&libs, "tests/harness/clients/java/AppInfoParser.java");
     let (from, to) = (directory.path().join("from"), directory.path().join("to"));
     let one = Worker::start(&libs, &broker, directory.path());
     let two = Worker::start(&libs, &broker, directory.path());
@@ -149,7 +149,7 @@ fn logbus_connect_finds_and_repairs_a_failed_sink_on_a_real_worker() {
     let Some(libs) = class_path("Kafka Connect") else { return };
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
     let directory = tempfile::tempdir().unwrap();
-    let libs = with_classes_of(&libs, "tests/clients/java/AppInfoParser.java");
+    let libs = with_classes_of(&libs, "tests/harness/clients/java/AppInfoParser.java");
     let worker = Worker::start(&libs, &broker, directory.path());
     let try_run = |line: &str, input: &str| {
         let mut command = logbus(line.split(' '));

@@ -1,4 +1,4 @@
-//! `logbus broker --from-env`. `tests/containers` runs the image itself.
+//! `logbus broker --from-env`. `tests/suites/containers` runs the image itself.
 
 use std::io::Read as _;
 use std::os::unix::net::UnixStream;

@@ -1,4 +1,4 @@
-//! Consumer, share and streams groups over the wire, and in the commands. `tests/groups` has the tests with real clients.
+//! Consumer, share and streams groups over the wire, and in the commands. `tests/suites/groups` has the tests with real clients.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! Runs `tests/chaos/run.py` with real clients, and `tests/chaos/history.py`, and checks their verdicts.
+//! Runs `tests/suites/chaos/run.py` with real clients, and `tests/suites/chaos/history.py`, and checks their verdicts.
 //!
 //! Set `LOGBUS_CHAOS_SEED` to use a seed other than the default, which every change must pass.
 
@@ -36,7 +36,7 @@ fn run_chaos(options: &[&str]) {
 
 fn run_script(name: &str, script: &str, options: &[&str]) {
     let mut command = Command::new("python3");
-    command.arg(repository().join("tests/chaos").join(script)).arg("--logbus").arg(logbus_bin()).args(options);
+    command.arg(repository().join("tests/suites/chaos").join(script)).arg("--logbus").arg(logbus_bin()).args(options);
     let Ok(output) = command.stdin(Stdio::null()).output() else { return skip(name, "no python3") };
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);

@@ -1,4 +1,4 @@
-//! `logbus brokers restart` and `wait --until restarted`. `tests/restart` rolls Apache Kafka too.
+//! `logbus brokers restart` and `wait --until restarted`. `tests/suites/restart` rolls Apache Kafka too.
 
 use std::process::{Child, Command, Stdio};
 

@@ -1,4 +1,4 @@
-//! `logbus sql --flink`, as far as it needs no Flink. `tests/sql/flink.py` runs statements on a real one.
+//! `logbus sql --flink`, as far as it needs no Flink. `tests/suites/sql/flink.py` runs statements on a real one.
 
 use std::net::TcpListener;
 

@@ -1,4 +1,4 @@
-//! `logbus copy --mirror-maker`: the printed connectors and the refusals. `tests/mirror/mirror_maker.py` runs them.
+//! `logbus copy --mirror-maker`: the printed connectors and the refusals. `tests/suites/mirror/mirror_maker.py` runs them.
 
 use serde_json::Value;
 use tempfile::TempDir;

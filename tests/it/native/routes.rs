@@ -1,4 +1,4 @@
-//! Clusters behind a forwarded port, a SOCKS proxy or `ssh`. `tests/routes` runs the real servers.
+//! Clusters behind a forwarded port, a SOCKS proxy or `ssh`. `tests/suites/routes` runs the real servers.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -1,4 +1,4 @@
-//! `logbus sql`. The comparison with DuckDB and the crash tests are in `tests/sql`.
+//! `logbus sql`. The comparison with DuckDB and the crash tests are in `tests/suites/sql`.
 
 mod continuous;
 

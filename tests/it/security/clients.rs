@@ -17,7 +17,7 @@ const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTH
 
 /// Returns the installed client programs: a name, and a command that takes the config as its last argument.
 fn programs(test: &str) -> Vec<(&'static str, Vec<PathBuf>)> {
-    let (cache, sources) = (repository().join(".cache"), repository().join("tests/clients"));
+    let (cache, sources) = (repository().join(".cache"), repository().join("tests/harness/clients"));
     let python = cache.join("venv/bin/python");
     let has_aiokafka =
         Command::new(&python).args(["-c", "import aiokafka"]).output().is_ok_and(|done| done.status.success());

@@ -141,7 +141,7 @@ struct SteadyClient {
 
 impl SteadyClient {
     fn start(role: &str, bootstrap: &str, state: &Path, settings: &[String]) -> SteadyClient {
-        let script = repository().join("tests/clients/steady_client.py");
+        let script = repository().join("tests/harness/clients/steady_client.py");
         let mut command = Command::new(repository().join(".cache/venv/bin/python"));
         command.arg(script).args([role, bootstrap, TOPIC]).arg(state.join(role)).args(settings);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

@@ -53,9 +53,9 @@ pub fn with_classes_of(class_path: &str, source: &str) -> String {
     format!("{class_path}:{}", compiled.out.trim_end())
 }
 
-/// Returns a command that runs a program from `tests/clients/java`.
+/// Returns a command that runs a program from `tests/harness/clients/java`.
 pub fn program(class_path: &str, name: &str) -> Command {
-    let mut command = java(&with_classes_of(class_path, &format!("tests/clients/java/{name}.java")));
+    let mut command = java(&with_classes_of(class_path, &format!("tests/harness/clients/java/{name}.java")));
     command.arg(name);
     command
 }
@@ -100,7 +100,7 @@ fn archive_classes(class_path: &str, archive: &Path) {
     let temporary = archive.with_extension(std::process::id().to_string());
     let mut command = java_with(&format!("-XX:ArchiveClassesAtExit={}", temporary.display()), class_path);
     // Run from source, because the JVM writes no archive if the class path contains a directory of classes.
-    command.arg(repository().join("tests/clients/java/ShortLife.java")).arg(format!("127.0.0.1:{port}"));
+    command.arg(repository().join("tests/harness/clients/java/ShortLife.java")).arg(format!("127.0.0.1:{port}"));
     let result = command_result(command.arg(&properties).args(FORMAT).arg(&properties).output().expect("java runs"));
     assert_eq!(result.code, 0, "{}{}", result.out, result.err);
     // If the JVM could not write an archive, programs start without one.

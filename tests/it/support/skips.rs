@@ -1,6 +1,6 @@
 //! Reports tests, and parts of tests, that cannot run on this machine.
 
-#[path = "../../skips/skip.rs"]
+#[path = "../../harness/skips/skip.rs"]
 mod shared;
 
 pub use shared::skip;

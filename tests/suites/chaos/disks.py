@@ -27,7 +27,7 @@ FILE_SYSTEMS = {
 def missing_file_system(name):
     """Returns why disks cannot have this file system here, or None if they can."""
     program = FILE_SYSTEMS[name][0][0]
-    return None if shutil.which(program) else f"no {program}: `scripts/setup-test-env{' xfs' if name == 'xfs' else ''}` installs it"
+    return None if shutil.which(program) else f"no {program}: `scripts/setup/test-env{' xfs' if name == 'xfs' else ''}` installs it"
 
 
 class Disk:

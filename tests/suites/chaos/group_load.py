@@ -1,4 +1,4 @@
-"""The workloads of tests/groups in a chaos run, with a member killed every so often."""
+"""The workloads of tests/suites/groups in a chaos run, with a member killed every so often."""
 
 import os
 import random

@@ -83,7 +83,7 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     if code or given.verbose:
         report += (home / "history.txt").read_text()
     if code:
-        report += f"logs and disks: {home}\nrepeat it: tests/chaos/history.py {' '.join(words)}\n\n"
+        report += f"logs and disks: {home}\nrepeat it: tests/suites/chaos/history.py {' '.join(words)}\n\n"
     else:
         shutil.rmtree(home)
     print(report, end="", flush=True)
@@ -93,7 +93,7 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
 def main() -> int:
     if Path(sys.prefix).resolve() != VENV.resolve():
         if not (python := VENV / "bin/python").exists():
-            print("history: no Python environment: scripts/setup-test-env installs it", file=sys.stderr)
+            print("history: no Python environment: scripts/setup/test-env installs it", file=sys.stderr)
             return CANNOT
         os.execv(python, [str(python), os.path.abspath(__file__), *sys.argv[1:]])
     from histories.play import EFFECTS

@@ -69,7 +69,7 @@ def options():
     parser.add_argument("--partitions", type=int, default=None, help="partitions of each topic (default: 50, or 4 with --tiered)")
     parser.add_argument("--rate", type=float, default=100, help="records a second of each of the four producers")
     parser.add_argument("--copies", type=float, default=None, help="records a second that are copied twice, exactly once each (default: as --rate)")
-    parser.add_argument("--groups", default="consumer,share,streams", help="workloads of tests/groups/clients.py, or '' for none (default: %(default)s)")
+    parser.add_argument("--groups", default="consumer,share,streams", help="workloads of tests/suites/groups/clients.py, or '' for none (default: %(default)s)")
     parser.add_argument("--mib", type=int, default=None, help="size of each of a node's two log disks; a single one is twice as large (default: by the minutes)")
     parser.add_argument("--only", action="append", help="one kind of fault; may be repeated (docs/internals/chaos.md has all)")
     parser.add_argument("--synced", action="store_true", help="nothing is acknowledged before it is on disk")
@@ -473,14 +473,14 @@ def main():
     venv = os.path.join(ROOT, ".cache/venv/bin/python")
     if os.path.realpath(sys.prefix) != os.path.realpath(os.path.join(ROOT, ".cache/venv")):
         if not os.path.exists(venv):
-            print("chaos: no Python clients: scripts/setup-test-env installs them", file=sys.stderr)
+            print("chaos: no Python clients: scripts/setup/test-env installs them", file=sys.stderr)
             return CANNOT
         # Before the namespaces: a seed taken from the time must stay the same.
         words = sys.argv[1:] if "--seed" in " ".join(sys.argv) else [*sys.argv[1:], "--seed", str(given.seed)]
         os.execv(venv, [venv, os.path.abspath(__file__), *words])
     java = None if given.without_java else class_path()
     if not given.without_java and java is None:
-        print("chaos: no Java client: scripts/setup-test-env installs it, --without-java goes without", file=sys.stderr)
+        print("chaos: no Java client: scripts/setup/test-env installs it, --without-java goes without", file=sys.stderr)
         return CANNOT
     if problem := missing_file_system(given.file_system):
         print(f"chaos: {problem}", file=sys.stderr)
@@ -533,7 +533,7 @@ def main():
     for why in run.reds:
         print(f"\nRED: {why}")
     if run.reds:
-        again = ["tests/chaos/run.py", *sys.argv[1:], *([] if "--seed" in sys.argv else ["--seed", str(given.seed)])]
+        again = ["tests/suites/chaos/run.py", *sys.argv[1:], *([] if "--seed" in sys.argv else ["--seed", str(given.seed)])]
         print(f"\nchaos: red; the same faults again: {shlex.join(again)}; logs in {home}")
         return 1
     if not given.keep:

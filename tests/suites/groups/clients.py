@@ -1,7 +1,7 @@
 """Tests consumer, share and Streams groups with real clients, which read the flights while members and brokers are killed.
 
-    .cache/venv/bin/python tests/groups/clients.py                                all cases on three nodes
-    .cache/venv/bin/python tests/groups/clients.py share --nodes 1 --no-kills     a smoke test
+    .cache/venv/bin/python tests/suites/groups/clients.py                                all cases on three nodes
+    .cache/venv/bin/python tests/suites/groups/clients.py share --nodes 1 --no-kills     a smoke test
 
 consumer_groups.py, share_groups.py and streams_groups.py describe the cases and their checks.
 """

@@ -16,7 +16,7 @@ FLIGHTS = 10_000
 
 @functools.cache
 def flights() -> list[str]:
-    lines = run(str(PYTHON), f"{ROOT}/tests/clients/flights.py", str(FLIGHTS), "/dev/stdout").splitlines()
+    lines = run(str(PYTHON), f"{ROOT}/tests/harness/clients/flights.py", str(FLIGHTS), "/dev/stdout").splitlines()
     return [line.partition("\t")[2] for line in lines]
 
 

@@ -1,6 +1,6 @@
 """Tests that groups keep their state when they change protocol, and when their cluster changes software.
 
-    .cache/venv/bin/python tests/groups/migration.py
+    .cache/venv/bin/python tests/suites/groups/migration.py
 
 protocol      A group under load goes from the classic protocol to the consumer protocol and back, member by member.
 directories   Log directories go from Apache Kafka to logbus and back, while groups of every type keep their members.

@@ -11,7 +11,7 @@ PYTHON = ROOT / ".cache/venv/bin/python"
 SMALL_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xlog:disable"]
 
 # For the modules that start brokers, wait, and isolate child processes.
-sys.path += [str(ROOT / directory) for directory in ("bench", "tests/chaos", "tests/schemas")]
+sys.path += [str(ROOT / directory) for directory in ("bench", "tests/suites/chaos", "tests/suites/schemas")]
 from support import run
 
 

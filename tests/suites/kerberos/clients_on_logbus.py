@@ -38,7 +38,7 @@ def java_and_kcat_outlive_their_tickets_and_a_restart(at: Site) -> None:
         at.realm.add(principal)
         at.run(f"topics create {user} --partitions 3 --replication-factor 3", admin)
         at.run(f"acls add --topic {user} --group {user} --allow User:{user} --producer --consumer", admin)
-    source = ROOT / "tests/kerberos/SteadyClient.java"
+    source = ROOT / "tests/suites/kerberos/SteadyClient.java"
     classes = subprocess.check_output([ROOT / "scripts/java-classes", source], text=True).strip()
     jvm = ["java", "-Xmx200m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
     arguments = [at.bootstrap, at.keytab_file("Java"), "java", str(LONGER_THAN_TWO_TICKETS)]

@@ -24,7 +24,7 @@ PROGRAMS = ROOT / ".cache/kerberos"
 def library_directory() -> Path:
     for plug_ins in PROGRAMS.glob("usr/lib/*/sasl2"):
         return plug_ins.parent
-    sys.exit("the Kerberos programs are missing: run tests/kerberos/setup")
+    sys.exit("the Kerberos programs are missing: run tests/suites/kerberos/setup")
 
 
 def with_clock(offset: str) -> dict[str, str]:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the connectors of `logbus copy --mirror-maker` on a real Kafka Connect worker, between two logbus brokers.
 
-    .cache/venv/bin/python tests/mirror/mirror_maker.py --logbus target/release/logbus
+    .cache/venv/bin/python tests/suites/mirror/mirror_maker.py --logbus target/release/logbus
 
 Both brokers require SASL, with different passwords. The worker stores its state in a third broker, so a record arrives
 only if the connector overrides the worker's address and credentials. Needs Java and Maven.

@@ -1,4 +1,4 @@
-// Runs Kafka's tools one after another in one virtual machine: scripts/parity asks it in place of a start of Java a case.
+// Runs Kafka's tools one after another in one virtual machine: tests/suites/parity/compare.py asks it in place of a start of Java a case.
 //
 // A request is a line of words in base64, separated by blanks: the class, standard input, the arguments. The answer is a
 // line of three: the exit code (or "late"), standard output, standard error. A tool that ends itself never gets its

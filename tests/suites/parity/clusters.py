@@ -1,4 +1,4 @@
-"""The two clusters that scripts/parity compares on when it is not given one: Apache Kafka and logbus, of one node or more."""
+"""The two clusters that tests/suites/parity/compare.py compares on when it is not given one: Apache Kafka and logbus, of one node or more."""
 
 import contextlib
 import glob

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Runs command lines with Apache Kafka's own tools and with logbus's, and compares what comes out.
 
-    scripts/parity --jars DIR --logbus target/debug/logbus [--nodes 3] [CASES]... [--only REGEX]
-    scripts/parity --jars DIR --logbus target/debug/logbus --bootstrap-server HOST:PORT [CASES]... [--only REGEX]
-    scripts/parity --jars DIR --logbus target/debug/logbus --on logbus --record tests/data/golden/parity
-    scripts/parity --logbus target/debug/logbus --stored tests/data/golden/parity
+    tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus [--nodes 3] [CASES]... [--only REGEX]
+    tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus --bootstrap-server HOST:PORT [CASES]... [--only REGEX]
+    tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus --on logbus --record tests/data/golden/parity
+    tests/suites/parity/compare.py --logbus target/debug/logbus --stored tests/data/golden/parity
 
 Without a bootstrap server it starts two clusters, Apache Kafka and logbus, of one node or of `--nodes`, and compares the
 tools on each. A case is a line of a file: a tool's name and its words. Unless files are named they are those of

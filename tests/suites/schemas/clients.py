@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests three Schema Registry clients against `logbus broker`, `consume` and `produce`, with the flights data.
 
-Run tests/schemas/setup first. Each client is a program that takes flights as JSON lines:
+Run tests/suites/schemas/setup first. Each client is a program that takes flights as JSON lines:
 
     CLIENT BOOTSTRAP URL TOPIC avsc|proto|json write SCHEMA_DIRECTORY prefix|header      from stdin
     CLIENT BOOTSTRAP URL TOPIC avsc|proto|json read COUNT                                to stdout

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Registers schemas through all nodes at once while nodes are killed, then checks that no ID or version was lost or reused.
 
-    tests/schemas/failover.py              three logbus nodes
-    tests/schemas/failover.py --kafka      one Apache Kafka node and two `logbus admin --serve-schema-registry` daemons
+    tests/suites/schemas/failover.py              three logbus nodes
+    tests/suites/schemas/failover.py --kafka      one Apache Kafka node and two `logbus admin --serve-schema-registry` daemons
 """
 
 import argparse

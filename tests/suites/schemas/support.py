@@ -42,7 +42,7 @@ def run(*command: str, stdin: str = "") -> str:
 
 def flights(count: int) -> list[Flight]:
     """Returns the first flights of the data set, with the types of flights/flight.avsc."""
-    lines = run(f"{ROOT}/.cache/venv/bin/python", f"{ROOT}/tests/clients/flights.py", str(count), "/dev/stdout")
+    lines = run(f"{ROOT}/.cache/venv/bin/python", f"{ROOT}/tests/harness/clients/flights.py", str(count), "/dev/stdout")
     typed = []
     for line in lines.splitlines():
         flight = {

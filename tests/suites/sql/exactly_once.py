@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Kills two named INSERT queries, their broker and their Schema Registry, then checks that they wrote each row once.
 
-    .cache/venv/bin/python tests/sql/exactly_once.py [--kafka] [--seed N] [--kills N]
+    .cache/venv/bin/python tests/suites/sql/exactly_once.py [--kafka] [--seed N] [--kills N]
 
 One query sums orders by window, and the other filters them. Avro orders arrive throughout, in transactions of which
 some abort. The committed output of each query must equal the batch query's result and the rows that this script

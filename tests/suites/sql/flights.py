@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
 """Compares `logbus sql` on the flights, stored as JSON, Avro and Protobuf, with DuckDB on the source file.
 
-    tests/sql/flights.py                  all 336,776 flights, on logbus
-    tests/sql/flights.py --kafka          on Apache Kafka
-    tests/sql/flights.py --rows 3000      a rehearsal
+    tests/suites/sql/flights.py                  all 336,776 flights, on logbus
+    tests/suites/sql/flights.py --kafka          on Apache Kafka
+    tests/suites/sql/flights.py --rows 3000      a rehearsal
 
 flights_FORMAT  Every flight. The key is the tail number or null, and the timestamp is the scheduled departure.
 planes_FORMAT   The flights that have a tail number. A cancelled flight is a tombstone.
 airlines        The name of each carrier, as JSON.
 
-It needs `make setup` and tests/sql/setup.
+It needs `make setup` and tests/suites/sql/setup.
 """
 
 import csv
@@ -63,7 +63,7 @@ def data_directory() -> Path:
 
 
 def read_flights(file: str, rows: int) -> Iterator[Row]:
-    """Returns the first flights, with the fields of the schemas in tests/schemas/flights."""
+    """Returns the first flights, with the fields of the schemas in tests/suites/schemas/flights."""
     with open(file, newline="") as text:
         for number, cells in zip(range(rows), csv.DictReader(text)):
             flight: Row = {
@@ -161,7 +161,7 @@ def main() -> int:
     if not MIN_FLIGHTS <= given.rows <= ALL_FLIGHTS:
         parser.error(f"--rows must be between {MIN_FLIGHTS} and {ALL_FLIGHTS}")
     if not DUCKDB.exists():
-        parser.error("DuckDB is not installed; run tests/sql/setup")
+        parser.error("DuckDB is not installed; run tests/suites/sql/setup")
     cases = [(kind, query) for query in QUERIES for kind in FORMATS if given.only in f"{kind}: {query.name}"]
     with start_testbed(given) as testbed, Daemon(testbed.cluster, f"{testbed.directory}/registry") as daemon:
         with zipfile.ZipFile(data_directory() / "flights.csv.zip") as archive:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests `logbus sql --flink` against a real Flink cluster and its SQL Gateway. Run tests/sql/flink-setup first."""
+"""Tests `logbus sql --flink` against a real Flink cluster and its SQL Gateway. Run tests/suites/sql/flink-setup first."""
 
 import argparse
 import json

@@ -1,4 +1,4 @@
-"""Runs a Flink session cluster and its SQL Gateway on loopback ports. tests/sql/flink-setup installs them."""
+"""Runs a Flink session cluster and its SQL Gateway on loopback ports. tests/suites/sql/flink-setup installs them."""
 
 import http.client
 import json
@@ -69,7 +69,7 @@ def write_config(directory: Path, rest_port: int, gateway_port: int) -> None:
 @contextmanager
 def running(directory: Path) -> Iterator[str]:
     """Starts the JobManager, one TaskManager and the gateway, and yields the gateway's URL."""
-    assert (HOME / "complete").exists(), "Flink is not installed; run tests/sql/flink-setup"
+    assert (HOME / "complete").exists(), "Flink is not installed; run tests/suites/sql/flink-setup"
     directory.mkdir()
     rest_port, gateway_port = free_port(), free_port()
     write_config(directory, rest_port, gateway_port)

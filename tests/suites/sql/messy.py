@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Compares `logbus sql` with DuckDB on generated queries over generated messy data.
 
-    tests/sql/messy.py                           a random seed
-    tests/sql/messy.py --seed 7 --queries 200    the same data and queries again
+    tests/suites/sql/messy.py                           a random seed
+    tests/suites/sql/messy.py --seed 7 --queries 200    the same data and queries again
 
 logbus reads the records as JSON, Avro and Protobuf, and DuckDB has them in tables with the proper types. Each query
 must give DuckDB's rows, or fail with an error. A query that orders words against a number must fail. The suite also
-fails if logbus refuses too many queries that have an answer. It needs `make setup` and tests/sql/setup.
+fails if logbus refuses too many queries that have an answer. It needs `make setup` and tests/suites/sql/setup.
 """
 
 import json
@@ -171,7 +171,7 @@ def main() -> int:
     if given.queries < 1:
         parser.error("--queries must be positive")
     if not DUCKDB.exists():
-        parser.error("DuckDB is not installed; run tests/sql/setup")
+        parser.error("DuckDB is not installed; run tests/suites/sql/setup")
     print(f"seed {given.seed}", flush=True)
     chance = random.Random(given.seed)
     tables = {name: messy_data.generate(name, chance) for name in SIZES}

@@ -14,7 +14,7 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 
-sys.path += [str(ROOT / directory) for directory in ("bench", "tests/chaos", "tests/groups", "tests/schemas")]
+sys.path += [str(ROOT / directory) for directory in ("bench", "tests/suites/chaos", "tests/suites/groups", "tests/suites/schemas")]
 from servers import Cluster
 from support import isolate
 

@@ -59,7 +59,7 @@ def log(text: str) -> None:
 
 def load_rows(count: int, directory: Path) -> list[Row]:
     path = directory / "flights.tsv"
-    subprocess.run([sys.executable, ROOT / "tests/clients/flights.py", str(count), path], check=True)
+    subprocess.run([sys.executable, ROOT / "tests/harness/clients/flights.py", str(count), path], check=True)
     return [(key, value) for key, value in (line.split("\t") for line in path.read_text().splitlines())]
 
 

@@ -72,7 +72,7 @@ BROKER_CONFIGS = {
 def load_flights(directory: Path) -> list[Record]:
     """Returns flights, keyed by tail number, with their scheduled hour as the timestamp."""
     lines = directory / "flights.tsv"
-    subprocess.run([sys.executable, ROOT / "tests/clients/flights.py", str(FLIGHTS), lines], check=True)
+    subprocess.run([sys.executable, ROOT / "tests/harness/clients/flights.py", str(FLIGHTS), lines], check=True)
     flights = []
     for line in lines.read_text().splitlines():
         key, value = line.split("\t")

@@ -47,7 +47,7 @@ impl Case {
 }
 
 fn run_java(cases: &[Case]) -> Vec<Value> {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/schemas/avro-oracle");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/suites/schemas/avro-oracle");
     let mut java = Command::new(script).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut stdin = java.stdin.take().unwrap();
     let output = std::thread::scope(|scope| {

@@ -88,7 +88,7 @@ def skewed_partitions_runbook(c: Check) -> None:
 
 @row("runbook stalled-uploads")
 def stalled_uploads_runbook(c: Check) -> None:
-    """These clusters have no tiered topic. tests/versions/storage has one that does."""
+    """These clusters have no tiered topic. tests/suites/versions/storage has one that does."""
     expect(c, "stalled-uploads", "unknown" if c.limited else "healthy")
 
 
