@@ -208,9 +208,9 @@ nightly: ## Run the benchmark smoke test, and five minutes of chaos with a new s
 	$(MAKE) bench-smoke
 	$(MAKE) chaos MINUTES=5
 
-bench: setup release ## Benchmark logbus and Apache Kafka (hours; BENCH="--workloads light --rounds 3" for less)
+bench: setup release ## Benchmark logbus and Apache Kafka (hours; BENCH="--rows start,produce-1k" for less)
 	@scripts/setup/bench-env
-	bench/run.py $(BENCH)
+	bench/pairs.py kafka $(RELEASE) $(BENCH)
 
 bench-row: setup release ## Benchmark one workload against Apache Kafka: ROW=produce-1k
 	@scripts/setup/bench-env

@@ -265,19 +265,6 @@ def steady_rate(points, out):
     return (points[-1][0] - points[first][0]) / max(milliseconds / 1e3, 1e-3)
 
 
-def warm_up(light, broker, seconds, partitions=1, rate=50_000, acks=1):
-    """Load until the broker runs as it will go on: for a JVM that takes its compiler half a minute."""
-    records = int(rate * seconds)
-    broker.create("warm-up", partitions)
-    light.produce(broker, "warm-up", records, 1000, batch_records=100, rate=rate, acks=acks)
-    singles = int(min(seconds, 5) * 1000)
-    light.produce(broker, "warm-up", singles, 1000, batch_records=1, in_flight=1, acks=acks)
-    if broker.name != "null":
-        for _ in range(3):
-            light.consume(broker, "warm-up", records)
-        broker.delete("warm-up")
-
-
 def whole_process(command, timeout=120):
     """Wall and CPU milliseconds of one command from start to end."""
     started = time.perf_counter()

@@ -39,12 +39,13 @@ class Deployment(enum.Enum):
 
     ONE_NODE = "one node"
     ONE_NODE_TLS = "one node with TLS"
+    NEW_NODE = "a new node for each run"
     THREE_NODES = "three nodes"
     THREE_NODES_SASL_SSL = "three nodes with SASL_SSL"
 
     @property
     def nodes(self) -> int:
-        return 1 if self in (Deployment.ONE_NODE, Deployment.ONE_NODE_TLS) else clusters.NODES
+        return clusters.NODES if self in (Deployment.THREE_NODES, Deployment.THREE_NODES_SASL_SSL) else 1
 
 
 class Floor(brokers.Process):
@@ -112,6 +113,7 @@ CLASSES: dict[Deployment, dict[str, Any]] = {
         "floor": Floor,
     },
     Deployment.ONE_NODE_TLS: {"logbus": TlsLogbus, "kafka": TlsKafka},
+    Deployment.NEW_NODE: {"logbus": brokers.Logbus, "kafka": brokers.Kafka, "kafka-tuned": brokers.KafkaTuned},
     Deployment.THREE_NODES: CLUSTERS,
     Deployment.THREE_NODES_SASL_SSL: CLUSTERS,
 }

@@ -17,6 +17,7 @@ import itertools
 import json
 import math
 import os
+import shutil
 import statistics
 import sys
 import tempfile
@@ -28,11 +29,13 @@ import artifacts
 import brokers
 import deployments
 import warm_up
+from cost_rows import COST_ROWS
 from deployments import Deployment
 from java_client import JavaClient
 from replicated_rows import REPLICATED_ROWS
 from rows import SINGLE_NODE_ROWS, Clients, Measure, Readings, Row
 from services_rows import SERVICES_ROWS
+from startup_rows import STARTUP_ROWS
 
 import machine
 
@@ -40,7 +43,7 @@ import machine
 clients = importlib.import_module("clients")
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-ROWS = SINGLE_NODE_ROWS + SERVICES_ROWS + REPLICATED_ROWS
+ROWS = SINGLE_NODE_ROWS + COST_ROWS + STARTUP_ROWS + SERVICES_ROWS + REPLICATED_ROWS
 CLIENT_WARM_UP_SECONDS = 20
 TOPIC_NUMBERS = itertools.count()
 
@@ -92,6 +95,10 @@ def created(row: Row, by: Clients, side: brokers.Process, topic: str) -> Iterato
 
 def run(row: Row, measure: Measure, by: Clients, side: brokers.Process) -> Readings:
     """Loads one side once. A prepared row keeps its topic, and any other gets a new one."""
+    if row.deployment is Deployment.NEW_NODE:
+        shutil.rmtree(side.data, ignore_errors=True)
+        with side:
+            return measure(by, side, row.name)
     if row.prepare:
         return measure(by, side, row.name)
     topic = f"{row.name}-{next(TOPIC_NUMBERS)}"
@@ -107,6 +114,8 @@ def warmed_up(row: Row, measure: Measure, by: Clients, side: brokers.Process) ->
         read = run(row, measure, by, side)
         return next((value for figure, value in read.items() if figure.startswith("CPU")), side.cpu() - before)
 
+    if by.is_rehearsal or not row.warms_up:
+        return []
     if side.is_jvm:
         return warm_up.until_steady(cost, side.title)
     # The Java client, which the rows with three nodes use, has to warm up too.
@@ -144,7 +153,8 @@ def running(deployment: Deployment, names: list[str], tools: brokers.Tools) -> I
         sides = []
         for name in names:
             directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="logbus-bench-"))
-            sides.append(stack.enter_context(deployments.build(deployment, name, tools, directory)))
+            side = deployments.build(deployment, name, tools, directory)
+            sides.append(side if deployment is Deployment.NEW_NODE else stack.enter_context(side))
         yield sides
 
 
@@ -185,6 +195,7 @@ def main() -> int:
     parser.add_argument("--rows", help=f"(default: all that the contestants support) {', '.join(r.name for r in ROWS)}")
     parser.add_argument("--pairs", type=int, default=8, help="of each row; six at least (default: %(default)s)")
     parser.add_argument("--pairs-only", action="store_true", help="leave out the runs that take minutes")
+    parser.add_argument("--rehearse", action="store_true", help="only check the setup: one small pair, no warm-up")
     parser.add_argument("--load", default=os.path.join(ROOT, "target/release/logbus"), help="the binary that loads both")
     parser.add_argument("--jars", default=os.path.join(ROOT, ".cache/kafka-libs"))
     parser.add_argument("--librdkafka", default=os.path.join(ROOT, ".cache/librdkafka/rdkafka_performance"))
@@ -197,7 +208,7 @@ def main() -> int:
             known = ", ".join(row.name for row in rows)
             parser.error(f"these contestants cannot run {', '.join(sorted(unknown))}; choose from {known}")
         rows = [row for row in rows if row.name in given.rows.split(",")]
-    if given.pairs_only:
+    if given.pairs_only or given.rehearse:
         rows = [replace(row, long_run=None) for row in rows]
     if given.pairs < 6:
         parser.error("a 95% confidence interval needs at least six pairs")
@@ -205,16 +216,20 @@ def main() -> int:
     if not given.group_commit and "floor" in given.contestants and any("synced" in row.name for row in rows):
         (given.group_commit,) = artifacts.built("--bench group_commit")
     tools = brokers.Tools(given.load, given.jars, given.librdkafka, given.group_commit)
-    by = Clients(clients.Light(tools, clients.Meter()), clients.Librdkafka(tools, clients.Meter()), JavaClient(tools))
+    light, librdkafka, perf_tools = (c(tools, clients.Meter()) for c in (clients.Light, clients.Librdkafka, clients.Java))
+    by = Clients(light, librdkafka, perf_tools, JavaClient(tools), given.rehearse)
     if tools.missing("librdkafka") and any("librdkafka" in row.name for row in rows):
-        parser.error("there is no librdkafka: scripts/setup/bench-env builds it")
+        if given.rows:
+            parser.error("there is no librdkafka: scripts/setup/bench-env builds it")
+        print("skipping the rows of librdkafka: scripts/setup/bench-env builds it", file=sys.stderr)
+        rows = [row for row in rows if "librdkafka" not in row.name]
     kept: dict[str, list[Result]] = {}
     print(f"| figure | {given.contestants[-1]} | beside | ratio | sure |\n|---|---|---|---|---|", flush=True)
     with contextlib.closing(by.java):
         for deployment, its_rows in itertools.groupby(rows, lambda row: row.deployment):
             with running(deployment, given.contestants, tools) as sides:
                 for row in its_rows:
-                    kept[row.name] = compare(row, by, sides, given.pairs)
+                    kept[row.name] = compare(row, by, sides, 1 if given.rehearse else given.pairs)
                     print("\n".join(lines(row, given.contestants, kept[row.name])), flush=True)
     if given.output:
         with open(given.output, "w", encoding="utf-8") as out:

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import brokers
 from deployments import Deployment
-from rows import Clients, Measure, Readings, Row, Run, readings, settle
+from rows import Clients, Measure, Readings, Row, Run, latency, on_the_wire, readings, settle
 
 import machine
 
@@ -29,17 +29,23 @@ SUSTAINED_TOPIC: dict[str, object] = {"segment_bytes": SEGMENT_BYTES, "retention
 
 
 def java_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
-    settle(REPLICAS * SIZE * RECORDS)
+    records = by.scaled(RECORDS)
+    settle(REPLICAS * SIZE * records)
     before = cluster.cpu()
-    seconds = by.java.produce(cluster, topic, SIZE, RECORDS)
-    gigabytes = SIZE * RECORDS / 1e9
+    seconds = by.java.produce(cluster, topic, SIZE, records)
+    gigabytes = SIZE * records / 1e9
     return {"MB/s": gigabytes * 1e3 / seconds, "CPU s/GB": (cluster.cpu() - before) / gigabytes}
+
+
+def light_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+    settle(REPLICAS * SIZE * by.scaled(RECORDS))
+    return on_the_wire(by.light.produce(cluster, topic, by.scaled(RECORDS), SIZE, acks="all"))
 
 
 def librdkafka_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
     # The client's queue takes as much memory as a replica.
-    settle((REPLICAS + 1) * SIZE * RECORDS)
-    return readings(by.librdkafka.produce(cluster, topic, RECORDS, SIZE, acks=-1, partition=-1))
+    settle((REPLICAS + 1) * SIZE * by.scaled(RECORDS))
+    return readings(by.librdkafka.produce(cluster, topic, by.scaled(RECORDS), SIZE, acks=-1, partition=-1))
 
 
 def at_rate(megabytes_per_second: Callable[[], float], seconds: float, label: str = "") -> Measure:
@@ -113,7 +119,7 @@ def saturated(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
     settle(0)
     creations: list[float] = []
     with ThreadPoolExecutor(2) as pool:
-        producing = pool.submit(by.light.produce, cluster, topic, SATURATING_RECORDS, SIZE, acks="all")
+        producing = pool.submit(by.light.produce, cluster, topic, by.scaled(SATURATING_RECORDS), SIZE, acks="all")
         syncing = pool.submit(worst_sync_seconds, cluster.directory, producing.done)
         while not producing.done():
             started = time.monotonic()
@@ -137,6 +143,9 @@ def row(name: str, title: str, measure: Measure, deployment: Deployment) -> Row:
 PLAINTEXT, SASL_SSL = Deployment.THREE_NODES, Deployment.THREE_NODES_SASL_SSL
 REPLICATED_ROWS = [
     row("replicated-java", "three nodes, Java client", java_produce, PLAINTEXT),
+    row("replicated-light", "three nodes, `logbus bench`", light_produce, PLAINTEXT),
+    # Kafka keeps up with this rate of single records on two cores.
+    row("replicated-latency", "three nodes, 500 records/s", latency(500, acks="all"), PLAINTEXT),
     row("replicated-librdkafka", "three nodes, librdkafka", librdkafka_produce, PLAINTEXT),
     Row(
         "sustained",

@@ -21,6 +21,7 @@ SYNCED: dict[str, object] = {"flush_messages": 1}
 COLD_RECORDS = 10_700_000
 # Topics of the loads that a row holds its own against.
 BESIDE, FEW = "beside", "few"
+REHEARSAL_DIVISOR = 20
 # What a run has of each broker, by figure.
 Readings = dict[str, float]
 
@@ -31,7 +32,13 @@ class Clients:
 
     light: Any
     librdkafka: Any
+    perf_tools: Any
     java: JavaClient
+    is_rehearsal: bool = False
+
+    def scaled(self, amount: int) -> int:
+        """Returns the size or duration of a load, which a rehearsal reduces."""
+        return max(1, amount // REHEARSAL_DIVISOR) if self.is_rehearsal else amount
 
 
 Measure = Callable[[Clients, brokers.Process, str], Readings]
@@ -57,6 +64,8 @@ class Row:
     finish: Callable[[Clients, brokers.Process, str], None] | None = None
     # A load of minutes, which each broker gets once after the pairs.
     long_run: Measure | None = None
+    # False if the row measures a start, or a process other than the broker.
+    warms_up: bool = True
 
 
 def settle(writes: int) -> None:
@@ -83,10 +92,11 @@ def on_the_wire(load: Any) -> Readings:
 
 def produce(size: int, records: int, batch_records: int | None = None) -> Measure:
     def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
-        settle(size * records)
+        count = by.scaled(records)
+        settle(size * count)
         if isinstance(broker, Floor):
-            return on_the_wire(by.light.floor(size * records, broker.directory)[0])
-        return on_the_wire(by.light.produce(broker, topic, records, size, batch_records))
+            return on_the_wire(by.light.floor(size * count, broker.directory)[0])
+        return on_the_wire(by.light.produce(broker, topic, count, size, batch_records))
 
     return measure
 
@@ -94,7 +104,7 @@ def produce(size: int, records: int, batch_records: int | None = None) -> Measur
 def written(size: int, records: int) -> Callable[[Clients, brokers.Process, str], None]:
     def prepare(by: Clients, broker: brokers.Process, topic: str) -> None:
         if not isinstance(broker, Floor):
-            by.light.produce(broker, topic, records, size)
+            by.light.produce(broker, topic, by.scaled(records), size)
 
     return prepare
 
@@ -102,9 +112,9 @@ def written(size: int, records: int) -> Callable[[Clients, brokers.Process, str]
 def consume(size: int, records: int) -> Measure:
     def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
         if isinstance(broker, Floor):
-            return on_the_wire(by.light.floor(size * records, broker.directory)[1])
+            return on_the_wire(by.light.floor(size * by.scaled(records), broker.directory)[1])
         cached(broker, topic)
-        return on_the_wire(by.light.consume(broker, topic, records))
+        return on_the_wire(by.light.consume(broker, topic, by.scaled(records)))
 
     return measure
 
@@ -112,8 +122,8 @@ def consume(size: int, records: int) -> Measure:
 def librdkafka_produce(size: int, records: int) -> Measure:
     def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
         # The client's queue takes as much again.
-        settle(2 * size * records)
-        return readings(by.librdkafka.produce(broker, topic, records, size))
+        settle(2 * size * by.scaled(records))
+        return readings(by.librdkafka.produce(broker, topic, by.scaled(records), size))
 
     return measure
 
@@ -121,16 +131,18 @@ def librdkafka_produce(size: int, records: int) -> Measure:
 def librdkafka_consume(size: int, records: int, *, jemalloc: bool = False) -> Measure:
     def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
         cached(broker, topic)
-        return readings(by.librdkafka.consume(broker, topic, records, size, jemalloc))
+        return readings(by.librdkafka.consume(broker, topic, by.scaled(records), size, jemalloc))
 
     return measure
 
 
-def latency(rate: int) -> Measure:
+def latency(rate: int, until: str = "ack", acks: str = "1") -> Measure:
+    """Returns a load at a fixed rate, which measures the time until `ack` or `end_to_end`."""
+
     def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
-        by.light.latency(broker, topic, rate, 1, ack_only=True)
-        told = by.light.latency(broker, topic, rate, 2, ack_only=True)["ack"]
-        return {"p50 ms": told["p50_ms"], "p99 ms": told["p99_ms"]}
+        by.light.latency(broker, topic, rate, 1, acks=acks, ack_only=True)
+        report = by.light.latency(broker, topic, rate, 2, acks=acks, ack_only=until == "ack")[until]
+        return {"p50 ms": report["p50_ms"], "p99 ms": report["p99_ms"], "p99.9 ms": report["p999_ms"]}
 
     return measure
 
@@ -174,7 +186,8 @@ def synced(producers: int) -> Measure:
             return {"records/s": json.loads(told)["commits_per_second"]}
         count = 400 * producers
         load = by.light.produce(broker, topic, count, 1000, batch_records=1, in_flight=1, connections=producers)
-        return {"records/s": load.rate, "p99 ms": load.latency["p99_ms"]}
+        cpu = load.broker_cpu / load.records * 1e6
+        return {"records/s": load.rate, "p99 ms": load.latency["p99_ms"], "CPU µs/record": cpu}
 
     return measure
 
@@ -221,6 +234,7 @@ SINGLE_NODE_ROWS = [
     Row("consume-100", "consume 100 B", consume(100, 12_000_000), written(100, 12_000_000)),
     Row("latency-1k", "produce 1,000/s", latency(1_000)),
     Row("latency-20k", "produce 20,000/s", latency(20_000)),
+    Row("end-to-end-1k", "1,000/s to a consumer", latency(1_000, "end_to_end")),
     Row("librdkafka-produce-1k", "librdkafka produces 1 KB", librdkafka_produce(1000, 600_000)),
     Row("librdkafka-produce-100", "librdkafka produces 100 B", librdkafka_produce(100, 3_000_000)),
     Row(

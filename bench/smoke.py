@@ -7,6 +7,7 @@ however busy it is. What slows a request by a twentieth is caught by the counts.
 
 import argparse
 import os
+import statistics
 import sys
 
 import artifacts
@@ -15,7 +16,7 @@ import clients
 import instructions
 import machine
 import probes
-from table import number, spread
+from pairs import rounded
 
 # Figure, which way is better, and the ratio to the null broker that no sound build is on the wrong side of in every
 # round. Times are shown and bind nothing: on a busy machine they are the machine's.
@@ -27,6 +28,11 @@ BOUNDS = (
     ("1,000 records/s: p50", "lower", None),
     ("start to the first answer", "lower", None),
 )
+
+
+def spread(values):
+    """Median and range."""
+    return f"{rounded(statistics.median(values))} [{rounded(min(values))}–{rounded(max(values))}]"
 
 
 def readings(broker, light):
@@ -81,7 +87,7 @@ def main():
         best = max(found[name]) if better == "higher" else min(found[name])
         if bound and (best < bound if better == "higher" else best > bound):
             sound = False
-            print(f"FAILED {name}: {number(best)} times the null broker's at best, bound {bound}", file=sys.stderr)
+            print(f"FAILED {name}: {rounded(best)} times the null broker's at best, bound {bound}", file=sys.stderr)
     print()
     return max(instructions.check(), 0 if sound else 1)
 
