@@ -33,6 +33,65 @@ fn completions_and_man_pages_are_up_to_date() {
     }
 }
 
+/// Returns the files with one of the extensions below a folder of the repository.
+fn files_below(folder: &str, extensions: &[&str]) -> Vec<PathBuf> {
+    let (mut folders, mut files) = (vec![repository().join(folder)], Vec::new());
+    while let Some(folder) = folders.pop() {
+        for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+            if path.is_dir() {
+                folders.push(path);
+            } else if extensions.iter().any(|extension| path.extension().is_some_and(|own| own == *extension)) {
+                files.push(path);
+            }
+        }
+    }
+    files
+}
+
+/// Returns the anchors that GitHub gives to a page's headings.
+fn anchors(page: &str) -> Vec<String> {
+    let headings = page.lines().filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
+    let is_kept = |c: &char| c.is_alphanumeric() || " -_".contains(*c);
+    headings.map(|text| text.to_lowercase().chars().filter(is_kept).collect::<String>().replace(' ', "-")).collect()
+}
+
+#[test]
+fn every_link_in_the_manual_leads_to_a_file_and_a_heading() {
+    let mut pages = files_below("docs", &["md"]);
+    pages.extend(
+        ["README", "ARCHITECTURE", "CONTRIBUTING", "CHANGELOG"].map(|name| repository().join(format!("{name}.md"))),
+    );
+    let mut broken = Vec::new();
+    for page in &pages {
+        let text = fs::read_to_string(page).unwrap();
+        let links = text.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+        for link in links.filter(|link| !link.contains([':', ' '])) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let has_anchor = || anchors(&fs::read_to_string(&target).unwrap()).iter().any(|own| own == anchor);
+            if !target.exists() || !(anchor.is_empty() || has_anchor()) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn every_page_that_a_message_or_comment_names_exists() {
+    let mut broken = Vec::new();
+    for file in [files_below("src", &["rs", "js"]), files_below("packaging", &["yaml", "properties"])].concat() {
+        let text = fs::read_to_string(&file).unwrap();
+        let words =
+            text.split(|c: char| !c.is_alphanumeric() && !"/-_.".contains(c)).map(|word| word.trim_end_matches('.'));
+        let pages = words.filter(|word| word.starts_with("docs/") && word.ends_with(".md"));
+        broken.extend(
+            pages.filter(|page| !repository().join(page).exists()).map(|page| format!("{}: {page}", file.display())),
+        );
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
 #[test]
 fn readme_example_runs_as_written() {
     let script = repository().join("scripts/pictures.py");
