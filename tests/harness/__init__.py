@@ -1,7 +1,9 @@
-"""Runs any Apache Kafka release on loopback, for tests. Needs only Python's standard library, Java and Maven.
+"""Starts logbus and any Apache Kafka release for the suites and the benchmarks. Imports only the standard library.
 
-    sys.path.append(str(ROOT / "tests/launcher"))
-    from kafka_launcher import Cluster
+    from tests.harness import Cluster, LogbusCluster, create_topic
+
+    with LogbusCluster("target/quick/logbus", nodes=3) as cluster:
+        create_topic(cluster.logbus, cluster.nodes[1].address, "orders", 6)
 
     with Cluster("3.9.1", nodes=3, users=["app"], configs={"min.insync.replicas": "2"}) as cluster:
         cluster.tool("kafka-topics", "--create", "--topic", "orders")
@@ -10,25 +12,40 @@
         cluster.nodes[2].start(release="4.4.0")          # or start(logbus=BINARY), on the same directories
         cluster.wait_until_ready()
 
-A release before 3.9 runs with ZooKeeper, unless you pass `zookeeper=False`. `users` turns on SASL PLAIN and an
-authorizer: `admin` is the super user, the others have no ACLs, and each password is the user's name. No process
-outlives the `with` block or the Python process, even if that is killed.
+Servers listen on loopback. No process outlives the `with` block or the Python process, even if that is killed. Only
+Apache Kafka needs Java and Maven. To try things by hand: `scripts/python -m tests.harness 3.6.2 --secured`.
 
-To try things by hand: `PYTHONPATH=tests/launcher python3 -m kafka_launcher 3.6.2 --secured`.
+    cluster, configs, node    clusters of logbus or Apache Kafka
+    standalone                a logbus broker or admin daemon that runs without a config file
+    isolated/                 nodes in network namespaces, with links and disks that can fail; needs root
+    connect, seaweedfs        a Kafka Connect worker and an S3 store
+    fault_proxy               a TCP proxy that refuses, resets or hangs connections
+    clients/                  programs for third-party clients; `programs` and `schema_clients` have their commands
+    wire, rest                small Kafka and HTTP clients
+    waits, commands, topics, flights, skips
 """
 
-from .cluster import SUPER_USER, Cluster
+from .cluster import Cluster, LogbusCluster
+from .commands import isolate, run
+from .configs import SUPER_USER
 from .errors import LaunchError
 from .fault_proxy import Failure, FaultProxy
 from .jars import TIERED_STORAGE_JARS, Release
-from .logbus import LogbusCluster
-from .node import Node
-from .processes import Processes, free_port
+from .node import Node, Server
+from .paths import CACHE, ROOT, TLS
+from .processes import Processes, free_address, free_port
 from .seaweedfs import SeaweedFS
+from .standalone import AdminDaemon, StandaloneBroker
+from .topics import create_topic
+from .waits import WaitError, holds_within, wait_until
 
 __all__ = [
+    "CACHE",
+    "ROOT",
     "SUPER_USER",
     "TIERED_STORAGE_JARS",
+    "TLS",
+    "AdminDaemon",
     "Cluster",
     "Failure",
     "FaultProxy",
@@ -38,5 +55,14 @@ __all__ = [
     "Processes",
     "Release",
     "SeaweedFS",
+    "Server",
+    "StandaloneBroker",
+    "WaitError",
+    "create_topic",
+    "free_address",
     "free_port",
+    "holds_within",
+    "isolate",
+    "run",
+    "wait_until",
 ]

@@ -13,7 +13,7 @@ LIMITED_PREFIX = "app-"
 
 
 def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python3 -m kafka_launcher", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/python -m tests.harness", description=__doc__)
     parser.add_argument("release", help="a Kafka release, such as 3.6.2")
     parser.add_argument("--nodes", type=int, default=3, help="number of brokers (default: 3)")
     parser.add_argument("--zookeeper", action=argparse.BooleanOptionalAction, help="default: for releases before 3.9")

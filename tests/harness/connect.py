@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Self
 
 from .errors import LaunchError
-from .jars import CACHE, CONNECT_ARTIFACTS, LOG4J_2_JARS, Release, fetch
+from .jars import CONNECT_ARTIFACTS, LOG4J_2_JARS, Release, fetch
 from .java import CHEAP_JVM, java
+from .paths import CACHE
 from .processes import Processes, free_port
 
 RELEASE = Release("4.3.1")

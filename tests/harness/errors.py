@@ -1,4 +1,4 @@
-"""The launcher's error type."""
+"""The harness's error type."""
 
 
 class LaunchError(RuntimeError):

@@ -10,20 +10,21 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .errors import LaunchError
+from .paths import CACHE, KAFKA_JARS
 
-ROOT = Path(__file__).resolve().parents[3]
-CACHE = ROOT / ".cache"
+# The release that `make setup` installs.
+LATEST_RELEASE = "4.4.0"
 
 # The jars with LocalTieredStorage. A jar is `GROUP:ARTIFACT:VERSION[:CLASSIFIER]`, where `{}` is the Kafka release.
 TIERED_STORAGE_JARS = ("org.apache.kafka:kafka-storage:{}:test", "org.apache.kafka:kafka-clients:{}:test")
 
-KAFKA_JARS = ("org.apache.kafka:kafka_2.13:{}", "org.apache.kafka:kafka-tools:{}")
+SERVER_JARS = ("org.apache.kafka:kafka_2.13:{}", "org.apache.kafka:kafka-tools:{}")
 # Kafka's POMs leave the logging backend to the distribution.
 LOG4J_1_JARS = ("org.slf4j:slf4j-api:1.7.36", "org.slf4j:slf4j-reload4j:1.7.36")
 LOG4J_2_JARS = tuple(f"org.apache.logging.log4j:log4j-{part}:2.25.4" for part in ("api", "core", "slf4j-impl"))
 # Other logging backends, and a 60 MB library that only Kafka Streams uses.
 EXCLUDED_ARTIFACTS = "slf4j-log4j12,logback-classic,logback-core,rocksdbjni"
-# Kafka's tools depend on Connect and its web server, but the launcher runs none that needs them.
+# Kafka's tools depend on Connect and its web server, but the harness runs none that needs them.
 CONNECT_ARTIFACTS = ("connect-api", "connect-json", "connect-runtime", "connect-transforms")
 
 
@@ -47,10 +48,9 @@ class Release:
 
     def libs(self) -> Path:
         """Returns the directory with the release's jars, and fetches them if they are missing."""
-        shared = CACHE / "kafka-libs"
-        if (shared / "complete").exists() and (shared / f"kafka_2.13-{self.version}.jar").exists():
-            return shared
-        jars = KAFKA_JARS + (LOG4J_2_JARS if self.at_least("4.0") else LOG4J_1_JARS)
+        if (KAFKA_JARS / "complete").exists() and (KAFKA_JARS / f"kafka_2.13-{self.version}.jar").exists():
+            return KAFKA_JARS
+        jars = SERVER_JARS + (LOG4J_2_JARS if self.at_least("4.0") else LOG4J_1_JARS)
         return fetch(CACHE / f"kafka-{self.version}", [jar.format(self.version) for jar in jars], transitive=True)
 
 

@@ -54,7 +54,7 @@ def tool_class(release: Release, tool: str) -> str:
             for entry in jar.namelist():
                 if entry.endswith(f"/{TOOLS[tool]}.class"):
                     return entry.removesuffix(".class").replace("/", ".")
-    raise LaunchError(f"the launcher knows no class for {tool} in Kafka {release.version}: pass the class name instead")
+    raise LaunchError(f"the harness knows no class for {tool} in Kafka {release.version}: pass the class name instead")
 
 
 def java(release: Release, class_path: str, directory: Path, log_level: str, heap: str) -> list[str]:

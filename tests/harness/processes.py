@@ -13,21 +13,32 @@ os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 # Below Linux's ephemeral range, so that no outgoing connection takes the port of a stopped server.
 PORTS = range(20000, 32000)
-_assigned_ports: set[int] = set()
+# A port looks free until its server listens. Holding its UDP twin keeps every test process from choosing it again.
+_claims: dict[int, socket.socket] = {}
 
 
-def free_port() -> int:
-    """Returns a loopback port that is free now, and that this process has not returned before."""
+def free_port(udp: bool = False) -> int:
+    """Returns a free TCP port on loopback. With `udp`, the UDP port with this number is free too."""
     while True:
         port = random.SystemRandom().choice(PORTS)
-        with socket.socket() as probe:
-            try:
+        if port in _claims:
+            continue
+        claim = socket.socket(type=socket.SOCK_DGRAM)
+        try:
+            claim.bind(("127.0.0.1", port))
+            with socket.socket() as probe:
                 probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        if port not in _assigned_ports:
-            _assigned_ports.add(port)
-            return port
+        except OSError:
+            claim.close()
+            continue
+        _claims[port] = claim
+        if udp:
+            claim.close()
+        return port
+
+
+def free_address() -> str:
+    return f"127.0.0.1:{free_port()}"
 
 
 class Processes:

@@ -25,13 +25,12 @@ from xml.etree import ElementTree
 
 from .errors import LaunchError
 from .fault_proxy import FaultProxy
-from .jars import CACHE
 from .node import Server
+from .paths import CACHE
 from .processes import Processes, free_port
 
 VERSION = "4.18"
 ACCESS_KEY_ID, SECRET_ACCESS_KEY, REGION = "logbus-test", "logbus-test-secret", "us-east-1"
-START_TIMEOUT_S = 120
 REQUEST_TIMEOUT_S = 60
 
 
@@ -101,15 +100,13 @@ class SeaweedFS(Server):
         }
         flags = [f"-{name}={value}" for name, value in options.items()]
         self._launch([str(self._weed), "-logtostderr", "server", "-s3", *flags])
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while True:
-            self.check_alive()
-            try:
-                return self._create_bucket()
-            except (OSError, LaunchError) as error:
-                if time.monotonic() > deadline:
-                    raise LaunchError(f"SeaweedFS did not start: {error}\n{self.log_tail()}") from None
-            time.sleep(0.2)
+        self.wait_until_ready()
+
+    def check_ready(self) -> None:
+        try:
+            self._create_bucket()
+        except LaunchError as error:
+            raise ConnectionError(error) from None
 
     def close(self) -> None:
         self._processes.close()

@@ -1,11 +1,47 @@
-"""Sends a Metadata request, to learn whether a broker serves clients and which brokers and topics it knows."""
+"""A small Kafka client, for readiness checks and for requests that must reach one chosen broker without retries."""
 
-import io
 import socket
+import ssl
 import struct
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple, TypeVar
 
-METADATA, SASL_HANDSHAKE, SASL_AUTHENTICATE = 3, 17, 36
+from .paths import TLS
+
+METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 3, 17, 18, 36
+
+T = TypeVar("T")
+
+
+class Response:
+    """Reads the fields of a response in order."""
+
+    def __init__(self, data: bytes) -> None:
+        self._data, self._position = data, 0
+
+    def take(self, size: int) -> bytes:
+        self._position += size
+        return self._data[self._position - size : self._position]
+
+    def int16(self) -> int:
+        return int.from_bytes(self.take(2), "big", signed=True)
+
+    def int32(self) -> int:
+        return int.from_bytes(self.take(4), "big", signed=True)
+
+    def string(self) -> str:
+        return self.take(max(0, self.int16())).decode()
+
+    def array(self, element: Callable[[], T]) -> list[T]:
+        return [element() for _ in range(self.int32())]
+
+
+class PartitionState(NamedTuple):
+    error: int
+    leader: int
+    replicas: list[int]
+    isr: list[int]
 
 
 @dataclass(frozen=True)
@@ -13,53 +49,80 @@ class Metadata:
     brokers: frozenset[int]
     cluster_id: str
     controller: int
-    topics: frozenset[str]
+    # The partitions of each topic, by index. A topic that has an error has none.
+    topics: dict[str, dict[int, PartitionState]]
+
+    def has_leaders(self, topic: str) -> bool:
+        partitions = self.topics.get(topic, {}).values()
+        return bool(partitions) and all(state.error == 0 and state.leader >= 0 for state in partitions)
 
 
-def metadata(port: int, user: str | None) -> Metadata:
-    """Raises `OSError` if the broker does not serve clients."""
-    with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
+def string(text: str) -> bytes:
+    encoded = text.encode()
+    return struct.pack(">h", len(encoded)) + encoded
+
+
+def connect(address: str, timeout: float = 60, *, user: str | None = None, tls: bool = False) -> socket.socket:
+    """Connects to HOST:PORT. `user` authenticates with SASL PLAIN, and its name is its password."""
+    host, port = address.rsplit(":", 1)
+    connection = socket.create_connection((host, int(port)), timeout=timeout)
+    try:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.load_verify_locations(TLS / "ca.pem")
+            connection = context.wrap_socket(connection, server_hostname=host)
         if user is not None:
             token = f"\0{user}\0{user}".encode()
-            request(connection, SASL_HANDSHAKE, 1, struct.pack(">h5s", 5, b"PLAIN"))
-            response = request(connection, SASL_AUTHENTICATE, 0, struct.pack(">i", len(token)) + token)
-            if error := integer(response, 2):
+            exchange(connection, SASL_HANDSHAKE, 1, string("PLAIN"))
+            response = exchange(connection, SASL_AUTHENTICATE, 0, struct.pack(">i", len(token)) + token)
+            if error := Response(response).int16():
                 raise ConnectionError(f"authentication as {user} failed with error code {error}")
-        response = request(connection, METADATA, 4, struct.pack(">i?", -1, False))
-    _throttle_ms = integer(response, 4)
-    brokers = set()
-    for _ in range(integer(response, 4)):
-        brokers.add(integer(response, 4))
-        _host, _port, _rack = string(response), integer(response, 4), string(response)
-    cluster_id, controller = string(response), integer(response, 4)
-    topics = frozenset(topic_name(response) for _ in range(integer(response, 4)))
-    return Metadata(frozenset(brokers), cluster_id, controller, topics)
+    except BaseException:
+        connection.close()
+        raise
+    return connection
 
 
-def topic_name(response: io.BytesIO) -> str:
-    """Reads a topic's entry, and skips its partitions."""
-    _error, name, _is_internal = integer(response, 2), string(response), integer(response, 1)
-    for _ in range(integer(response, 4)):
-        _error, _index, _leader = integer(response, 2), integer(response, 4), integer(response, 4)
-        for _replicas_then_isr in range(2):
-            response.read(4 * integer(response, 4))
-    return name
+def exchange(connection: socket.socket, api_key: int, version: int, body: bytes = b"") -> bytes:
+    """Sends a request with header version 1, and returns the response after its correlation ID."""
+    return exchange_frame(connection, struct.pack(">hhih", api_key, version, 1, -1) + body)[4:]
 
 
-def request(connection: socket.socket, api_key: int, version: int, body: bytes) -> io.BytesIO:
-    message = struct.pack(">hhih8s", api_key, version, 1, 8, b"launcher") + body
-    connection.sendall(struct.pack(">i", len(message)) + message)
-    with connection.makefile("rb") as stream:
-        size = int.from_bytes(stream.read(4))
-        response = stream.read(size)
-    if size == 0 or len(response) < size:
-        raise ConnectionError("the broker closed the connection")
-    return io.BytesIO(response[4:])
+def exchange_frame(connection: socket.socket, request: bytes) -> bytes:
+    """Sends a request that has its header, and returns the response with its header."""
+    connection.sendall(struct.pack(">i", len(request)) + request)
+    return receive(connection, int.from_bytes(receive(connection, 4), "big"))
 
 
-def integer(response: io.BytesIO, size: int) -> int:
-    return int.from_bytes(response.read(size), signed=True)
+def receive(connection: socket.socket, size: int) -> bytes:
+    parts = []
+    while size > 0:
+        part = connection.recv(min(size, 1 << 20))
+        if not part:
+            raise ConnectionError("the broker closed the connection")
+        parts.append(part)
+        size -= len(part)
+    return b"".join(parts)
 
 
-def string(response: io.BytesIO) -> str:
-    return response.read(max(integer(response, 2), 0)).decode()
+def metadata(connection: socket.socket, topics: Sequence[str] | None = None) -> Metadata:
+    """Returns the broker's view of the given topics, or of all. Creates none."""
+    names = struct.pack(">i", -1 if topics is None else len(topics)) + b"".join(map(string, topics or ()))
+    response = Response(exchange(connection, METADATA, 4, names + b"\0"))
+
+    def broker() -> int:
+        node_id, _host, _port, _rack = response.int32(), response.string(), response.int32(), response.string()
+        return node_id
+
+    def partition() -> tuple[int, PartitionState]:
+        error, index, leader = response.int16(), response.int32(), response.int32()
+        return index, PartitionState(error, leader, response.array(response.int32), response.array(response.int32))
+
+    def topic() -> tuple[str, dict[int, PartitionState]]:
+        _error, name, _is_internal = response.int16(), response.string(), response.take(1)
+        return name, dict(response.array(partition))
+
+    _throttle_ms = response.int32()
+    brokers, cluster_id, controller = response.array(broker), response.string(), response.int32()
+    return Metadata(frozenset(brokers), cluster_id, controller, dict(response.array(topic)))

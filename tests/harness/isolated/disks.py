@@ -8,7 +8,8 @@ import struct
 import subprocess
 import time
 
-from shell import run, wait_until
+from ..waits import holds_within
+from .shell import run
 
 # Of the cgroups' first version, whose root has limits for everybody: writeback is done by threads of the kernel.
 THROTTLES = "/sys/fs/cgroup/blkio/blkio.throttle"
@@ -164,7 +165,7 @@ class DetachableDisk(Disk):
     def mount(self):
         if self.backing.has_failed:
             # The kernel releases a loop device shortly after its last unmount.
-            wait_until(lambda: subprocess.run(["umount", self.backing.path], capture_output=True).returncode == 0, 10)
+            holds_within(lambda: subprocess.run(["umount", self.backing.path], capture_output=True).returncode == 0, 10)
             self.backing.mount()
         super().mount()
 

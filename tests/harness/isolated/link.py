@@ -13,7 +13,7 @@ import struct
 import threading
 import time
 
-from shell import run
+from .shell import run
 
 TUNSETIFF = 0x400454CA
 IFF_TAP, IFF_NO_PI, IFF_VNET_HDR = 0x0002, 0x1000, 0x4000

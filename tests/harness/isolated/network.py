@@ -11,8 +11,8 @@ import os
 import socket
 import threading
 
-from link import BadCable
-from shell import run
+from .link import BadCable
+from .shell import run
 
 BRIDGE = "br0"
 LIBC = ctypes.CDLL(None, use_errno=True)

@@ -6,9 +6,10 @@ import signal
 import subprocess
 import time
 
-from disks import Disk
-from network import address, namespace
-from shell import run, wait_until
+from ..waits import holds_within
+from .disks import Disk
+from .network import address, namespace
+from .shell import run
 
 KAFKA, CONTROLLER, ADMIN = 9092, 9093, 8082
 READY_SECONDS = 60
@@ -94,7 +95,7 @@ class Node:
 
     def wait_until_ready(self, seconds=READY_SECONDS):
         """Whether it serves in time; an exit instead is no."""
-        return wait_until(lambda: self.is_ready() or not self.runs(), seconds) and self.is_ready()
+        return holds_within(lambda: self.is_ready() or not self.runs(), seconds) and self.is_ready()
 
     def runs(self):
         return self.process is not None and self.process.poll() is None
