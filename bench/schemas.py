@@ -6,7 +6,7 @@
     bench/schemas.py --baseline OLD_BINARY                           also compares with another build
 
 Times are medians, and include starting the process. The figures are JSON on stdout. The exit code is 1 if one misses
-its target. `make release` builds the binary, and tests/suites/schemas/setup installs the Python client.
+its target. `make release` builds the binary, and scripts/setup/schema-clients installs the Python client.
 """
 
 import argparse
