@@ -46,6 +46,10 @@ class Server:
             raise LaunchError(f"{self.name} is not running")
         return self.process.pid
 
+    def start(self) -> None:
+        """Starts the process. Does not wait."""
+        raise NotImplementedError
+
     def check_ready(self) -> None:
         """Raises `OSError` unless the server is ready."""
         socket.create_connection(("127.0.0.1", self.port), timeout=5).close()

@@ -29,7 +29,6 @@ class Standalone(Server):
         self._processes.close()
 
     def start(self) -> None:
-        """Does not wait."""
         self._launch(self.command)
 
 

@@ -36,6 +36,7 @@ fn run_chaos(options: &[&str]) {
 
 fn run_script(name: &str, script: &str, options: &[&str]) {
     let mut command = Command::new("python3");
+    command.env("PYTHONPATH", repository());
     command.arg(repository().join("tests/suites/chaos").join(script)).arg("--logbus").arg(logbus_bin()).args(options);
     let Ok(output) = command.stdin(Stdio::null()).output() else { return skip(name, "no python3") };
     let stdout = String::from_utf8_lossy(&output.stdout);

@@ -13,14 +13,12 @@ import urllib.request
 from collections.abc import Callable
 from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-
 from confluent_kafka import Consumer, KafkaException, Producer
-from kafka_launcher import Cluster, free_port
-from kafka_launcher.connect import ConnectWorker
+
+from tests.harness import Cluster, free_port, waits
+from tests.harness.connect import ConnectWorker
 
 ALERTMANAGER = "prometheus-alertmanager"
 WAIT_SECONDS = 600
@@ -55,17 +53,16 @@ def http(url: str, body: object = None, method: str = "GET") -> Any:
         return json.loads(response.read() or "null")
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
+def wait_for(what: str, condition: Callable[[], object]) -> None:
     """Polls a condition. A failed request counts as false."""
-    deadline = time.monotonic() + WAIT_SECONDS
-    while time.monotonic() < deadline:
+
+    def holds() -> object:
         try:
-            if condition():
-                return
+            return condition()
         except OSError:
-            pass
-        time.sleep(1)
-    raise TimeoutError(f"waited {WAIT_SECONDS} s until {what}")
+            return False
+
+    waits.wait_until(what, holds, WAIT_SECONDS, pause=1)
 
 
 class Webhook(ThreadingHTTPServer):
@@ -96,7 +93,7 @@ class Webhook(ThreadingHTTPServer):
     def expect(self, *more: str) -> None:
         """Waits for further messages, and checks that there have been no others."""
         self.expected += more
-        wait_until(f"{more} arrive", lambda: all(len(each) >= len(self.expected) for each in self.messages.values()))
+        wait_for(f"{more} arrive", lambda: all(len(each) >= len(self.expected) for each in self.messages.values()))
         for path, received in self.messages.items():
             assert sorted(received) == sorted(self.expected), f"{path} received {received}"
 
@@ -143,7 +140,7 @@ class Daemon:
 
     def _start(self) -> None:
         self._process = self._cluster.processes.start(self._command, self._cluster.home / "admin.log")
-        wait_until("the daemon serves", self.report)
+        wait_for("the daemon serves", self.report)
 
     def restart(self) -> None:
         log("restarting the daemon")
@@ -155,7 +152,7 @@ class Daemon:
         return http(f"{self._url}/api/clusters/prod/alerts")["report"]
 
     def wait_for_states(self, states: list[str]) -> None:
-        wait_until(f"the alerts are {states}", lambda: [each["state"] for each in self.report()["alerts"]] == states)
+        wait_for(f"the alerts are {states}", lambda: [each["state"] for each in self.report()["alerts"]] == states)
 
 
 def start_alertmanager(cluster: Cluster, webhook: Webhook) -> str:
@@ -166,7 +163,7 @@ def start_alertmanager(cluster: Cluster, webhook: Webhook) -> str:
     options = [f"--config.file={file}", f"--storage.path={cluster.home / 'alertmanager'}"]
     options += [f"--web.listen-address={address}", "--cluster.listen-address="]
     cluster.processes.start([ALERTMANAGER, *options], cluster.home / "alertmanager.log")
-    wait_until("Alertmanager serves", lambda: http(f"http://{address}/api/v2/status"))
+    wait_for("Alertmanager serves", lambda: http(f"http://{address}/api/v2/status"))
     return f"http://{address}"
 
 
@@ -203,7 +200,7 @@ def run(logbus: str, delay: int, cluster: Cluster, stack: ExitStack) -> None:
     daemon = Daemon(logbus, cluster, {"clusters": clusters, "alerts": {"delay": f"{delay}s", "receivers": receivers}})
 
     log("a stalled group and a failed connector")
-    wait_until("the groups have committed", lambda: all(tool("lag", name, "--max", "20") for name in GROUPS))
+    wait_for("the groups have committed", lambda: all(tool("lag", name, "--max", "20") for name in GROUPS))
     traffic.stalled.add("billing")
     http(f"{connector}/config", config | BROKEN, "PUT")
     webhook.expect("firing group-stalled:billing", "firing connector-failed:beats")
@@ -219,7 +216,7 @@ def run(logbus: str, delay: int, cluster: Cluster, stack: ExitStack) -> None:
         node.stop()
         node.start()
         cluster.wait_until_ready()
-        wait_until("all replicas are in sync", is_in_sync)
+        wait_for("all replicas are in sync", is_in_sync)
         log(f"  broker {node.id} took {time.monotonic() - started:.0f} s")
     daemon.wait_for_states([])
     webhook.expect()
@@ -232,7 +229,7 @@ def run(logbus: str, delay: int, cluster: Cluster, stack: ExitStack) -> None:
     cluster.nodes[3].start()
     webhook.expect("resolved broker-down:3")
     daemon.wait_for_states([])
-    wait_until("the queues are empty", lambda: not any(each["queued"] for each in daemon.report()["receivers"]))
+    wait_for("the queues are empty", lambda: not any(each["queued"] for each in daemon.report()["receivers"]))
     webhook.expect()
 
 

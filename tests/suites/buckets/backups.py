@@ -12,14 +12,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-
-from kafka_launcher import Failure, FaultProxy, LogbusCluster, SeaweedFS
+from tests.harness import Failure, FaultProxy, LogbusCluster, SeaweedFS, waits
 
 TIMEOUT_S = 180
 # About 30 MB, so that a data file has several parts.
@@ -33,11 +32,7 @@ def expect(condition: object, message: str) -> None:
         raise AssertionError(message)
 
 
-def wait_until(condition: Callable[[], object], what: str) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        expect(time.monotonic() < deadline, f"timed out waiting for {what}")
-        time.sleep(0.01)
+wait_until = partial(waits.wait_until, seconds=TIMEOUT_S, pause=0.01)
 
 
 class Bed:
@@ -95,8 +90,9 @@ class Bed:
         return [key for key in self.store.objects(f"{name}/") if key.endswith(".records")]
 
     def wait_for_checkpoint(self, name: str) -> None:
-        wait_until(lambda: self.data_files(name), "a data file")
-        wait_until(lambda: self.data(f"backup list {self.store.url(name)}")["topics"][0]["records"], "a checkpoint")
+        wait_until("the backup has a data file", lambda: self.data_files(name))
+        command = f"backup list {self.store.url(name)}"
+        wait_until("the backup has a checkpoint", lambda: self.data(command)["topics"][0]["records"])
 
     def expect_restores(self, name: str, values: list[str]) -> None:
         """Checks that the backup has exactly these values, and that the bucket has nothing else."""
@@ -133,7 +129,7 @@ def a_killed_run_resumes_at_its_checkpoint(bed: Bed) -> None:
 
 def a_live_writer_keeps_create_and_prune_out(bed: Bed) -> None:
     with bed.running(f"{bed.create('shared')} --byte-rate 500kB") as first:
-        wait_until(lambda: "shared/manifest.json" in bed.store.objects("shared/"), "the manifest")
+        wait_until("the manifest exists", lambda: "shared/manifest.json" in bed.store.objects("shared/"))
         bed.fails(bed.create("shared"), "another process is writing")
         bed.fails(f"backup prune {bed.store.url('shared')} --keep 1d --execute", "another process is writing")
         first.send_signal(signal.SIGINT)
@@ -189,7 +185,7 @@ def a_store_that_hangs_or_loses_responses_leaves_a_resumable_backup(bed: Bed) ->
         with bed.running(f"{bed.create('flaky')} {SLOWLY} --bucket-timeout 5s", through) as process:
             bed.wait_for_checkpoint("flaky")
             with proxy.failing(Failure.LOSE_RESPONSES):
-                wait_until(lambda: proxy.affected[Failure.LOSE_RESPONSES], "a lost response")
+                wait_until("a response is lost", lambda: proxy.affected[Failure.LOSE_RESPONSES])
             with proxy.failing(Failure.HANG):
                 error = process.communicate(timeout=TIMEOUT_S)[1]
         expect(process.returncode == 1 and "did not finish within 5s" in error, error)
@@ -223,7 +219,7 @@ def pruning_frees_space_and_survives_a_kill(bed: Bed) -> None:
     expect(bed.data(prune)["topics"][0]["records"] == RECORDS // 2, "half of the records must expire")
     expect(bed.store.objects("pruned/") == before, "a preview changed the bucket")
     with FaultProxy(bed.store.port) as proxy, bed.running(f"{prune} --execute", bed.store.environment(proxy)):
-        wait_until(lambda: proxy.bytes_up > 1_000_000, "the upload of a rewritten file")
+        wait_until("a rewritten file is being uploaded", lambda: proxy.bytes_up > 1_000_000)
         proxy.failure = Failure.HANG
     bed.run(f"backup verify {url}")
     bed.run(f"{prune} --execute")

@@ -11,15 +11,16 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from confluent_kafka import KafkaException, Producer
-from network import address
-from nodes import KAFKA
-from protocol import log_starts
-from shell import wait_until
+
+from tests.harness.isolated.network import address
+from tests.harness.isolated.nodes import KAFKA
+from tests.harness.waits import holds_within
+from tests.suites.chaos.protocol import log_starts
 
 if TYPE_CHECKING:
-    from cluster import Cluster
-    from events import Recorder
-    from nodes import Node
+    from tests.harness.isolated.nodes import Node
+    from tests.suites.chaos.cluster_view import Cluster
+    from tests.suites.chaos.events import Recorder
 
 TOPIC = "brief"
 PARTITIONS = 10
@@ -68,7 +69,7 @@ class Brief:
         # A round that had begun is to be emptied, too.
         with self._round:
             pass
-        return wait_until(self.is_empty, seconds, pause=0.5)
+        return holds_within(self.is_empty, seconds, pause=0.5)
 
     def go_on(self) -> None:
         self._writes.set()

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import signal
 import subprocess
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from network import address, namespace
-from nodes import CONTROLLER, KAFKA, Node
-from process_faults import kill
-from protocol import active_controller
+from tests.harness.isolated.network import address, namespace
+from tests.harness.isolated.nodes import CONTROLLER, KAFKA, Node
+from tests.harness.paths import KAFKA_JARS
+from tests.suites.chaos.process_faults import kill
+from tests.suites.chaos.protocol import active_controller
 
 if TYPE_CHECKING:
-    from run import Run
+    from tests.suites.chaos.run import Run
 
 # Apache Kafka halts on a full or failed disk, so those faults are left out.
 SHARED_FAULTS = [
@@ -31,7 +31,7 @@ READY_SECONDS = 180
 class KafkaNode(Node):
     """A node that runs Apache Kafka."""
 
-    class_path = f"{Path(__file__).resolve().parents[2]}/.cache/kafka-libs/*"
+    class_path = f"{KAFKA_JARS}/*"
 
     def start(self) -> None:
         java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=WARN"]

@@ -8,9 +8,10 @@ import sys
 import threading
 import time
 from collections import Counter
+from pathlib import Path
 
-import shell
-from shell import wait_until
+from tests.harness.programs import java_program
+from tests.harness.waits import holds_within
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 START_SECONDS = 240
@@ -29,7 +30,7 @@ def stand_still(progress, seconds=PROGRESS_SECONDS):
         stuck.difference_update([name for name in stuck if after.get(name, 0) > before[name]])
         return not stuck
 
-    wait_until(look, seconds)
+    holds_within(look, seconds)
     return sorted(stuck)
 
 
@@ -79,7 +80,7 @@ class Clients:
         script = os.path.join(HERE, "rdkafka_client.py")
         self.programs.append(Program("rdkafka", [sys.executable, script, *options("rdkafka")], home))
         if java:
-            self.programs.append(Program("java", [*shell.java(java, "ChaosClient"), *options("java")], home))
+            self.programs.append(Program("java", [*java_program(Path(HERE, "java/ChaosClient.java")), *options("java")], home))
         self.expected = 3 + (4 if java else 0)
 
     def progress(self):
@@ -106,17 +107,17 @@ class Clients:
 
     def wait_until_under_way(self):
         """Every client has done something."""
-        return wait_until(lambda: len(self.progress()) == self.expected, START_SECONDS)
+        return holds_within(lambda: len(self.progress()) == self.expected, START_SECONDS)
 
     def stop_sending(self):
         """Whether all sends have an outcome in time."""
         for program in self.programs:
             program.say("stop")
-        return wait_until(lambda: all(p.last.get("flushed") for p in self.programs), FLUSH_SECONDS)
+        return holds_within(lambda: all(p.last.get("flushed") for p in self.programs), FLUSH_SECONDS)
 
     def wait_until_read(self, count):
         """Whether the consumers that read everything have read so many records in time."""
-        return wait_until(lambda: self.progress().get("rdkafka-c0", 0) >= count, PROGRESS_SECONDS)
+        return holds_within(lambda: self.progress().get("rdkafka-c0", 0) >= count, PROGRESS_SECONDS)
 
     def kill(self):
         for program in self.programs:

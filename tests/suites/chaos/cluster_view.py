@@ -7,12 +7,12 @@ import time
 from confluent_kafka import OFFSET_BEGINNING, Consumer, IsolationLevel, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
-import probe_requests
-from network import address
-from nodes import KAFKA
-from protocol import active_controller, fetch
-from red import Red
-from shell import wait_until
+from tests.suites.chaos import probe_requests
+from tests.harness.isolated.network import address
+from tests.harness.isolated.nodes import KAFKA
+from tests.suites.chaos.protocol import active_controller, fetch
+from tests.suites.chaos.red import Red
+from tests.harness.waits import holds_within
 
 ANSWER_SECONDS = 5
 TOOL_SECONDS = 60
@@ -51,7 +51,7 @@ class Cluster:
             results.append(self.try_tool(*words))
             return results[-1].returncode == 0
 
-        if not wait_until(succeeds, TOOL_SECONDS, pause=1):
+        if not holds_within(succeeds, TOOL_SECONDS, pause=1):
             raise Red(f"`logbus {' '.join(words)}` fails: {results[-1].stderr.strip()}")
 
     def change_metadata(self, topic):
@@ -66,7 +66,7 @@ class Cluster:
             views = [self.states(node) for node in self.nodes]
             return all(key in view and view[key].leader == ids[0] for view in views for key, ids in replicas.items())
 
-        if not wait_until(is_elected, TOOL_SECONDS, pause=0.5):
+        if not holds_within(is_elected, TOOL_SECONDS, pause=0.5):
             raise Red(f"the preferred leaders are not elected: {replicas}")
 
     def states(self, node=None):
@@ -180,7 +180,7 @@ class Cluster:
                     del open_ends[key]
             return not open_ends
 
-        wait_until(step, seconds, pause=0.05)
+        holds_within(step, seconds, pause=0.05)
         return {key: (positions[key], end) for key, end in open_ends.items()}
 
     def _ends_after_elections(self, seconds):
@@ -220,7 +220,7 @@ class Cluster:
                     open_ends.pop(key, None)
             return not open_ends
 
-        wait_until(step, seconds, pause=0)
+        holds_within(step, seconds, pause=0)
         consumer.close()
         return read, open_ends
 

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from confluent_kafka.admin import NewTopic
-from histories import wire
-from segments import Record
-from shell import wait_until
+
+from tests.harness.waits import holds_within
+from tests.suites.chaos.histories import wire
+from tests.suites.chaos.segments import Record
 
 if TYPE_CHECKING:
-    from cluster import Cluster
+    from tests.suites.chaos.cluster_view import Cluster
 
 TOPIC = "table"
 PARTITIONS = 4
@@ -52,7 +53,7 @@ class CompactedTopic:
     def stop(self) -> None:
         """Waits until every write is acknowledged."""
         self._stopped.set()
-        if not wait_until(lambda: not self._writer.is_alive(), END_SECONDS):
+        if not holds_within(lambda: not self._writer.is_alive(), END_SECONDS):
             self.problems.append(f"the last writes to {TOPIC} are not acknowledged")
 
     def close(self) -> None:
@@ -124,4 +125,4 @@ def _read(cluster: Cluster, index: int) -> list[Record] | None:
                 return position >= max(fetched.high_watermark, wire.log_end(leader, (TOPIC, index)))
         return False
 
-    return records if wait_until(reaches_end, END_SECONDS, pause=0.02) else None
+    return records if holds_within(reaches_end, END_SECONDS, pause=0.02) else None

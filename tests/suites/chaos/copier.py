@@ -15,7 +15,8 @@ import threading
 from collections.abc import Callable
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
-from events import Recorder
+
+from tests.suites.chaos.events import Recorder
 
 # Enough to catch up after an outage, however long a transaction takes then.
 AT_ONCE = 1000

@@ -16,15 +16,17 @@ import sys
 import threading
 import time
 from collections import Counter
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-import shell
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
-from copier import seen_in
-from shell import wait_until
+
+from tests.harness.programs import java_program
+from tests.harness.waits import holds_within
+from tests.suites.chaos.copier import seen_in
 
 if TYPE_CHECKING:
-    from events import Recorder
+    from tests.suites.chaos.events import Recorder
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOPICS = ("copied-0", "copied-1", "copied-2")
@@ -50,7 +52,7 @@ class Copies:
         self.home = home
         self.seed = seed
         self.rate = rate
-        self.java = shell.java(java, "Copier") if java else None
+        self.java = java_program(Path(HERE, "java/Copier.java")) if java else None
         self.event_files: list[str] = []
         self.acked = 0
         self.killed = 0
@@ -80,7 +82,7 @@ class Copies:
         seen = -1
         while not is_through() and self.seen.total() > seen:
             seen = self.seen.total()
-            wait_until(is_through, STANDS_STILL_SECONDS, pause=0.5)
+            holds_within(is_through, STANDS_STILL_SECONDS, pause=0.5)
         return is_through()
 
     def end(self) -> None:

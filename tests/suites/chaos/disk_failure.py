@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Fails a disk under a leader and under a follower, and measures how long writes with acks=all pause.
 
 Three nodes run with default timeouts, once for each layout of log directories. A case fails if an acknowledged record
@@ -19,19 +18,21 @@ import threading
 import time
 from collections.abc import Iterator
 
-import shell
-from cluster import Cluster
 from confluent_kafka import KafkaError, Message, Producer
 from confluent_kafka.admin import NewTopic
-from disks import DetachableDisk, Disk
-from failed_disks import expect_exit
-from moves import reassign
-from network import Network
-from nodes import LAYOUTS, Node, start_all
-from probe_requests import Partition
-from progress import expect_out_of_isr
-from red import Red
-from run import isolate
+
+from tests.harness.isolated import shell
+from tests.harness.isolated.disks import DetachableDisk, Disk
+from tests.harness.isolated.network import Network
+from tests.harness.isolated.nodes import LAYOUTS, Node, start_all
+from tests.harness.waits import holds_within
+from tests.suites.chaos.cluster_view import Cluster
+from tests.suites.chaos.failed_disks import expect_exit
+from tests.suites.chaos.moves import reassign
+from tests.suites.chaos.probe_requests import Partition
+from tests.suites.chaos.progress import expect_out_of_isr
+from tests.suites.chaos.red import Red
+from tests.suites.chaos.run import isolate
 
 # A `controller` is a leader whose node is also the active controller.
 ROLES = ("leader", "follower", "controller")
@@ -94,7 +95,7 @@ class Writer:
 
 
 def wait_until_in_sync(cluster: Cluster) -> None:
-    if not shell.wait_until(cluster.is_in_sync, TIMEOUT_SECONDS):
+    if not holds_within(cluster.is_in_sync, TIMEOUT_SECONDS):
         raise Red(f"partitions stay out of sync: {cluster.out_of_sync()}")
 
 
@@ -176,7 +177,7 @@ def run_case(cluster: Cluster, role: str, error: str) -> tuple[float, int]:
         else:
             disk.fail()
         # Writes to a failed device succeed until the next writeback or sync.
-        shell.wait_until(lambda: not node.runs() or "offline" in node.log_since(0), TIMEOUT_SECONDS)
+        holds_within(lambda: not node.runs() or "offline" in node.log_since(0), TIMEOUT_SECONDS)
         if not node.survives_without(disk):
             expect_exit(node)
         expect_out_of_isr(cluster, node.id, offline, QUIET_SECONDS)

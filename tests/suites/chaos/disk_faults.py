@@ -4,7 +4,7 @@ import itertools
 import os
 import signal
 
-from shell import wait_until
+from tests.harness.waits import holds_within
 
 DISK_TROUBLE = ("is offline", "are offline", "No space left", "Input/output error", "Read-only file system")
 TROUBLE_SECONDS = 30
@@ -12,7 +12,7 @@ TROUBLE_SECONDS = 30
 
 def _disk_trouble(run, node, seen):
     """Whether the node has noticed its disk: by a line in its log, or by ending."""
-    noticed = wait_until(
+    noticed = holds_within(
         lambda: not node.runs() or any(word in node.log_since(seen) for word in DISK_TROUBLE), TROUBLE_SECONDS
     )
     run.pause(0, min(20, run.seconds / 20))

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from progress import BOUND_SECONDS, QUIET_TOPIC, expect_out_of_isr
-from red import Red
-from shell import wait_until
+from tests.harness.waits import holds_within
+from tests.suites.chaos.progress import BOUND_SECONDS, QUIET_TOPIC, expect_out_of_isr
+from tests.suites.chaos.red import Red
 
 if TYPE_CHECKING:
-    from disks import Disk
-    from nodes import Node
-    from run import Run
+    from tests.harness.isolated.disks import Disk
+    from tests.harness.isolated.nodes import Node
+    from tests.suites.chaos.run import Run
 
 
 def expect_exit(node: Node) -> None:
-    if not wait_until(lambda: not node.runs(), BOUND_SECONDS):
+    if not holds_within(lambda: not node.runs(), BOUND_SECONDS):
         raise Red(f"node {node.id} keeps running without a disk that it needs\n{node.log_tail()}")
     if node.process.returncode != 1:
         raise Red(f"node {node.id} exited with {node.process.returncode} instead of 1\n{node.log_tail()}")

@@ -4,14 +4,14 @@ A fault is a function of the run that gives whether it hit: whether the process,
 fault asks of it. A round has every kind once, in an order of its own, and a run has at least one round.
 """
 
-from canary import CANARY_FAULTS
-from disk_faults import flipped_bit, full_disk, power_cut, power_cut_of_all, slow_disk, torn_tail, wiped_controller, wiped_node
-from failed_disks import failed_disk, failed_last_disk, failed_metadata_disk
-from internal_topics import below_min_isr
-from moves import moves
-from network_faults import cut_off, cut_one_way, lossy_link, slow_link
-from operator_faults import OPERATOR_FAULTS
-from process_faults import (
+from tests.suites.chaos.canary import CANARY_FAULTS
+from tests.suites.chaos.disk_faults import flipped_bit, full_disk, power_cut, power_cut_of_all, slow_disk, torn_tail, wiped_controller, wiped_node
+from tests.suites.chaos.failed_disks import failed_disk, failed_last_disk, failed_metadata_disk
+from tests.suites.chaos.internal_topics import below_min_isr
+from tests.suites.chaos.moves import moves
+from tests.suites.chaos.network_faults import cut_off, cut_one_way, lossy_link, slow_link
+from tests.suites.chaos.operator_faults import OPERATOR_FAULTS
+from tests.suites.chaos.process_faults import (
     clock_jump,
     kill_all,
     kill_controller,
@@ -22,7 +22,7 @@ from process_faults import (
     rolling_restart,
     stop_and_continue,
 )
-from tiered import STORE_FAULTS
+from tests.suites.chaos.tiered import STORE_FAULTS
 
 KINDS = {
     "kill -9 leader": kill_leader,

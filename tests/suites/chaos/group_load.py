@@ -1,16 +1,12 @@
 """The workloads of tests/suites/groups in a chaos run, with a member killed every so often."""
 
-import os
 import random
-import sys
 import threading
 from pathlib import Path
 
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../groups"))
-import catalog
-import programs
-from members import Member
-from workload import Environment, Failure, broker_config
+from tests.suites.groups import catalog, programs
+from tests.suites.groups.members import Member
+from tests.suites.groups.workload import Environment, Failure, broker_config
 
 BROKER_CONFIG = broker_config()
 BETWEEN_KILLS_SECONDS = (10, 30)

@@ -10,14 +10,15 @@ import signal
 import subprocess
 from typing import TYPE_CHECKING
 
-from cluster import Cluster
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException
-from network import namespace
-from shell import wait_until
+
+from tests.harness.isolated.network import namespace
+from tests.harness.waits import holds_within
+from tests.suites.chaos.cluster_view import Cluster
 
 if TYPE_CHECKING:
-    from compacted import CompactedTopic
-    from nodes import Node
+    from tests.harness.isolated.nodes import Node
+    from tests.suites.chaos.compacted import CompactedTopic
 
 START_SECONDS = 180
 READ_SECONDS = 180
@@ -102,7 +103,7 @@ def compare(kafka: Cluster, records: Records, offsets: Offsets) -> list[str]:
             # The coordinators are still loading.
             return False
 
-    if not wait_until(has_offsets, 60, pause=1):
+    if not holds_within(has_offsets, 60, pause=1):
         problems.append("Apache Kafka does not return the same committed offsets")
     expected = "1" if kafka.nodes[0].has_dynamic_quorum else "0"
     if (version := kraft_version(kafka.nodes[0])) != expected:
@@ -113,7 +114,7 @@ def compare(kafka: Cluster, records: Records, offsets: Offsets) -> list[str]:
 def hand_back(logbus: Cluster, records: Records, compacted: CompactedTopic, class_path: str) -> list[str]:
     """Stops logbus, starts Apache Kafka in its place, and returns every problem."""
     offsets = committed_offsets(logbus)
-    if not wait_until(lambda: all(has_snapshot(node) for node in logbus.nodes), 30):
+    if not holds_within(lambda: all(has_snapshot(node) for node in logbus.nodes), 30):
         return ["a node has written no metadata snapshot"]
     for node in logbus.nodes:
         node.signal(signal.SIGTERM)
@@ -133,7 +134,7 @@ def hand_back(logbus: Cluster, records: Records, compacted: CompactedTopic, clas
             except KafkaException:
                 return False
 
-        if not wait_until(lambda: failures() or is_serving(), START_SECONDS, pause=1):
+        if not holds_within(lambda: failures() or is_serving(), START_SECONDS, pause=1):
             return [f"Apache Kafka does not bring every partition in sync: see {servers[0].log_path}"]
         if failures():
             return failures()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Plays seeded histories of an operator's steps on real nodes, and checks every replica after each outage.
 
 It needs root for namespaces and loop devices. Exit code: 0 if all histories pass, 1 if not, 77 if it cannot run here.
@@ -18,8 +17,9 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from disks import FILE_SYSTEMS, missing_file_system
-from run import CANNOT, NAMESPACES, ROOT, can_isolate
+from tests.harness import ROOT
+from tests.harness.isolated.disks import FILE_SYSTEMS, missing_file_system
+from tests.suites.chaos.run import CANNOT, NAMESPACES, can_isolate
 
 VENV = Path(ROOT, ".cache/venv")
 # Fewer histories than this can miss a kind of step by chance.
@@ -27,7 +27,7 @@ ENOUGH_FOR_EVERY_STEP = 50
 
 
 def options() -> argparse.Namespace:
-    from histories.oracle import KINDS
+    from tests.suites.chaos.histories.oracle import KINDS
 
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", default=f"{ROOT}/target/quick/logbus", type=os.path.abspath, help="the binary")
@@ -51,9 +51,9 @@ def options() -> argparse.Namespace:
 
 def play_inside(given: argparse.Namespace) -> int:
     """Plays one history in the namespaces that `play_isolated` has created."""
-    from histories.oracle import Violation
-    from histories.play import play
-    from histories.world import World
+    from tests.suites.chaos.histories.oracle import Violation
+    from tests.suites.chaos.histories.play import play
+    from tests.suites.chaos.histories.world import World
 
     world = World(given.seed, given.logbus, given.inside, given.file_system, given.ignore)
     has_failed = True
@@ -83,7 +83,7 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     if code or given.verbose:
         report += (home / "history.txt").read_text()
     if code:
-        report += f"logs and disks: {home}\nrepeat it: tests/suites/chaos/history.py {' '.join(words)}\n\n"
+        report += f"logs and disks: {home}\nrepeat it: scripts/python tests/suites/chaos/history.py {' '.join(words)}\n\n"
     else:
         shutil.rmtree(home)
     print(report, end="", flush=True)
@@ -96,7 +96,7 @@ def main() -> int:
             print("history: no Python environment: scripts/setup/test-env installs it", file=sys.stderr)
             return CANNOT
         os.execv(python, [str(python), os.path.abspath(__file__), *sys.argv[1:]])
-    from histories.play import EFFECTS
+    from tests.suites.chaos.histories.play import EFFECTS
 
     given = options()
     if given.inside:

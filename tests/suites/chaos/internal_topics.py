@@ -9,15 +9,16 @@ from typing import TYPE_CHECKING
 
 from confluent_kafka import Producer, TopicCollection
 from confluent_kafka.admin import NewTopic
-from group_load import share_member
-from moves import reassign
-from probe_requests import Partition
-from progress import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition
-from red import Red
-from shell import wait_until
+
+from tests.harness.waits import holds_within
+from tests.suites.chaos.group_load import share_member
+from tests.suites.chaos.moves import reassign
+from tests.suites.chaos.probe_requests import Partition
+from tests.suites.chaos.progress import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition
+from tests.suites.chaos.red import Red
 
 if TYPE_CHECKING:
-    from run import Run
+    from tests.suites.chaos.run import Run
 
 SHARE_STATE_TOPIC = "__share_group_state"
 SETUP_SECONDS = 90
@@ -70,7 +71,7 @@ def _expect_delivery(producer: Producer, groups: list[ShareGroup], seconds: floa
         group.feed(producer)
     producer.poll(0)
     for group in groups:
-        if not wait_until(group.has_received_all, seconds):
+        if not holds_within(group.has_received_all, seconds):
             raise Red(f"share group {group.member.name} does not receive its records in {seconds} s {when}")
 
 

@@ -3,8 +3,8 @@
 import json
 import os
 
-from red import Red
-from shell import wait_until
+from tests.suites.chaos.red import Red
+from tests.harness.waits import holds_within
 
 MOVED_SECONDS = 90
 # What `logbus` ends with when the cluster could not be asked.
@@ -50,7 +50,7 @@ def reassign(cluster, replicas, wait):
         return done.returncode != NOBODY_ANSWERS
 
     # Where many share the cores, an election may take longer than a broker looks for a controller.
-    wait_until(is_decided, MOVED_SECONDS, pause=1)
+    holds_within(is_decided, MOVED_SECONDS, pause=1)
     code, why = said[-1]
     if code != 0:
         raise Red(f"moves fail with exit code {code}: {why}")

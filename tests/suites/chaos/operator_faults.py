@@ -8,17 +8,18 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import compacted
-import shell
-from disk_faults import torn_tail
-from histories import wire
-from moves import MOVED_SECONDS, reassign
-from process_faults import kill, restart_all, rolling_restart
+from tests.harness.isolated import shell
+from tests.harness.waits import holds_within
+from tests.suites.chaos import compacted
+from tests.suites.chaos.disk_faults import torn_tail
+from tests.suites.chaos.histories import wire
+from tests.suites.chaos.moves import MOVED_SECONDS, reassign
+from tests.suites.chaos.process_faults import kill, restart_all, rolling_restart
 
 if TYPE_CHECKING:
-    from disks import Disk
-    from nodes import Node
-    from run import Run
+    from tests.harness.isolated.disks import Disk
+    from tests.harness.isolated.nodes import Node
+    from tests.suites.chaos.run import Run
 
 # None of these orders a deletion.
 TOPIC_CONFIGS = {
@@ -40,7 +41,7 @@ def _drain_and_undo(run: Run, node: Node) -> bool:
     def is_drained() -> bool:
         return not any(key in before for disk in node.log_disks for key in disk.partitions())
 
-    hit = shell.wait_until(is_drained, MOVED_SECONDS)
+    hit = holds_within(is_drained, MOVED_SECONDS)
     reassign(run.cluster, before, wait=True)
     return bool(hit and before)
 
@@ -64,7 +65,7 @@ def change_configs(run: Run) -> bool:
     brokers = ("--entity-type", "brokers", "--entity-default")
     run.cluster.tool("kafka-configs", "--alter", *brokers, "--add-config", change)
     return bool(
-        shell.wait_until(lambda: change in run.cluster.try_tool("kafka-configs", "--describe", *brokers).stdout, 30)
+        holds_within(lambda: change in run.cluster.try_tool("kafka-configs", "--describe", *brokers).stdout, 30)
     )
 
 
@@ -110,7 +111,7 @@ def move_between_disks(run: Run) -> bool:
     have_moved()
     if run.dice.random() < 0.5:
         kill(run, node)
-    return bool(directories and shell.wait_until(have_moved, MOVED_SECONDS, pause=0.5))
+    return bool(directories and holds_within(have_moved, MOVED_SECONDS, pause=0.5))
 
 
 def set_data_aside(run: Run) -> None:

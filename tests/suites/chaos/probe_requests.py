@@ -1,16 +1,15 @@
 """Requests to one chosen broker. A client library would choose the broker itself, and hide errors behind retries."""
 
 import struct
-from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
-from network import address
-from nodes import KAFKA
-from protocol import _ask, _text
+from tests.harness.isolated.network import address
+from tests.harness.isolated.nodes import KAFKA
+from tests.harness.wire import Response, string
+from tests.suites.chaos.protocol import _ask
 
 METADATA, OFFSET_COMMIT, INIT_PRODUCER_ID = 3, 8, 22
 
-T = TypeVar("T")
 Partition = tuple[str, int]
 
 
@@ -18,29 +17,6 @@ class PartitionState(NamedTuple):
     leader: int
     replicas: list[int]
     isr: list[int]
-
-
-class Response:
-    """Reads the fields of a response in order."""
-
-    def __init__(self, data: bytes) -> None:
-        self._data, self._position = data, 0
-
-    def take(self, size: int) -> bytes:
-        self._position += size
-        return self._data[self._position - size : self._position]
-
-    def int16(self) -> int:
-        return int.from_bytes(self.take(2), "big", signed=True)
-
-    def int32(self) -> int:
-        return int.from_bytes(self.take(4), "big", signed=True)
-
-    def string(self) -> str:
-        return self.take(max(0, self.int16())).decode()
-
-    def array(self, element: Callable[[], T]) -> list[T]:
-        return [element() for _ in range(self.int32())]
 
 
 def send(broker: int, api: int, version: int, body: bytes) -> Response:
@@ -65,8 +41,8 @@ def metadata(broker: int) -> dict[Partition, PartitionState]:
 
 def commit_offset(broker: int, group: str, topic: str) -> int:
     """Commits offset 0 of a topic's first partition for a group without members, and returns the error code."""
-    member = _text(group) + struct.pack(">i", -1) + _text("")
-    offsets = struct.pack(">i", 1) + _text(topic) + struct.pack(">iiq", 1, 0, 0) + _text("")
+    member = string(group) + struct.pack(">i", -1) + string("")
+    offsets = struct.pack(">i", 1) + string(topic) + struct.pack(">iiq", 1, 0, 0) + string("")
     response = send(broker, OFFSET_COMMIT, 5, member + offsets)
     _throttle, _topics, _topic = response.int32(), response.int32(), response.string()
     _partitions, _index = response.int32(), response.int32()
@@ -75,6 +51,6 @@ def commit_offset(broker: int, group: str, topic: str) -> int:
 
 def init_producer_id(broker: int, transactional_id: str) -> int:
     """Bumps the epoch of a transactional ID, and returns the error code."""
-    response = send(broker, INIT_PRODUCER_ID, 1, _text(transactional_id) + struct.pack(">i", 60_000))
+    response = send(broker, INIT_PRODUCER_ID, 1, string(transactional_id) + struct.pack(">i", 60_000))
     _throttle = response.int32()
     return response.int16()

@@ -3,7 +3,7 @@
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
-from shell import wait_until
+from tests.harness.waits import holds_within
 
 HOUR = 3600
 # A start leaves retention alone for `log.initial.task.delay.ms`.
@@ -63,7 +63,7 @@ def stop_and_continue(run):
     choices = [run.cluster.leader(run.dice), run.cluster.controller(), run.dice.choice(run.nodes)]
     node = run.note_target(run.dice.choice([c for c in choices if c]))
     node.signal(signal.SIGSTOP)
-    hit = wait_until(lambda: node.state() == "T", 5)
+    hit = holds_within(lambda: node.state() == "T", 5)
     run.pause(2, min(60, max(5, run.seconds / 20)))
     hit = hit and node.state() == "T"
     node.signal(signal.SIGCONT)

@@ -12,16 +12,17 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 from confluent_kafka import KafkaError, Message, Producer
-from network import address
-from nodes import KAFKA
-from probe_requests import Partition, commit_offset, init_producer_id
-from protocol import fetch
-from red import Red
-from shell import wait_until
+
+from tests.harness.isolated.network import address
+from tests.harness.isolated.nodes import KAFKA
+from tests.harness.waits import holds_within
+from tests.suites.chaos.probe_requests import Partition, commit_offset, init_producer_id
+from tests.suites.chaos.protocol import fetch
+from tests.suites.chaos.red import Red
 
 if TYPE_CHECKING:
-    from cluster import Cluster
-    from events import Recorder
+    from tests.suites.chaos.cluster_view import Cluster
+    from tests.suites.chaos.events import Recorder
 
 # Only the probe writes to this topic, so it has no traffic during a fault.
 QUIET_TOPIC = "quiet"
@@ -57,7 +58,7 @@ def expect_out_of_isr(cluster: Cluster, broker: int, offline: Collection[Partiti
             raise Red(f"node {witness.id} returns no metadata after a disk of node {broker} failed")
         return [key for key in offline if key in states and broker in states[key].isr]
 
-    if not wait_until(lambda: not in_isr(), BOUND_SECONDS):
+    if not holds_within(lambda: not in_isr(), BOUND_SECONDS):
         raise Red(f"replicas on the failed disk of node {broker} stay in the ISR, such as {in_isr()[:5]}")
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
@@ -101,7 +102,7 @@ class Probe:
                     waiting.pop(key, None)
             return not waiting
 
-        if not wait_until(is_served, BOUND_SECONDS):
+        if not holds_within(is_served, BOUND_SECONDS):
             producer.purge()
             examples = dict(list(waiting.items())[:5])
             raise Red(f"{len(waiting)} healthy partitions are not served in {BOUND_SECONDS} s {when}: {examples}")

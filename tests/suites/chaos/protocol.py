@@ -1,7 +1,8 @@
 """The few requests of Kafka's protocol that no client library makes, by hand."""
 
-import socket
 import struct
+
+from tests.harness.wire import connect, exchange_frame, string
 
 FETCH, LIST_OFFSETS, DESCRIBE_QUORUM = 1, 2, 55
 # Of tools that ask a replica whether it leads or not; and the first offset.
@@ -37,8 +38,8 @@ def fetch(host, port, positions):
     # A consumer that waits 100 ms for a byte, takes 16 MiB, sees what is not committed, and has no session.
     body = struct.pack(">iiiibii", -1, 100, 1, 16 * MIB, 0, 0, -1) + struct.pack(">i", len(topics))
     for topic, partitions in topics.items():
-        body += _text(topic) + struct.pack(">i", len(partitions)) + b"".join(partitions)
-    answer = _ask(host, port, struct.pack(">hhih", FETCH, 11, 7, -1) + body + struct.pack(">i", 0) + _text(""))
+        body += string(topic) + struct.pack(">i", len(partitions)) + b"".join(partitions)
+    answer = _ask(host, port, struct.pack(">hhih", FETCH, 11, 7, -1) + body + struct.pack(">i", 0) + string(""))
     reached, at = {}, 4 + 4 + 2 + 4
     (count,), at = struct.unpack_from(">i", answer, at), at + 4
     for _ in range(count):
@@ -58,7 +59,7 @@ def fetch(host, port, positions):
 def log_starts(host, port, topic, count):
     """ListOffsets (version 1): where this very replica's log of each partition begins. Those it refuses are left out."""
     wanted = b"".join(struct.pack(">iq", partition, EARLIEST) for partition in range(count))
-    body = struct.pack(">ii", DEBUGGING_REPLICA, 1) + _text(topic) + struct.pack(">i", count) + wanted
+    body = struct.pack(">ii", DEBUGGING_REPLICA, 1) + string(topic) + struct.pack(">i", count) + wanted
     answer = _ask(host, port, struct.pack(">hhih", LIST_OFFSETS, 1, 7, -1) + body)
     # Correlation id, one topic with its name, and its partitions.
     at = 4 + 4
@@ -79,22 +80,7 @@ def _behind(records, offset):
     return offset
 
 
-def _text(text):
-    return struct.pack(">h", len(text)) + text.encode()
-
-
 def _ask(host, port, request):
-    with socket.create_connection((host, port), timeout=2) as connection:
+    with connect(f"{host}:{port}", timeout=2) as connection:
         connection.settimeout(10)
-        connection.sendall(struct.pack(">i", len(request)) + request)
-        return _exactly(connection, struct.unpack(">i", _exactly(connection, 4))[0])
-
-
-def _exactly(connection, count):
-    taken = bytearray()
-    while len(taken) < count:
-        more = connection.recv(count - len(taken))
-        if not more:
-            raise ConnectionError("the connection ended")
-        taken += more
-    return bytes(taken)
+        return exchange_frame(connection, request)

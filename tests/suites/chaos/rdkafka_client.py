@@ -18,8 +18,8 @@ from collections import Counter
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
-from cluster import value_of
-from events import Recorder
+from tests.suites.chaos.cluster_view import value_of
+from tests.suites.chaos.events import Recorder
 
 CODECS = ("none", "lz4")
 CONSUMERS = 1

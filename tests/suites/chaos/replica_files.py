@@ -7,13 +7,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from confluent_kafka.admin import ConfigResource, ResourceType
-from probe_requests import Partition
-from segments import Batch, CorruptBatch, committed, read_log
-from shell import wait_until
+
+from tests.harness.waits import holds_within
+from tests.suites.chaos.probe_requests import Partition
+from tests.suites.chaos.segments import Batch, CorruptBatch, committed, read_log
 
 if TYPE_CHECKING:
-    from cluster import Cluster
-    from nodes import Node
+    from tests.harness.isolated.nodes import Node
+    from tests.suites.chaos.cluster_view import Cluster
 
 AGREE_SECONDS = 60
 
@@ -82,5 +83,5 @@ def compare_replicas(cluster: Cluster, complete: Collection[str]) -> tuple[int, 
                 del differences[key]
         return not differences
 
-    wait_until(agree, AGREE_SECONDS, pause=0.5)
+    holds_within(agree, AGREE_SECONDS, pause=0.5)
     return sum(len(state.replicas) for state in states.values()), list(differences.values())

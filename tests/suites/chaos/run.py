@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Chaos: a cluster of three real brokers under load from real clients, faults chosen by a seed, and one verdict.
 
 Every acknowledged record must be there once and in order. The clients' histories are judged by the checker that the
@@ -22,12 +21,11 @@ import tempfile
 import time
 from collections import Counter
 
-from disks import FILE_SYSTEMS, missing_file_system
-from nodes import CONTROLLER, LAYOUTS
-from red import Red
+from tests.harness import ROOT
+from tests.harness.isolated.disks import FILE_SYSTEMS, missing_file_system
+from tests.harness.isolated.nodes import CONTROLLER, LAYOUTS
+from tests.suites.chaos.red import Red
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.dirname(os.path.dirname(HERE))
 INSIDE = "LOGBUS_CHAOS_INSIDE"
 CANNOT = 77
 IN_SYNC_SECONDS = 90
@@ -97,16 +95,16 @@ def options():
 class Run:
     def __init__(self, given, home):
         # Imported late: the clients' library is not needed to say what is missing.
-        import brief
-        import copies
-        import group_load
-        from canary import KafkaNode, configure_canary
-        from cluster import Cluster
-        from events import Recorder
-        from network import Network, address
-        from nodes import Node
-        from progress import QUIET_PARTITIONS, QUIET_TOPIC, Probe
-        from tiered import Tiered
+        from tests.suites.chaos import brief
+        from tests.suites.chaos import copies
+        from tests.suites.chaos import group_load
+        from tests.suites.chaos.canary import KafkaNode, configure_canary
+        from tests.suites.chaos.cluster_view import Cluster
+        from tests.suites.chaos.events import Recorder
+        from tests.harness.isolated.network import Network, address
+        from tests.harness.isolated.nodes import Node
+        from tests.suites.chaos.progress import QUIET_PARTITIONS, QUIET_TOPIC, Probe
+        from tests.suites.chaos.tiered import Tiered
 
         self.given = given
         self.home = home
@@ -198,9 +196,9 @@ class Run:
         self.cluster.tool("quorum", "add", "--config", node.config, "--execute")
 
     def wait_until_in_sync(self):
-        from shell import wait_until
+        from tests.harness.waits import holds_within
 
-        if not wait_until(self.cluster.is_in_sync, IN_SYNC_SECONDS, pause=0.5):
+        if not holds_within(self.cluster.is_in_sync, IN_SYNC_SECONDS, pause=0.5):
             out = self.cluster.out_of_sync()
             some = dict(list(out.items())[:5])
             raise Red(f"{len(out)} partitions stay out of sync, such as {some}")
@@ -214,12 +212,12 @@ class Run:
         self.wait_until_in_sync()
 
     def prepare(self, java):
-        import brief
-        from clients import Clients
-        from clock import Clock
-        from compacted import CompactedTopic
-        from copies import Copies
-        from group_load import GroupLoad
+        from tests.suites.chaos import brief
+        from tests.suites.chaos.clients import Clients
+        from tests.suites.chaos.clock import Clock
+        from tests.suites.chaos.compacted import CompactedTopic
+        from tests.suites.chaos.copies import Copies
+        from tests.suites.chaos.group_load import GroupLoad
 
         self.cluster_id = subprocess.run(
             [self.given.logbus, "storage", "random-uuid"], capture_output=True, text=True, check=True
@@ -254,7 +252,7 @@ class Run:
         self.wait_for_progress("the load had begun")
 
     def inject(self, kind):
-        from faults import KINDS, MORE_KINDS
+        from tests.suites.chaos.faults import KINDS, MORE_KINDS
 
         self.target = ""
         before = time.monotonic()
@@ -266,7 +264,7 @@ class Run:
         self.watch()
 
     def wait_for_progress(self, after):
-        from clients import stand_still
+        from tests.suites.chaos.clients import stand_still
 
         self.probe.check(f"after {after}")
         loads = [self.clients, *([self.copies, self.groups] if self.has_exact_load else [])]
@@ -307,7 +305,7 @@ class Run:
         self.inject_rounds([LOSSY], LOSSY_SHARE * self.seconds if others else self.seconds)
 
     def inject_rounds(self, kinds, seconds):
-        from faults import rounds
+        from tests.suites.chaos.faults import rounds
 
         end = time.monotonic() + seconds
         for number, order in enumerate(rounds(kinds, self.dice)):
@@ -346,8 +344,8 @@ class Run:
             self.red(problem)
 
     def compare_replicas(self):
-        import brief
-        from replica_files import compare_replicas
+        from tests.suites.chaos import brief
+        from tests.suites.chaos.replica_files import compare_replicas
 
         complete = set() if self.tiered else self.cluster.topics.keys() - {brief.TOPIC}
         count, differences = compare_replicas(self.cluster, complete)
@@ -384,7 +382,7 @@ class Run:
         return finals
 
     def judge(self, finals):
-        from events import merge
+        from tests.suites.chaos.events import merge
 
         path = os.path.join(self.home, "history.jsonl")
         self.events.close()
@@ -398,7 +396,7 @@ class Run:
             self.red(f"the checker says no (exit code {verdict.returncode})\n{verdict.stderr.strip()[:2000]}")
 
     def set_data_aside(self):
-        from operator_faults import missing_set_aside_data, set_data_aside
+        from tests.suites.chaos.operator_faults import missing_set_aside_data, set_data_aside
 
         self.say("setting data aside for the hand-back")
         set_data_aside(self)
@@ -406,7 +404,7 @@ class Run:
             self.red(f"no node has set aside {pattern}")
 
     def hand_back(self, finals, java):
-        from hand_back import hand_back
+        from tests.suites.chaos.hand_back import hand_back
 
         self.say("starting Apache Kafka on copies of the directories")
         problems = hand_back(self.cluster, finals, self.compacted, java)
@@ -487,8 +485,7 @@ def main():
         return CANNOT
     if given.tiered:
         # Before the namespaces, which have no route to the package registry.
-        sys.path.append(os.path.join(ROOT, "tests/launcher"))
-        from kafka_launcher import LaunchError, seaweedfs
+        from tests.harness import LaunchError, seaweedfs
 
         try:
             seaweedfs.install()
@@ -496,9 +493,9 @@ def main():
             print(f"chaos: {why}", file=sys.stderr)
             return CANNOT
     isolate()
-    from canary import CANARY_FAULTS, SHARED_FAULTS
-    from faults import KINDS, MORE_KINDS
-    from tiered import STORE_FAULTS
+    from tests.suites.chaos.canary import CANARY_FAULTS, SHARED_FAULTS
+    from tests.suites.chaos.faults import KINDS, MORE_KINDS
+    from tests.suites.chaos.tiered import STORE_FAULTS
 
     kinds = given.only or ([*SHARED_FAULTS, *CANARY_FAULTS] if given.canary else [*KINDS, *(STORE_FAULTS if given.tiered else ())])
     if not given.tiered and (needs_store := [kind for kind in kinds if kind in STORE_FAULTS]):
@@ -533,7 +530,7 @@ def main():
     for why in run.reds:
         print(f"\nRED: {why}")
     if run.reds:
-        again = ["tests/suites/chaos/run.py", *sys.argv[1:], *([] if "--seed" in sys.argv else ["--seed", str(given.seed)])]
+        again = ["scripts/python", "tests/suites/chaos/run.py", *sys.argv[1:], *([] if "--seed" in sys.argv else ["--seed", str(given.seed)])]
         print(f"\nchaos: red; the same faults again: {shlex.join(again)}; logs in {home}")
         return 1
     if not given.keep:

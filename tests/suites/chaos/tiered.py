@@ -6,7 +6,6 @@ import functools
 import glob
 import os
 import random
-import sys
 import threading
 import time
 from collections.abc import Callable
@@ -14,19 +13,18 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-
-from cluster import value_of
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 from confluent_kafka.admin import ConfigResource, ResourceType
-from kafka_launcher import Failure, FaultProxy, SeaweedFS
-from network import address
-from process_faults import kill_leader
-from red import Red
-from shell import wait_until
+
+from tests.harness import Failure, FaultProxy, SeaweedFS
+from tests.harness.isolated.network import address
+from tests.harness.waits import holds_within
+from tests.suites.chaos.cluster_view import value_of
+from tests.suites.chaos.process_faults import kill_leader
+from tests.suites.chaos.red import Red
 
 if TYPE_CHECKING:
-    from run import Run
+    from tests.suites.chaos.run import Run
 
 REQUEST_TIMEOUT_SECONDS = 5
 # The load is too small to fill segments, so local retention rolls them.
@@ -76,7 +74,7 @@ class Tiered:
             changes += ",file.delete.delay.ms=1000"
             cluster.tool("kafka-configs", "--alter", "--topic", resource.name, "--add-config", changes)
             self.topics.append(resource.name)
-        if not wait_until(self.store.objects, DRAIN_SECONDS, pause=1):
+        if not holds_within(self.store.objects, DRAIN_SECONDS, pause=1):
             raise Red("no segment is copied to the bucket")
         self.run.say(f"{len(self.topics)} topics are tiered")
         self._reader.start()
@@ -86,7 +84,7 @@ class Tiered:
         self._stop_reader()
         if not self.reread:
             self.run.red("the reader of old records has read nothing")
-        if not wait_until(lambda: not self._local_segments(), DRAIN_SECONDS, pause=1):
+        if not holds_within(lambda: not self._local_segments(), DRAIN_SECONDS, pause=1):
             left = self._local_segments()
             self.run.red(f"{len(left)} segments stay on disk after their local retention, such as {left[:3]}")
         objects = self.store.objects()
@@ -102,7 +100,7 @@ class Tiered:
             return [*self.store.objects(), *self.store.unfinished_uploads()]
 
         def shrinks(count: int) -> bool:
-            return bool(wait_until(lambda: len(leftovers()) < count, DRAIN_SECONDS, pause=2))
+            return bool(holds_within(lambda: len(leftovers()) < count, DRAIN_SECONDS, pause=2))
 
         # The time depends on the length of the run, so only a deletion that stalls is a failure.
         while left := leftovers():
@@ -173,7 +171,7 @@ def _fail_store(failure: Failure, run: Run, meanwhile: Callable[[Run], bool] = l
     proxy = run.tiered.proxy
     before = proxy.affected[failure]
     with proxy.failing(failure):
-        hit = wait_until(lambda: proxy.affected[failure] > before, HIT_SECONDS) and meanwhile(run)
+        hit = holds_within(lambda: proxy.affected[failure] > before, HIT_SECONDS) and meanwhile(run)
         run.pause(REQUEST_TIMEOUT_SECONDS + 1, min(40, run.seconds / 20))
         run.probe.check(f"while the store fails ({failure.value})")
     return bool(hit)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Starts a Compose file with the image of build-image, and checks that its cluster keeps a record across a restart.
 
 Services with another image than logbus or apache/kafka are skipped. Needs root, buildah, iproute2 and Docker Compose,
@@ -13,7 +12,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from sandbox import Container, enter_namespaces, mounted_image, run
+from tests.suites.containers.sandbox import Container, enter_namespaces, mounted_image, run
 
 
 def wait_until_healthy(containers: list[Container]) -> None:

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests the image of build-image with the steps of Testcontainers, and with the volumes of other Kafka images.
 
 Takes the arguments of unittest. Needs root, buildah, iproute2 and the Python environment of `make setup`.
@@ -17,10 +16,11 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, Producer
-from modules import MODULES, RUN, Module, advertise, settings
-from sandbox import Container, Image, enter_namespaces, mounted_image, run
 
-FIXTURES = Path(__file__).resolve().parents[1] / "data/fixtures/tls"
+from tests.harness import TLS
+from tests.suites.containers.modules import MODULES, RUN, Module, advertise, settings
+from tests.suites.containers.sandbox import Container, Image, enter_namespaces, mounted_image, run
+
 NUMBERS = itertools.count(1)
 # Replaced by the address at which the host reaches a container.
 PUBLISHED = "{client}"
@@ -34,7 +34,7 @@ def connection(container: Container) -> dict[str, Any]:
     return {
         "bootstrap.servers": published(container),
         "broker.address.family": "v4",
-        "ssl.ca.location": str(FIXTURES / "ca.pem"),
+        "ssl.ca.location": str(TLS / "ca.pem"),
     }
 
 
@@ -88,7 +88,7 @@ class Testcontainers(ImageTest):
         container = self.start(module.environment, module.port, command=["sh", "-c", command])
         self.wait_for_log(container, "waiting")
         self.assertFalse(container.is_healthy(), "the health check passes before the broker starts")
-        shutil.copyfile(FIXTURES / "broker.p12", container.inside("/etc/kafka/secrets/broker.p12"))
+        shutil.copyfile(TLS / "broker.p12", container.inside("/etc/kafka/secrets/broker.p12"))
         text = "\n".join(["#!/bin/bash", *module.steps]).format(client=published(container), host=container.hostname)
         draft = container.inside(f"{module.script}.new")
         draft.write_text(text)

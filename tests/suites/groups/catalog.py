@@ -1,9 +1,9 @@
 """The group workloads by name."""
 
-from consumer_groups import Consumers, RegexConsumers, StaticConsumers
-from share_groups import ShareConsumers
-from streams_groups import StreamsInstances
-from workload import Environment, Workload
+from tests.suites.groups.consumer_groups import Consumers, RegexConsumers, StaticConsumers
+from tests.suites.groups.share_groups import ShareConsumers
+from tests.suites.groups.streams_groups import StreamsInstances
+from tests.suites.groups.workload import Environment, Workload
 
 WORKLOADS: dict[str, type[Workload]] = {
     "consumer": Consumers,

@@ -1,7 +1,7 @@
 """Tests consumer, share and Streams groups with real clients, which read the flights while members and brokers are killed.
 
-    .cache/venv/bin/python tests/suites/groups/clients.py                                all cases on three nodes
-    .cache/venv/bin/python tests/suites/groups/clients.py share --nodes 1 --no-kills     a smoke test
+    scripts/python tests/suites/groups/clients.py                                all cases on three nodes
+    scripts/python tests/suites/groups/clients.py share --nodes 1 --no-kills     a smoke test
 
 consumer_groups.py, share_groups.py and streams_groups.py describe the cases and their checks.
 """
@@ -13,22 +13,22 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-import catalog
-import runner
-from servers import Cluster
-from workload import Workload, broker_config, summarize
+from tests.harness import Cluster
+from tests.suites.groups import catalog, runner
+from tests.suites.groups.workload import Workload, broker_config, summarize
 
 
 def kill_members_and_brokers(cluster: Cluster, workload: Workload, dice: random.Random) -> None:
     """Kills every node once, so that each coordinator moves, with a member killed shortly before or after."""
-    for node in dice.sample(cluster.nodes, len(cluster.nodes)):
+    for node in dice.sample(cluster.brokers, len(cluster.nodes)):
         first, second = dice.sample([node.kill, lambda: workload.kill_member(dice)], 2)
         first()
         time.sleep(dice.uniform(0, 2))
         second()
         if len(cluster.nodes) > 1:
             workload.wait_for_members()
-        node.start(120)
+        node.start()
+        cluster.wait_until_ready()
         workload.environment.tool("wait", "--until", "in-sync", "--timeout", "2m")
         workload.wait_for_members()
 

@@ -16,9 +16,9 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-import programs
-from members import Member
-from workload import PARTITIONS, Environment, Failure, Workload, summarize
+from tests.suites.groups import programs
+from tests.suites.groups.members import Member
+from tests.suites.groups.workload import PARTITIONS, Environment, Failure, Workload, summarize
 
 Partition = tuple[str, int]
 

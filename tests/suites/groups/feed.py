@@ -6,18 +6,15 @@ import time
 from typing import Any
 
 from confluent_kafka import Producer
-from programs import PYTHON, ROOT
 
-# isort: split
-from support import run
+from tests.harness.flights import flight_records
 
 FLIGHTS = 10_000
 
 
 @functools.cache
 def flights() -> list[str]:
-    lines = run(str(PYTHON), f"{ROOT}/tests/harness/clients/flights.py", str(FLIGHTS), "/dev/stdout").splitlines()
-    return [line.partition("\t")[2] for line in lines]
+    return [value for _, value in flight_records(FLIGHTS)]
 
 
 def flight(key: int) -> str:

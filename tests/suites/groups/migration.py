@@ -1,6 +1,6 @@
 """Tests that groups keep their state when they change protocol, and when their cluster changes software.
 
-    .cache/venv/bin/python tests/suites/groups/migration.py
+    scripts/python tests/suites/groups/migration.py
 
 protocol      A group under load goes from the classic protocol to the consumer protocol and back, member by member.
 directories   Log directories go from Apache Kafka to logbus and back, while groups of every type keep their members.
@@ -12,15 +12,11 @@ import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-import catalog
-import programs
-import runner
-from consumer_groups import ClassicConsumers
-from unfinished_records import UnfinishedRecords
-from workload import Environment, Failure, Workload, broker_config, summarize
-
-# isort: split
-from support import run
+from tests.harness import run
+from tests.suites.groups import catalog, programs, runner
+from tests.suites.groups.consumer_groups import ClassicConsumers
+from tests.suites.groups.unfinished_records import UnfinishedRecords
+from tests.suites.groups.workload import Environment, Failure, Workload, broker_config, summarize
 
 # Several heartbeat and assignment intervals.
 SETTLE_SECONDS = 3

@@ -4,7 +4,8 @@ import sys
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-from member_io import emit, is_stopped
+
+from tests.suites.groups.member_io import emit, is_stopped
 
 EXIT_UNRELEASED = 75
 

@@ -4,7 +4,8 @@ import sys
 from typing import Any
 
 from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
-from member_io import emit, is_stopped
+
+from tests.suites.groups.member_io import emit, is_stopped
 
 
 def connect(bootstrap: str, group: str, topics: str) -> ShareConsumer:

@@ -10,12 +10,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from programs import ROOT
-from servers import Cluster
-from workload import Environment, Failure
-
-# isort: split
-from support import isolate
+from tests.harness import ROOT, isolate
+from tests.suites.groups.servers import SwitchingCluster
+from tests.suites.groups.workload import Environment, Failure
 
 
 def parser(description: str | None, cases: Iterable[str], nodes: int) -> argparse.ArgumentParser:
@@ -38,11 +35,11 @@ def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
 @contextmanager
 def cluster(
     given: argparse.Namespace, directory: Path, is_kafka: bool, config: dict[str, str]
-) -> Iterator[tuple[Cluster, Environment]]:
+) -> Iterator[tuple[SwitchingCluster, Environment]]:
     """Runs a cluster, and fails if one of its nodes crashes."""
-    with Cluster(given.logbus, str(directory), given.nodes, is_kafka, config) as nodes:
+    with SwitchingCluster(given.logbus, directory, given.nodes, is_kafka, config) as nodes:
         try:
-            yield nodes, Environment(nodes.tools.logbus, nodes.bootstrap, given.nodes, directory, given.rate)
+            yield nodes, Environment(nodes.logbus, nodes.bootstrap, given.nodes, directory, given.rate)
         finally:
             if crashes := nodes.crashes():
                 raise Failure("\n".join(crashes))

@@ -19,10 +19,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-import programs
-from feed import flight
-from members import Member
-from workload import DELIVERY_LIMIT, LOCK_SECONDS, Workload, summarize
+from tests.suites.groups import programs
+from tests.suites.groups.feed import flight
+from tests.suites.groups.members import Member
+from tests.suites.groups.workload import DELIVERY_LIMIT, LOCK_SECONDS, Workload, summarize
 
 # The remainder of the keys that members reject.
 REJECTED = 1

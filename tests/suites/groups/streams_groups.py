@@ -15,9 +15,9 @@ import json
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 
-import programs
-from feed import flight
-from workload import Workload, summarize
+from tests.suites.groups import programs
+from tests.suites.groups.feed import flight
+from tests.suites.groups.workload import Workload, summarize
 
 
 class StreamsInstances(Workload):

@@ -3,12 +3,11 @@
 from contextlib import closing
 from typing import Any
 
-import rdkafka_share
 from confluent_kafka import AcknowledgeType
-from workload import TIMEOUT_SECONDS, Environment, Failure
 
-# isort: split
-from shell import wait_until
+from tests.harness.waits import holds_within
+from tests.suites.groups import rdkafka_share
+from tests.suites.groups.workload import TIMEOUT_SECONDS, Environment, Failure
 
 GROUP = "unfinished"
 RECORDS = 10
@@ -34,7 +33,7 @@ class UnfinishedRecords:
                 messages.extend(consumer.poll(1))
                 return bool(messages)
 
-            wait_until(has_messages, TIMEOUT_SECONDS, pause=0)
+            holds_within(has_messages, TIMEOUT_SECONDS, pause=0)
             found = [(message.offset(), message.delivery_count()) for message in messages]
             if found != (expected := [(offset, self.deliveries) for offset in self.offsets]):
                 raise Failure(f"{GROUP}: expected the offsets and delivery counts {expected}, but got {found}")

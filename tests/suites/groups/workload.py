@@ -9,12 +9,10 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from feed import Feed
-from members import Member
-
-# isort: split
-from shell import wait_until
-from support import run
+from tests.harness import run
+from tests.harness.waits import holds_within
+from tests.suites.groups.feed import Feed
+from tests.suites.groups.members import Member
 
 TIMEOUT_SECONDS = 90
 LOCK_SECONDS = 4
@@ -164,7 +162,7 @@ class Workload(ABC):
             self.supervise()
             return condition()
 
-        return wait_until(check, TIMEOUT_SECONDS, pause=0.5)
+        return holds_within(check, TIMEOUT_SECONDS, pause=0.5)
 
     def wait(self, what: str, condition: Callable[[], object]) -> None:
         if not self.holds_in_time(condition):

@@ -9,8 +9,18 @@ import threading
 import time
 from contextlib import suppress
 
-from kerberized import BROKER, MODULE, WAIT_SECONDS, Site, assert_contains, free_port, log, site, wait_until
-from realm import LONGER_THAN_TWO_TICKETS, NAME, ROOT, SKEW_SECONDS, TICKET_SECONDS, Realm, with_clock
+from tests.harness import free_port
+from tests.harness.programs import java_program
+from tests.suites.kerberos.kerberized import BROKER, MODULE, WAIT_SECONDS, Site, assert_contains, log, site, wait_until
+from tests.suites.kerberos.realm import (
+    LONGER_THAN_TWO_TICKETS,
+    NAME,
+    ROOT,
+    SKEW_SECONDS,
+    TICKET_SECONDS,
+    Realm,
+    with_clock,
+)
 
 SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
 RULES_CONFIG = "sasl.kerberos.principal.to.local.rules"
@@ -38,11 +48,8 @@ def java_and_kcat_outlive_their_tickets_and_a_restart(at: Site) -> None:
         at.realm.add(principal)
         at.run(f"topics create {user} --partitions 3 --replication-factor 3", admin)
         at.run(f"acls add --topic {user} --group {user} --allow User:{user} --producer --consumer", admin)
-    source = ROOT / "tests/suites/kerberos/SteadyClient.java"
-    classes = subprocess.check_output([ROOT / "scripts/java-classes", source], text=True).strip()
-    jvm = ["java", "-Xmx200m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
     arguments = [at.bootstrap, at.keytab_file("Java"), "java", str(LONGER_THAN_TWO_TICKETS)]
-    command = [*jvm, "-cp", f"{classes}:{ROOT}/.cache/kafka-libs/*", "SteadyClient", *arguments]
+    command = [*java_program(ROOT / "tests/suites/kerberos/SteadyClient.java", heap="200m"), *arguments]
     java = at.cluster.processes.start(command, at.home / "java.log")
     consume = kcat(at, "svc/kcat-app", "-C", "-E", "-u", "-q", "-t", "kcat", "-o", "beginning")
     consumer = at.cluster.processes.start(consume, at.home / "kcat.log")

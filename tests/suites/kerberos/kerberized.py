@@ -6,14 +6,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-
-from kafka_launcher import Cluster, Processes, free_port
-from realm import Realm
+from tests.harness import Cluster, Processes, free_port, waits
+from tests.suites.kerberos.realm import Realm
 
 BROKER = "kafka/localhost"
 MODULE = "com.sun.security.auth.module.Krb5LoginModule required"
@@ -25,11 +24,7 @@ def log(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"waited {WAIT_SECONDS} s until {what}"
-        time.sleep(0.5)
+wait_until = partial(waits.wait_until, seconds=WAIT_SECONDS, pause=0.5)
 
 
 def assert_contains(text: str, *parts: str) -> None:
@@ -38,7 +33,7 @@ def assert_contains(text: str, *parts: str) -> None:
 
 
 class Site:
-    """A realm and a cluster. Each node also has a plaintext listener, where the launcher checks that it is ready."""
+    """A realm and a cluster. Each node also has a plaintext listener, where the harness checks that it is ready."""
 
     def __init__(self, logbus: str, home: Path, realm: Realm, cluster: Cluster) -> None:
         self.logbus, self.home, self.realm, self.cluster = logbus, home, realm, cluster

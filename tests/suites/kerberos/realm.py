@@ -7,10 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests/launcher"))
-
-from kafka_launcher import Processes, free_port
+from tests.harness import ROOT, Processes, free_port
 
 NAME = "LOGBUS.TEST"
 TICKET_SECONDS = 24
@@ -36,7 +33,7 @@ def with_clock(offset: str) -> dict[str, str]:
 class Realm:
     def __init__(self, home: Path, processes: Processes) -> None:
         home.mkdir()
-        self.home, self.port, self.log = home, free_port(), home / "kdc.log"
+        self.home, self.port, self.log = home, free_port(udp=True), home / "kdc.log"
         self.config = self.write_config("krb5.conf")
         address = f"127.0.0.1:{self.port}"
         (home / "kdc.conf").write_text(

@@ -5,8 +5,9 @@ import os
 import socket
 import time
 
-from kerberized import MODULE, Site, assert_contains, free_port, log, site, wait_until
-from realm import LONGER_THAN_TWO_TICKETS, NAME, with_clock
+from tests.harness import free_port
+from tests.suites.kerberos.kerberized import MODULE, Site, assert_contains, log, site, wait_until
+from tests.suites.kerberos.realm import LONGER_THAN_TWO_TICKETS, NAME, with_clock
 
 
 def a_keytab_authenticates_as_its_principal(at: Site) -> None:

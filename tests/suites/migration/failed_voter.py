@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Kills the leader of the metadata quorum before and during a migration.
 
 Apache Kafka must take over a metadata log that has uncommitted records after a snapshot. When the remaining voters run
@@ -14,10 +13,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from operator_tools import ROOT, CheckFailedError, Operator, expect, expect_in, log
-
-sys.path.append(str(ROOT / "tests/launcher"))
-from kafka_launcher import Cluster, Node
+from tests.harness import Cluster, Node
+from tests.suites.migration.operator_tools import ROOT, CheckFailedError, Operator, expect, expect_in, log
 
 RELEASE = "4.4.0"
 SNAPSHOT_INTERVAL = "metadata.log.max.snapshot.interval.ms"

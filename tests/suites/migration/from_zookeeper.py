@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Takes a broker from ZooKeeper to KRaft with Apache Kafka 3.9, and then to logbus and back.
 
 logbus must refuse the broker until the first migration is finalized. Afterwards it must accept what that migration leaves:
@@ -13,10 +12,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from operator_tools import ROOT, CheckFailedError, Operator, expect, expect_in, log
-
-sys.path.append(str(ROOT / "tests/launcher"))
-from kafka_launcher import Cluster, Node
+from tests.harness import Cluster, Node
+from tests.suites.migration.operator_tools import ROOT, CheckFailedError, Operator, expect, expect_in, log
 
 CONTROLLER_ID = 3000
 MIGRATION = "zookeeper.metadata.migration.enable"

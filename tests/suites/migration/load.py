@@ -10,6 +10,8 @@ from typing import Any, Self
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 
+from tests.harness import holds_within
+
 TOPICS = ("plain", "transactional")
 GROUPS = ("classic", "consumer")
 MAX_PAUSE_SECONDS = 5
@@ -38,7 +40,9 @@ class Load:
 
     def __enter__(self) -> Self:
         """Waits for the first records, because creating the internal topics is no part of the migration."""
-        self.wait_until(lambda: all({value[0] for value in list(read)} == {"p", "t"} for read in self.read.values()))
+        holds_within(
+            lambda: all({value[0] for value in list(read)} == {"p", "t"} for read in self.read.values()), WAIT_SECONDS
+        )
         self.is_warm = True
         return self
 
@@ -57,11 +61,6 @@ class Load:
         thread = threading.Thread(target=run, daemon=True)
         thread.start()
         return thread
-
-    def wait_until(self, condition: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + WAIT_SECONDS
-        while not condition() and time.monotonic() < deadline:
-            time.sleep(0.2)
 
     def record_pause(self, topic: str, since: float) -> None:
         pause = time.monotonic() - since
@@ -118,7 +117,9 @@ class Load:
         self.stop_producing.set()
         for producer in self.producers:
             producer.join()
-        self.wait_until(lambda: all(len(read) >= len(self.acknowledged) for read in self.read.values()))
+        holds_within(
+            lambda: all(len(read) >= len(self.acknowledged) for read in self.read.values()), WAIT_SECONDS
+        )
         self.stop_consuming.set()
         for consumer in self.consumers:
             consumer.join(WAIT_SECONDS)

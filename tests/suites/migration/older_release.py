@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Moves three nodes of an older Apache Kafka release to logbus and back, under load and with open transactions.
 
 In each direction, transactions that the old software began are committed, aborted and timed out by the new one. No record
-may be lost or doubled, and no transaction may be left open. Run it with .cache/venv/bin/python.
+may be lost or doubled, and no transaction may be left open.
 """
 
 import argparse
@@ -17,11 +16,10 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from load import GROUPS, TOPICS, Load
-from operator_tools import ROOT, WAIT_SECONDS, CheckFailedError, Operator, expect, expect_in, log
 
-sys.path.append(str(ROOT / "tests/launcher"))
-from kafka_launcher import Cluster, free_port
+from tests.harness import Cluster, StandaloneBroker
+from tests.suites.migration.load import GROUPS, TOPICS, Load
+from tests.suites.migration.operator_tools import ROOT, WAIT_SECONDS, CheckFailedError, Operator, expect, expect_in, log
 
 TOPIC = "open-transactions"
 REMOVED_CONFIG = "message.downconversion.enable"
@@ -144,15 +142,11 @@ def check_transaction_log(operator: Operator, level: int) -> None:
 
 def check_copy(operator: Operator) -> None:
     """Copies the topic with the removed config to a separate logbus broker."""
-    home, port = operator.cluster.home, free_port()
-    configs = [f"listeners=PLAINTEXT://127.0.0.1:{port}", f"log.dirs={home}/copy", "logbus.admin.listener="]
-    command = [operator.logbus, "broker", *(word for config in configs for word in ("--override", config))]
-    broker = operator.cluster.processes.start(command, home / "copy.log")
-    operator.eventually(lambda: expect_in("log of the destination", (home / "copy.log").read_text(), "logbus ready"))
+    home = operator.cluster.home
     (home / "copy.properties").write_text("security.protocol=PLAINTEXT\n")
-    destination = ["--to-bootstrap-server", f"127.0.0.1:{port}", "--to-command-config", "copy.properties"]
-    code, _, errors = operator.attempt("copy", "legacy", "legacy", "--create-topics", *destination)
-    broker.terminate()
+    with StandaloneBroker(operator.logbus, home, name="copy") as broker:
+        destination = ["--to-bootstrap-server", broker.address, "--to-command-config", "copy.properties"]
+        code, _, errors = operator.attempt("copy", "legacy", "legacy", "--create-topics", *destination)
     expect_in("warnings of copy", errors, f"{REMOVED_CONFIG} of legacy is left out")
     expect("exit code of copy", code, 0)
 

@@ -1,16 +1,12 @@
-"""Runs logbus commands against a cluster of the shared launcher, and switches its nodes as an operator would."""
+"""Runs logbus commands against a cluster of the harness, and switches its nodes as an operator would."""
 
 import json
 import subprocess
-import sys
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests/launcher"))
-from kafka_launcher import SUPER_USER, Cluster
+from tests.harness import SUPER_USER, Cluster
 
 STARTED = time.monotonic()
 WAIT_SECONDS = 180

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Moves live applications from Apache Kafka 3.6 with ZooKeeper to logbus with `logbus copy`, in two runs.
 
 The first run is a rehearsal and a planned cutover: every group must continue at exactly its next record. The second
@@ -14,12 +13,14 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("launcher", "migration", "versions")]
 from confluent_kafka import KafkaException
-from cutover_clients import (
+
+from tests.harness import Cluster, LaunchError, LogbusCluster, WaitError, free_port
+from tests.suites.migration.operator_tools import ROOT, CheckFailedError, expect, expect_in, log
+from tests.suites.mirror.cutover_clients import (
     CODECS,
     LIVE_GROUPS,
     SUBJECT,
@@ -34,9 +35,7 @@ from cutover_clients import (
     order,
     wait_until,
 )
-from kafka_launcher import Cluster, LaunchError, free_port
-from operator_tools import ROOT, CheckFailedError, expect, expect_in, log
-from version_suite.daemon import Daemon, environment
+from tests.suites.versions.daemon import Daemon, environment
 
 RELEASE = "3.6.2"
 SYNC_INTERVAL_S = 2
@@ -106,14 +105,8 @@ class Mirror:
 def empty_destination(logbus: Path, source: Endpoints, home: Path) -> Iterator[Mirror]:
     port = free_port()
     configs = {"logbus.admin.listener": f"127.0.0.1:{port}"}
-    with closing(Cluster(RELEASE, nodes=1, zookeeper=False, configs=configs, home=home)) as cluster:
-        mirror, node = Mirror(logbus, source, cluster, port), cluster.nodes[1]
-        node.write_config()
-        cluster_id = mirror.run(["storage", "random-uuid"]).strip()
-        mirror.run(["storage", "format", "--config", str(node.config_file), f"--cluster-id={cluster_id}"])
-        node.start(logbus=logbus)
-        cluster.wait_until_ready()
-        yield mirror
+    with LogbusCluster(logbus, nodes=1, configs=configs, home=home) as cluster:
+        yield Mirror(logbus, source, cluster, port)
 
 
 def sequences(logs: Logs, starts: dict[Partition, int] | None = None) -> Sequences:
@@ -304,7 +297,7 @@ def main() -> int:
     log(f"logs in {home}")
     try:
         run(options.logbus.resolve(), home)
-    except (CheckFailedError, KafkaException, LaunchError, subprocess.TimeoutExpired) as error:
+    except (CheckFailedError, KafkaException, LaunchError, WaitError, subprocess.TimeoutExpired) as error:
         print(f"FAIL: {error}")
         return 1
     log("passed")

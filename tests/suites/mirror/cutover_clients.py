@@ -9,12 +9,15 @@ import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, NamedTuple
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from confluent_kafka.cimpl import NewTopic
-from operator_tools import CheckFailedError, expect
+
+from tests.harness import waits
+from tests.suites.migration.operator_tools import CheckFailedError, expect
 
 TIMEOUT_S = 40
 TOPICS = {"orders": 3, "customers": 2, "payments": 2, "logs": 2}
@@ -47,12 +50,7 @@ def partitions(topics: Iterable[str] = TOPICS) -> list[Partition]:
     return [(topic, index) for topic in topics for index in range(TOPICS[topic])]
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        if time.monotonic() > deadline:
-            raise CheckFailedError(f"waited {TIMEOUT_S} s until {what}")
-        time.sleep(0.2)
+wait_until = partial(waits.wait_until, seconds=TIMEOUT_S)
 
 
 def unpack(message: Message) -> tuple[Partition, int, Record]:
@@ -320,7 +318,7 @@ class Applications:
         def run() -> None:
             try:
                 client(*arguments)
-            except (KafkaException, CheckFailedError) as error:
+            except (KafkaException, CheckFailedError, waits.WaitError) as error:
                 self.errors.append(f"{client.__name__}: {error}")
 
         thread = threading.Thread(target=run, daemon=True)

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Runs the connectors of `logbus copy --mirror-maker` on a real Kafka Connect worker, between two logbus brokers.
 
-    .cache/venv/bin/python tests/suites/mirror/mirror_maker.py --logbus target/release/logbus
+    scripts/python tests/suites/mirror/mirror_maker.py --logbus target/release/logbus
 
 Both brokers require SASL, with different passwords. The worker stores its state in a third broker, so a record arrives
 only if the connector overrides the worker's address and credentials. Needs Java and Maven.
@@ -14,16 +13,14 @@ import os
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-from kafka_launcher import Processes, free_port
-from kafka_launcher.connect import ConnectWorker
+from tests.harness import StandaloneBroker, waits
+from tests.harness.connect import ConnectWorker
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
 PROVIDERS = {
@@ -35,34 +32,25 @@ TIMEOUT_SECONDS = 90
 OFFSET_LAG_MAX = 100
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise AssertionError(f"timed out: {what}")
-        time.sleep(0.5)
+def expect_soon(what: str, condition: Callable[[], object]) -> None:
+    waits.wait_until(what, condition, TIMEOUT_SECONDS, pause=0.5)
     print(f"ok: {what}", flush=True)
 
 
-class Broker:
+class Broker(StandaloneBroker):
     """A broker with a SASL listener, which its profile uses, and a plaintext listener for the test's own clients."""
 
-    def __init__(self, logbus: str, name: str, directory: Path, processes: Processes) -> None:
-        self.logbus, self.name, self.directory = logbus, name, directory
-        self.address, self.sasl_address = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
+    def __init__(self, logbus: str, name: str, directory: Path) -> None:
+        self.directory = directory
         self.password = f"{name}-s3cret"
         configs = {
-            "listeners": f"PLAINTEXT://{self.address},SASL_PLAINTEXT://{self.sasl_address}",
             "sasl.enabled.mechanisms": "PLAIN",
             "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN} required user_mm="{self.password}";',
             "auto.create.topics.enable": "false",
             "group.initial.rebalance.delay.ms": "0",
         }
-        command = [logbus, "broker", "--data-dir", str(directory / name), "--admin-listener", "none"]
-        processes.start(command + [f"--override={key}={value}" for key, value in configs.items()], directory / "log")
-        wait_until(
-            f"the {name} broker responds", lambda: self.attempt("topics", "list", "-b", self.address).returncode == 0
-        )
+        super().__init__(logbus, directory, configs, listeners=["SASL_PLAINTEXT"], name=name)
+        self.sasl_address = self.addresses["SASL_PLAINTEXT"]
 
     def create_profile(self, password: str, configs: dict[str, str]) -> None:
         configs = configs | {
@@ -138,21 +126,21 @@ def check_submitted_connectors(source: Broker, destination: Broker) -> None:
     copy = "copy * * --to-profile destination --follow --create-topics --translate-offsets=billing.* -z zstd"
     copy += " --sync-interval 1s --mirror-maker --execute"
     assert source.run(copy).count("created connector") == 2
-    wait_until("the committed records arrive unchanged", lambda: destination.content("orders") == expected)
-    wait_until("a topic that MirrorMaker excludes by default arrives", lambda: destination.records("orders.replica"))
+    expect_soon("the committed records arrive unchanged", lambda: destination.content("orders") == expected)
+    expect_soon("a topic that MirrorMaker excludes by default arrives", lambda: destination.records("orders.replica"))
     assert "864000000" in destination.run("configs describe --topic orders -o json")
 
-    wait_until("the group's offset is translated", lambda: destination.committed("billing.eu") > 0)
+    expect_soon("the group's offset is translated", lambda: destination.committed("billing.eu") > 0)
     # MirrorMaker keeps fewer offset pairs for older records, so the group may read some again. It must skip none.
     assert destination.committed("billing.eu") <= position
     source.commit("billing.eu", source.records("orders")[999]["offset"] + 1)
-    wait_until("the offset follows the group", lambda: destination.committed("billing.eu") >= 1000 - OFFSET_LAG_MAX)
+    expect_soon("the offset follows the group", lambda: destination.committed("billing.eu") >= 1000 - OFFSET_LAG_MAX)
     assert destination.committed("billing.eu") <= 1000
     assert destination.committed("billing-eu") < 0
 
     source.run("topics create late -p 3")
     source.run("produce late -k :", "a:1\nb:2\nc:3\n")
-    wait_until("a new topic arrives", lambda: destination.content("late") == source.content("late"))
+    expect_soon("a new topic arrives", lambda: destination.content("late") == source.content("late"))
     assert "_schemas" not in destination.topics()
     assert source.topics() == topics | {"late"}, "MirrorMaker wrote to the source"
 
@@ -168,17 +156,17 @@ def check_printed_connector(source: Broker, destination: Broker) -> None:
     # Only the destination has a literal password, so a copy within the source needs no editing.
     printed = source.run("copy l* dr-l* --follow --create-topics --mirror-maker=source")
     destination.run("connect create -f -", printed)
-    wait_until("a printed connector adds its prefix", lambda: source.content("dr-late") == source.content("late"))
+    expect_soon("a printed connector adds its prefix", lambda: source.content("dr-late") == source.content("late"))
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", default="target/release/logbus", metavar="BIN")
     logbus = os.path.abspath(parser.parse_args().logbus)
-    with tempfile.TemporaryDirectory(prefix="logbus-mm2-") as path, contextlib.closing(Processes()) as processes:
+    with tempfile.TemporaryDirectory(prefix="logbus-mm2-") as path, contextlib.ExitStack() as stack:
         directory = Path(path)
         source, destination, state = (
-            Broker(logbus, name, directory, processes) for name in ("source", "destination", "state")
+            stack.enter_context(Broker(logbus, name, directory)) for name in ("source", "destination", "state")
         )
         with ConnectWorker(state.address, directory, PROVIDERS | {"offset.flush.interval.ms": "1000"}) as worker:
             (directory / "secrets").write_text(f"password={source.password}\n")

@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 """Runs command lines with Apache Kafka's own tools and with logbus's, and compares what comes out.
 
-    tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus [--nodes 3] [CASES]... [--only REGEX]
-    tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus --bootstrap-server HOST:PORT [CASES]... [--only REGEX]
-    tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus --on logbus --record tests/data/golden/parity
-    tests/suites/parity/compare.py --logbus target/debug/logbus --stored tests/data/golden/parity
+    scripts/python tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus [--nodes 3] [CASES]... [--only REGEX]
+    scripts/python tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus --bootstrap-server HOST:PORT [CASES]... [--only REGEX]
+    scripts/python tests/suites/parity/compare.py --jars DIR --logbus target/debug/logbus --on logbus --record tests/data/golden/parity
+    scripts/python tests/suites/parity/compare.py --logbus target/debug/logbus --stored tests/data/golden/parity
 
 Without a bootstrap server it starts two clusters, Apache Kafka and logbus, of one node or of `--nodes`, and compares the
 tools on each. A case is a line of a file: a tool's name and its words. Unless files are named they are those of
@@ -45,7 +44,8 @@ import sys
 import tempfile
 import time
 
-import parity_clusters
+from tests.harness import ROOT
+from tests.suites.parity.clusters import copy_metadata_log, new_cluster
 
 CLASSES = {
     "connect-internal-topics": "org.apache.kafka.tools.ConnectInternalTopics",
@@ -207,7 +207,7 @@ HASTY = {
 ENDLESS = {"kafka-replica-verification": 14}
 
 
-SNAPSHOT = "../tests/data/golden/dump-log/__cluster_metadata-0/00000000000000005212-0000000002.checkpoint"
+SNAPSHOT = "tests/data/golden/dump-log/__cluster_metadata-0/00000000000000005212-0000000002.checkpoint"
 
 # What `kafka-storage` is given: a node in both roles, whose directory is not there yet.
 PROPERTIES = """process.roles=broker,controller
@@ -463,8 +463,8 @@ def main():
     options.limit = options.limit or (300 if options.stored else 60)
     options.words = [word for word in sys.argv[1:] if word not in options.cases]
     if not options.cases:
-        every = set(glob.glob(os.path.join(here, "../tests/data/parity/*.txt")))
-        three = {os.path.join(here, "../tests/data/parity/three-nodes.txt")}
+        every = set(glob.glob(os.path.join(ROOT, "tests/data/parity/*.txt")))
+        three = {os.path.join(ROOT, "tests/data/parity/three-nodes.txt")}
         options.cases = sorted(every - three if options.nodes < 3 else three)
     if options.stored:
         options.cases = [path for path in options.cases if os.path.exists(os.path.join(options.stored, os.path.basename(path)))]
@@ -505,7 +505,7 @@ def java_command(options, here):
     classpath = os.path.join(options.jars, "*") + (":" + options.classpath if options.classpath else "")
     java = ["java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.jline.terminal.dumb=true"]
     # What Java says of an archive that does not fit would stand in a tool's output.
-    java += ["-Xlog:disable", "-Dlog4j2.configurationFile=" + os.path.join(here, "parity-log4j2.yaml")]
+    java += ["-Xlog:disable", "-Dlog4j2.configurationFile=" + os.path.join(here, "log4j2.yaml")]
     archive = os.path.join(options.jars, "parity.jsa")
     if not os.path.exists(archive):
         nowhere = ["--bootstrap-server", "127.0.0.1:1", "--topic", "none", "--num-records", "1", "--timeout", "100"]
@@ -545,16 +545,16 @@ def side_by_side(options):
 def both(comparison, java, options, directory):
     """The cases on Apache Kafka, then on logbus: each file on a cluster of its own, so that no file leans on another."""
     start = {
-        "kafka": lambda inside: parity_clusters.ApacheKafka(java, inside, options.nodes),
-        "logbus": lambda inside: parity_clusters.Logbus(options.logbus, inside, options.nodes),
+        "kafka": lambda inside: new_cluster(inside, options.nodes, jvm=java),
+        "logbus": lambda inside: new_cluster(inside, options.nodes, logbus=options.logbus),
     }
     # A snapshot that a cluster once wrote: one of these makes none in so short a life.
-    snapshot = options.snapshot or os.path.join(os.path.dirname(os.path.abspath(__file__)), SNAPSHOT)
+    snapshot = options.snapshot or os.path.join(ROOT, SNAPSHOT)
     for name in [options.on] if options.on else start:
         for path in options.cases:
             with tempfile.TemporaryDirectory(dir=directory) as inside, start[name](inside) as cluster:
-                ports = [port for node in cluster.nodes for port in (node.port, node.controller_port)]
-                comparison.on(Target(name, cluster.bootstrap, cluster.controller, cluster.metadata_log(), snapshot, ports), path)
+                ports = [port for node in cluster.nodes.values() for port in (node.port, node.controller_port)]
+                comparison.on(Target(name, cluster.bootstrap, cluster.nodes[1].controller_address, copy_metadata_log(cluster), snapshot, ports), path)
             for left in glob.glob(os.path.join(directory, "Aa-?")) + glob.glob(os.path.join(directory, "BB-?")):
                 shutil.rmtree(left)
 

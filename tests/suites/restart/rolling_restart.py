@@ -4,18 +4,15 @@ import argparse
 import json
 import os
 import subprocess
-import sys
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("launcher", "migration")]
-
 from confluent_kafka.admin import AdminClient
-from kafka_launcher import Cluster, Node
-from load import TOPICS, WAIT_SECONDS, Load
-from supervisor import Supervisor
+
+from tests.harness import Cluster, LogbusCluster
+from tests.suites.migration.load import TOPICS, WAIT_SECONDS, Load
+from tests.suites.restart.supervisor import Supervisor
 
 BROKERS = [1, 2, 3]
 CONFIGS = {"min.insync.replicas": "2", "auto.leader.rebalance.enable": "false"}
@@ -26,40 +23,9 @@ def log(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
 
 
-class LogbusCluster(Cluster):
-    """Three logbus brokers, which are also the controllers unless there are `dedicated` ones."""
-
-    def __init__(self, logbus: str, dedicated: int = 0) -> None:
-        super().__init__("4.4.0", len(BROKERS) + dedicated, configs=CONFIGS)
-        self.logbus = logbus
-        voters = ",".join(f"{n.id}@{n.controller_address}" for n in self.nodes.values() if n.id not in BROKERS)
-        for node in self.nodes.values() if dedicated else ():
-            node.configs["controller.quorum.voters"] = voters
-            if node.id in BROKERS:
-                node.configs |= {"process.roles": "broker", "listeners": f"CLIENTS://{node.address}"}
-            else:
-                node.configs |= {"process.roles": "controller", "listeners": f"CONTROLLER://{node.controller_address}"}
-                del node.configs["advertised.listeners"], node.configs["inter.broker.listener.name"]
-
-    def start(self) -> None:
-        for node in self.nodes.values():
-            node.write_config()
-            command = [self.logbus, "storage", "format", "-c", str(node.config_file), "-t", "TG9nYnVzUmVzdGFydFRlcw"]
-            assert self.processes.start(command, node.log_file).wait() == 0, node.log_tail()
-            node.start(logbus=self.logbus)
-        self.wait_until_ready()
-
-    def running_nodes(self) -> list[Node]:
-        return [node for node in super().running_nodes() if node.id in BROKERS]
-
-    @property
-    def bootstrap(self) -> str:
-        return ",".join(self.nodes[n].address for n in BROKERS)
-
-
 CLUSTERS: dict[str, Callable[[str], Cluster]] = {
-    "logbus": LogbusCluster,
-    "logbus-dedicated-controllers": lambda logbus: LogbusCluster(logbus, dedicated=3),
+    "logbus": lambda logbus: LogbusCluster(logbus, configs=CONFIGS),
+    "logbus-dedicated-controllers": lambda logbus: LogbusCluster(logbus, controllers=3, configs=CONFIGS),
     "kafka-3.6-zookeeper": lambda _: Cluster("3.6.2", configs=CONFIGS),
     "kafka-4.4": lambda _: Cluster("4.4.0", configs=CONFIGS),
 }

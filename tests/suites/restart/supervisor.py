@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 from typing import Self
 
-from kafka_launcher import Cluster, Node
+from tests.harness import Cluster, Node
 
 
 def is_up(node: Node) -> bool:

@@ -13,11 +13,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests/launcher"))
-
-from kafka_launcher import Cluster, Release, free_port
-from kafka_launcher.cluster import login
+from tests.harness import ROOT, Cluster, Release, free_port, wait_until
+from tests.harness.configs import login
 
 KAFKA = "4.4.0"
 # Unpacked, not installed, because the package would start a service on this machine.
@@ -30,14 +27,6 @@ WAIT_SECONDS = 180
 
 def run(*command: str | Path, cwd: Path | None = None) -> None:
     subprocess.run(command, check=True, cwd=cwd, stdout=subprocess.DEVNULL)
-
-
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {WAIT_SECONDS} s until {what}")
-        time.sleep(0.2)
 
 
 def pids(word: str) -> list[int]:

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Tests three Schema Registry clients against `logbus broker`, `consume` and `produce`, with the flights data.
 
-Run tests/suites/schemas/setup first. Each client is a program that takes flights as JSON lines:
+Run scripts/setup/schema-clients first. Each client is a program that takes flights as JSON lines:
 
     CLIENT BOOTSTRAP URL TOPIC avsc|proto|json write SCHEMA_DIRECTORY prefix|header      from stdin
     CLIENT BOOTSTRAP URL TOPIC avsc|proto|json read COUNT                                to stdout
@@ -17,11 +16,9 @@ import tempfile
 from dataclasses import dataclass
 from datetime import datetime
 
-from support import CLIENTS, ROOT, SCHEMAS, Flight, flights, isolate, json_lines, run
-
-# isort: split
-import brokers
-import watched
+from tests.harness import ROOT, StandaloneBroker, create_topic, isolate, run
+from tests.harness.flights import Flight, json_lines, typed_flights
+from tests.harness.schema_clients import CLIENTS, SCHEMAS
 
 PARTITIONS = 3
 
@@ -36,7 +33,7 @@ def comparable(flight: Flight) -> Flight:
 class Case:
     """One client with one format and one framing."""
 
-    node: watched.Node
+    node: StandaloneBroker
     rows: list[Flight]
     client: str
     kind: str
@@ -47,14 +44,17 @@ class Case:
         return f"{self.client}-{self.kind}-{self.framing}"
 
     def logbus(self, *arguments: str, stdin: str = "") -> str:
-        servers = ["-b", self.node.address, "--schema-registry", f"http://{self.node.admin}"]
-        return run(self.node.tools.logbus, *arguments, *servers, stdin=stdin)
+        servers = ["-b", self.node.address, "--schema-registry", f"http://{self.node.admin_address}"]
+        return run(self.node.logbus, *arguments, *servers, stdin=stdin)
+
+    def create(self, topic: str) -> None:
+        create_topic(self.node.logbus, self.node.address, topic, PARTITIONS)
 
     def consume(self, topic: str, *options: str) -> str:
         return self.logbus("consume", topic, "--from", "earliest", "--until", "end", *options)
 
     def run_client(self, client: str, topic: str, *arguments: str, stdin: str = "") -> str:
-        servers = [self.node.address, f"http://{self.node.admin}"]
+        servers = [self.node.address, f"http://{self.node.admin_address}"]
         return run(*CLIENTS[client], *servers, topic, self.kind, *arguments, stdin=stdin)
 
     def expect_flights(self, lines: str) -> None:
@@ -66,7 +66,7 @@ class Case:
         self.expect_flights(self.run_client(client, topic, "read", str(len(self.rows))))
 
     def consume_decodes_what_the_client_writes(self) -> None:
-        self.node.create(self.topic, PARTITIONS)
+        self.create(self.topic)
         self.run_client(self.client, self.topic, "write", str(SCHEMAS), self.framing, stdin=json_lines(self.rows))
         first = json.loads(self.consume(self.topic, "-f", "json", "-n", "1"))
         assert "value_error" not in first, first["value_error"]
@@ -75,14 +75,14 @@ class Case:
 
     def the_client_reads_what_produce_encodes(self) -> None:
         topic = f"{self.topic}-produced"
-        self.node.create(topic, PARTITIONS)
+        self.create(topic)
         message = ["--message", "flights.Flight"] if self.kind == "proto" else []
         self.logbus("produce", topic, "--subject", f"{self.topic}-value", *message, stdin=json_lines(self.rows))
         self.expect_client_reads(self.client, topic)
 
     def the_client_reads_a_copy_made_from_json(self) -> None:
         topic = f"{self.topic}-copy"
-        self.node.create(topic, PARTITIONS)
+        self.create(topic)
         original = self.consume(self.topic, "-f", "json")
         self.logbus("produce", topic, "--input-format", "json", stdin=original)
         self.expect_client_reads(self.client, topic)
@@ -121,11 +121,10 @@ def main() -> int:
     parser.add_argument("--rows", type=int, default=3000, help="number of flights, up to 336776")
     parser.add_argument("--only", default="", metavar="TEXT", help="run only matching cases, such as franz-proto")
     given = parser.parse_args()
-    rows, results = flights(given.rows), []
+    rows, results = typed_flights(given.rows), []
     with tempfile.TemporaryDirectory(prefix="schema-clients-") as directory:
         isolate(directory)
-        tools = brokers.Tools(given.logbus, "", "", "")
-        with watched.Node(tools, directory, {"group.initial.rebalance.delay.ms": "0"}) as node:
+        with StandaloneBroker(given.logbus, directory, {"group.initial.rebalance.delay.ms": "0"}, admin=True) as node:
             for client, kind, framing in itertools.product(CLIENTS, ("avsc", "proto", "json"), ("prefix", "header")):
                 case = Case(node, rows, client, kind, framing)
                 # The kafkajs client has no header framing.

@@ -1,34 +1,26 @@
-#!/usr/bin/env python3
 """Registers schemas through all nodes at once while nodes are killed, then checks that no ID or version was lost or reused.
 
-    tests/suites/schemas/failover.py              three logbus nodes
-    tests/suites/schemas/failover.py --kafka      one Apache Kafka node and two `logbus admin --serve-schema-registry` daemons
+    scripts/python tests/suites/schemas/failover.py              three logbus nodes
+    scripts/python tests/suites/schemas/failover.py --kafka      one Apache Kafka node and two `logbus admin --serve-schema-registry` daemons
 """
 
 import argparse
-import http.client
 import itertools
 import json
-import os
 import random
 import sys
 import tempfile
 import threading
 import time
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from support import ROOT, isolate, run
-
-# isort: split
-import brokers
-import clusters
-
-import machine
+from tests.harness import ROOT, AdminDaemon, Cluster, LogbusCluster, Server, isolate, run
+from tests.harness.rest import request, until_ok
 
 CLIENTS_PER_SERVER = 3
 SHARED_SUBJECTS = 4
@@ -44,69 +36,30 @@ class Version(NamedTuple):
     field: str
 
 
-class Node(clusters.LogbusNode):
-    """A cluster node with its admin listener."""
-
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        self.admin = f"127.0.0.1:{machine.free_port()}"
-        self.more = f"logbus.admin.listener={self.admin}\n"
-
-
-class Cluster(clusters.LogbusCluster):
-    node = Node
-
-
-class Daemon(brokers.Process):
-    """A `logbus admin` that serves the registry of another cluster."""
-
-    def __init__(self, kafka: brokers.Process, directory: str) -> None:
-        os.mkdir(directory)
-        super().__init__(kafka.tools, directory)
-        self.admin, self.bootstrap = self.address, kafka.address
-
-    def command(self) -> list[str]:
-        options = ["-b", self.bootstrap, "--listen", self.admin, "--data-dir", self.data]
-        return [self.tools.logbus, "admin", "--serve-schema-registry", *options]
-
-    def ready(self, _socket: object) -> bool:
-        return True
-
-
 @dataclass
 class Servers:
-    bootstrap: str
+    cluster: Cluster
     registries: list[str]
     # The processes to kill.
-    processes: list[brokers.Process]
+    processes: list[Server]
 
 
 @contextmanager
-def logbus_nodes(tools: brokers.Tools, directory: str) -> Iterator[Servers]:
-    with Cluster(tools, directory) as cluster:
-        yield Servers(cluster.address, [node.admin for node in cluster.nodes], cluster.nodes)
+def logbus_nodes(logbus: str, directory: str) -> Iterator[Servers]:
+    configs = {"default.replication.factor": "3", "min.insync.replicas": "2"}
+    with LogbusCluster(logbus, admin=True, cheap=False, configs=configs, home=directory) as cluster:
+        yield Servers(cluster, [node.admin_address for node in cluster.brokers], [*cluster.brokers])
 
 
 @contextmanager
-def kafka_with_daemons(tools: brokers.Tools, directory: str) -> Iterator[Servers]:
-    with brokers.Kafka(tools, directory) as kafka, ExitStack() as stack:
-        daemons = [stack.enter_context(Daemon(kafka, f"{directory}/daemon-{number}")) for number in (1, 2)]
+def kafka_with_daemons(logbus: str, directory: str) -> Iterator[Servers]:
+    with Cluster(nodes=1, dynamic_quorum=True, home=directory) as kafka, ExitStack() as stack:
+        daemons = [
+            stack.enter_context(AdminDaemon(logbus, directory, kafka.bootstrap, "--serve-schema-registry", name=name))
+            for name in ("daemon-1", "daemon-2")
+        ]
         # Kafka is slow to start, and no client makes progress without it, so it is killed less often.
-        yield Servers(kafka.address, [daemon.admin for daemon in daemons], [*daemons * 3, kafka])
-
-
-def request(registry: str, path: str, body: object = None) -> tuple[int, Any]:
-    """Returns the status and the JSON of a response. The status is 0 if there was no response."""
-    connection = http.client.HTTPConnection(registry, timeout=60)
-    try:
-        method, data = ("GET", None) if body is None else ("POST", json.dumps(body))
-        connection.request(method, path, data, {"Content-Type": "application/json"})
-        response = connection.getresponse()
-        return response.status, json.load(response)
-    except (OSError, http.client.HTTPException) as error:
-        return 0, str(error)
-    finally:
-        connection.close()
+        yield Servers(kafka, [daemon.address for daemon in daemons], [*daemons * 3, kafka.nodes[1]])
 
 
 def register(registry: str, subject: str, field: str) -> tuple[int, Any]:
@@ -139,26 +92,19 @@ def register_until(stop: threading.Event, registry: str, client: int) -> tuple[l
     return acknowledged, statuses
 
 
-def kill_and_restart(processes: list[brokers.Process], seconds: float) -> int:
+def kill_and_restart(servers: Servers, seconds: float) -> int:
     """Kills the processes in turn, so that the leader is among them, and returns the number of kills."""
     deadline, kills = time.monotonic() + seconds, 0
     while time.monotonic() < deadline:
-        for process in random.sample(processes, len(processes)):
+        for process in random.sample(servers.processes, len(servers.processes)):
             time.sleep(random.uniform(2, 4))
             process.kill()
             time.sleep(random.uniform(0, 4))
-            process.start(120)
+            process.start()
+            process.wait_until_ready()
+            servers.cluster.wait_until_ready()
             kills += 1
     return kills
-
-
-def until_ok(send: Callable[..., tuple[int, Any]], *arguments: str) -> Any:
-    deadline = time.monotonic() + 60
-    while (response := send(*arguments))[0] != 200:
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"{arguments} still fails after 60 s: {response}")
-        time.sleep(0.5)
-    return response[1]
 
 
 def conflicts(versions: Iterable[Version]) -> Iterator[str]:
@@ -195,16 +141,15 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=60, help="minimum time for which nodes are killed")
     parser.add_argument("--kafka", action="store_true", help="use Apache Kafka and two admin daemons")
     given = parser.parse_args()
-    tools = brokers.Tools(given.logbus, f"{ROOT}/.cache/kafka-libs", "", "")
     start = kafka_with_daemons if given.kafka else logbus_nodes
     with tempfile.TemporaryDirectory(prefix="schema-failover-") as directory:
         isolate(directory)
-        with start(tools, directory) as servers, ThreadPoolExecutor(32) as pool:
+        with start(given.logbus, directory) as servers, ThreadPoolExecutor(32) as pool:
             stop = threading.Event()
             targets = enumerate(servers.registries * CLIENTS_PER_SERVER)
             clients = [pool.submit(register_until, stop, registry, number) for number, registry in targets]
             try:
-                kills = kill_and_restart(servers.processes, given.seconds)
+                kills = kill_and_restart(servers, given.seconds)
             finally:
                 stop.set()
             results = [client.result() for client in clients]
@@ -212,7 +157,8 @@ def main() -> int:
             statuses = sum((counts for _, counts in results), Counter[int]())
             problems = list(verify(servers.registries, acknowledged))
             # Another registry may take the topic over, so its records must not conflict either.
-            log = run(tools.logbus, "consume", "_schemas", "--grep", '"keytype":"SCHEMA"', "-b", servers.bootstrap)
+            bootstrap = servers.cluster.bootstrap
+            log = run(given.logbus, "consume", "_schemas", "--grep", '"keytype":"SCHEMA"', "-b", bootstrap)
             records = [to_version(json.loads(line)) for line in log.splitlines() if line]
             problems += [f"in _schemas, {problem}" for problem in conflicts(records)]
     problems += [f"client {number} never succeeded" for number, (versions, _) in enumerate(results) if not versions]

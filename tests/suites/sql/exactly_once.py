@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Kills two named INSERT queries, their broker and their Schema Registry, then checks that they wrote each row once.
 
-    .cache/venv/bin/python tests/suites/sql/exactly_once.py [--kafka] [--seed N] [--kills N]
+    scripts/python tests/suites/sql/exactly_once.py [--kafka] [--seed N] [--kills N]
 
 One query sums orders by window, and the other filters them. Avro orders arrive throughout, in transactions of which
 some abort. The committed output of each query must equal the batch query's result and the rows that this script
@@ -25,11 +24,10 @@ from functools import partial
 from typing import NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from registry_proxy import RegistryProxy
-from testbed import Row, Testbed, argument_parser, start_testbed
 
-# isort: split
-from failover import Daemon, request, until_ok
+from tests.harness.rest import request, until_ok
+from tests.suites.sql.registry_proxy import RegistryProxy
+from tests.suites.sql.testbed import Row, Testbed, argument_parser, start_testbed
 
 JOB_KILLS, BROKER_KILLS = 10, 2
 SOURCE_PARTITIONS, TARGET_PARTITIONS = 4, 2
@@ -203,7 +201,7 @@ class Job:
         self.testbed, self.proxy, self.name, self.select = testbed, proxy, name, select
         self.options = ["--schema-registry", proxy.url]
         testbed.create(name, TARGET_PARTITIONS)
-        self.watcher = open_consumer(testbed.cluster.address, name, "read_uncommitted")
+        self.watcher = open_consumer(testbed.cluster.bootstrap, name, "read_uncommitted")
         self.instances: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
@@ -253,12 +251,12 @@ class Job:
 
     def wait_for_commit(self) -> None:
         """Reads only the first committed row. While the query keeps writing, a consumer may never see the end."""
-        with closing(open_consumer(self.testbed.cluster.address, self.name, "read_committed")) as consumer:
+        with closing(open_consumer(self.testbed.cluster.bootstrap, self.name, "read_committed")) as consumer:
             self.wait_until(lambda: next_row(consumer, set()) is not None, "commit")
 
     def output(self, isolation: str = "read_committed") -> list[Row]:
         rows, at_end, deadline = [], set[int | None](), time.monotonic() + TIMEOUT_SECONDS
-        with closing(open_consumer(self.testbed.cluster.address, self.name, isolation)) as consumer:
+        with closing(open_consumer(self.testbed.cluster.bootstrap, self.name, isolation)) as consumer:
             while len(at_end) < TARGET_PARTITIONS:
                 if row := next_row(consumer, at_end):
                     rows.append(row)
@@ -296,9 +294,10 @@ def kill_broker(jobs: list[Job], feed: Feed, chance: random.Random) -> str:
     for job in chance.sample(jobs, len(jobs)):
         job.wait_for_output(feed.clock)
     cluster = jobs[0].testbed.cluster
-    cluster.kill()
+    cluster.nodes[1].kill()
     time.sleep(chance.uniform(0, 4))
-    cluster.start(TIMEOUT_SECONDS)
+    cluster.nodes[1].start()
+    cluster.wait_until_ready()
     for job in jobs:
         job.wait_for_output(feed.clock)
     return "killed the broker, and the queries continued"
@@ -400,9 +399,9 @@ def main() -> int:
     sys.setswitchinterval(0.0002)
     with start_testbed(given) as testbed, ExitStack() as stack:
         testbed.create("orders", SOURCE_PARTITIONS)
-        registry = stack.enter_context(Daemon(testbed.cluster, f"{testbed.directory}/registry")).admin
+        registry = stack.enter_context(testbed.registry()).address
         proxy = stack.enter_context(closing(RegistryProxy(registry)))
-        feed = Feed(testbed.cluster.address, registry, given.seed)
+        feed = Feed(testbed.cluster.bootstrap, registry, given.seed)
         # The queries take their columns from a sample of the records.
         feed.commit(feed.next_orders())
         totals = stack.enter_context(closing(Job(testbed, proxy, "totals", TOTALS)))

@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """Compares `logbus sql` on the flights, stored as JSON, Avro and Protobuf, with DuckDB on the source file.
 
-    tests/suites/sql/flights.py                  all 336,776 flights, on logbus
-    tests/suites/sql/flights.py --kafka          on Apache Kafka
-    tests/suites/sql/flights.py --rows 3000      a rehearsal
+    scripts/python tests/suites/sql/flights.py                  all 336,776 flights, on logbus
+    scripts/python tests/suites/sql/flights.py --kafka          on Apache Kafka
+    scripts/python tests/suites/sql/flights.py --rows 3000      a rehearsal
 
 flights_FORMAT  Every flight. The key is the tail number or null, and the timestamp is the scheduled departure.
 planes_FORMAT   The flights that have a tail number. A cancelled flight is a tombstone.
@@ -23,12 +22,12 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
 
-from flight_queries import QUERIES, Query
-from testbed import ROOT, Row, Testbed, argument_parser, start_testbed
-
-# isort: split
-from failover import Daemon, request, until_ok
-from support import SCHEMAS, TEXT_COLUMNS, run
+from tests.harness import ROOT, run
+from tests.harness.flights import TEXT_COLUMNS
+from tests.harness.rest import request, until_ok
+from tests.harness.schema_clients import SCHEMAS
+from tests.suites.sql.flight_queries import QUERIES, Query
+from tests.suites.sql.testbed import Row, Testbed, argument_parser, start_testbed
 
 DUCKDB = ROOT / ".cache/sql/duckdb"
 FORMATS = ("json", "avro", "protobuf")
@@ -63,7 +62,7 @@ def data_directory() -> Path:
 
 
 def read_flights(file: str, rows: int) -> Iterator[Row]:
-    """Returns the first flights, with the fields of the schemas in tests/suites/schemas/flights."""
+    """Returns the first flights, with the fields of the schemas in tests/harness/clients/schemas/flights."""
     with open(file, newline="") as text:
         for number, cells in zip(range(rows), csv.DictReader(text)):
             flight: Row = {
@@ -163,13 +162,13 @@ def main() -> int:
     if not DUCKDB.exists():
         parser.error("DuckDB is not installed; run tests/suites/sql/setup")
     cases = [(kind, query) for query in QUERIES for kind in FORMATS if given.only in f"{kind}: {query.name}"]
-    with start_testbed(given) as testbed, Daemon(testbed.cluster, f"{testbed.directory}/registry") as daemon:
+    with start_testbed(given) as testbed, testbed.registry() as daemon:
         with zipfile.ZipFile(data_directory() / "flights.csv.zip") as archive:
             source = archive.extract("flights.csv", testbed.directory)
         constants = write_records(testbed.directory, source, given.rows)
         expected = reference_results(testbed.directory, source, given.rows, constants)
-        until_ok(request, daemon.admin, "/subjects")
-        registry = ["--schema-registry", f"http://{daemon.admin}"]
+        until_ok(request, daemon.address, "/subjects")
+        registry = ["--schema-registry", f"http://{daemon.address}"]
         options = register_schemas(testbed, registry)
         load_airlines(testbed)
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests `logbus sql --flink` against a real Flink cluster and its SQL Gateway. Run tests/suites/sql/flink-setup first."""
 
 import argparse
@@ -15,11 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import flink_cluster
-from flink_cluster import HOST, TIMEOUT_SECONDS, free_port, wait_until
+from tests.harness import ROOT, TLS, StandaloneBroker, isolate
+from tests.suites.sql import flink_cluster
+from tests.suites.sql.flink_cluster import TIMEOUT_SECONDS, wait_until
 
-ROOT = Path(__file__).resolve().parents[2]
-TLS = ROOT / "tests/data/fixtures/tls"
 JAAS = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 PASSWORD = "it's secret"
 
@@ -185,33 +183,19 @@ class Suite:
 @contextmanager
 def broker(logbus: str, directory: Path) -> Iterator[Suite]:
     """Starts a broker with the topics that the tests share, and makes it the default of logbus commands."""
-    plain, secure, admin = (f"{HOST}:{free_port()}" for _ in range(3))
     configs = {
         "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT",
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": f"{TLS}/broker.pem",
         "sasl.enabled.mechanisms": "PLAIN",
         "listener.name.sasl_ssl.plain.sasl.jaas.config": f'{JAAS} user_ann="{PASSWORD}";',
-        "listeners": f"PLAINTEXT://{plain},SASL_SSL://{secure}",
     }
-    command = [logbus, "broker", "--data-dir", f"{directory}/data", "--admin-listener", admin]
-    command += [f"--override={key}={value}" for key, value in configs.items()]
-    os.environ["LOGBUS_BOOTSTRAP_SERVER"] = plain
-    log_path = directory / "broker.log"
-    with open(log_path, "wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
-        try:
-            suite = Suite(logbus, directory, secure, f"http://{admin}")
-
-            def is_ready() -> bool:
-                assert process.poll() is None, log_path.read_text()
-                return subprocess.run([logbus, "topics", "list"], capture_output=True, check=False).returncode == 0
-
-            wait_until("the broker has started", is_ready)
-            suite.create("orders", ORDERS)
-            suite.create("shop.payments", PAYMENTS)
-            yield suite
-        finally:
-            process.kill()
+    with StandaloneBroker(logbus, directory, configs, listeners=["SASL_SSL"], admin=True) as server:
+        os.environ["LOGBUS_BOOTSTRAP_SERVER"] = server.address
+        suite = Suite(logbus, directory, server.addresses["SASL_SSL"], f"http://{server.admin_address}")
+        suite.create("orders", ORDERS)
+        suite.create("shop.payments", PAYMENTS)
+        yield suite
 
 
 def main() -> None:
@@ -224,9 +208,7 @@ def main() -> None:
     # Stops the servers if the test is terminated.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     with tempfile.TemporaryDirectory(prefix="flink-") as directory:
-        for name in [name for name in os.environ if name.startswith("LOGBUS_")]:
-            del os.environ[name]
-        os.environ["XDG_CONFIG_HOME"] = f"{directory}/config"
+        isolate(directory)
         with broker(given.logbus, Path(directory)) as suite, flink_cluster.running(Path(directory, "flink")) as url:
             suite.gateway = url
             for name in names:

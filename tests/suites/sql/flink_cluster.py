@@ -4,30 +4,20 @@ import http.client
 import json
 import os
 import shutil
-import socket
 import subprocess
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-HOME = Path(__file__).resolve().parents[2] / ".cache/flink"
+from tests.harness import CACHE, free_port, waits
+
+HOME = CACHE / "flink"
 HOST = "127.0.0.1"
 TIMEOUT_SECONDS = 300
 
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind((HOST, 0))
-        return int(probe.getsockname()[1])
-
-
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.5)
+wait_until = partial(waits.wait_until, seconds=TIMEOUT_SECONDS, pause=0.5)
 
 
 def get(port: int, path: str) -> dict[str, Any]:

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Compares `logbus sql` with DuckDB on generated queries over generated messy data.
 
-    tests/suites/sql/messy.py                           a random seed
-    tests/suites/sql/messy.py --seed 7 --queries 200    the same data and queries again
+    scripts/python tests/suites/sql/messy.py                           a random seed
+    scripts/python tests/suites/sql/messy.py --seed 7 --queries 200    the same data and queries again
 
 logbus reads the records as JSON, Avro and Protobuf, and DuckDB has them in tables with the proper types. Each query
 must give DuckDB's rows, or fail with an error. A query that orders words against a number must fail. The suite also
@@ -21,14 +20,12 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
-import messy_data
-from messy_data import FORMATS, PARTITIONS, SIZES
-from messy_queries import Generator, Kind, Query
-from testbed import ROOT, Row, Testbed, argument_parser, start_testbed
-
-# isort: split
-from failover import Daemon, request, until_ok
-from support import run
+from tests.harness import ROOT, run
+from tests.harness.rest import request, until_ok
+from tests.suites.sql import messy_data
+from tests.suites.sql.messy_data import FORMATS, PARTITIONS, SIZES
+from tests.suites.sql.messy_queries import Generator, Kind, Query
+from tests.suites.sql.testbed import Row, Testbed, argument_parser, start_testbed
 
 DUCKDB = ROOT / ".cache/sql/duckdb"
 MAX_REFUSED_SHARE = 0.05
@@ -177,10 +174,10 @@ def main() -> int:
     tables = {name: messy_data.generate(name, chance) for name in SIZES}
     generators = [Generator(encoding, tables["events"], random.Random(chance.random())) for encoding in FORMATS]
     queries = [generators[number % len(generators)].query() for number in range(given.queries)]
-    with start_testbed(given) as testbed, Daemon(testbed.cluster, f"{testbed.directory}/registry") as daemon:
+    with start_testbed(given) as testbed, testbed.registry() as daemon:
         expected = reference_results(testbed.directory, tables, queries)
-        until_ok(request, daemon.admin, "/subjects")
-        registry = ["--schema-registry", f"http://{daemon.admin}"]
+        until_ok(request, daemon.address, "/subjects")
+        registry = ["--schema-registry", f"http://{daemon.address}"]
         for name, rows in tables.items():
             for encoding in FORMATS:
                 load(testbed, registry, f"{name}_{encoding}", rows, chance)

@@ -10,7 +10,7 @@ from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import NamedTuple
 
-from testbed import Row
+from tests.suites.sql.testbed import Row
 
 FORMATS = ("json", "avro", "protobuf")
 SIZES = {"events": 640, "others": 60}

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from datetime import UTC, date, datetime, timedelta
 from typing import Literal, NamedTuple
 
-from messy_data import FIELDS, Field, iso, literal, milliseconds
-from testbed import Row
+from tests.suites.sql.messy_data import FIELDS, Field, iso, literal, milliseconds
+from tests.suites.sql.testbed import Row
 
 # How a column of a result is compared. Sums and averages are floating-point numbers.
 Kind = Literal["number", "approximate", "time", "text"]

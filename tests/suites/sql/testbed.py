@@ -12,11 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
-
-sys.path += [str(ROOT / directory) for directory in ("bench", "tests/suites/chaos", "tests/suites/groups", "tests/suites/schemas")]
-from servers import Cluster
-from support import isolate
+from tests.harness import ROOT, AdminDaemon, Cluster, create_topic, isolate
+from tests.suites.groups.servers import SwitchingCluster
 
 Row = dict[str, Any]
 
@@ -28,10 +25,13 @@ class Testbed:
     cluster: Cluster
 
     def create(self, topic: str, partitions: int) -> None:
-        self.cluster.create(topic, partitions, retention_ms=-1)
+        create_topic(self.binary, self.cluster.bootstrap, topic, partitions, {"retention.ms": -1})
+
+    def registry(self) -> AdminDaemon:
+        return AdminDaemon(self.binary, self.directory, self.cluster.bootstrap, "--serve-schema-registry")
 
     def command(self, *arguments: str) -> list[str]:
-        return [self.binary, *arguments, "-b", self.cluster.address]
+        return [self.binary, *arguments, "-b", self.cluster.bootstrap]
 
     def query(self, statement: str, *options: str) -> list[Row]:
         """Returns the rows of a query. A warning is an error, because all records of the tests are valid."""
@@ -56,7 +56,7 @@ def start_testbed(given: argparse.Namespace) -> Iterator[Testbed]:
     binary = str(Path(given.logbus).resolve())
     with tempfile.TemporaryDirectory(prefix="logbus-sql-") as directory:
         isolate(directory)
-        with Cluster(binary, directory, 1, given.kafka, {}) as cluster:
+        with SwitchingCluster(binary, Path(directory), 1, given.kafka, {}) as cluster:
             yield Testbed(binary, Path(directory), cluster)
             if crashes := cluster.crashes():
                 raise RuntimeError("\n".join(crashes))

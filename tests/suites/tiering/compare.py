@@ -18,13 +18,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-
-import scenarios
-from deliberate import reason_for
-from kafka_launcher import Cluster, LogbusCluster
-from observer import Observer
-from raw_client import Client, Failed
+from tests.harness import Cluster, LogbusCluster, WaitError
+from tests.suites.tiering import scenarios
+from tests.suites.tiering.deliberate import reason_for
+from tests.suites.tiering.observer import Observer
+from tests.suites.tiering.raw_client import Client, Failed
 
 Scenario = Callable[[Observer], None]
 Results = dict[str, Any]
@@ -69,7 +67,7 @@ def observe(create: Callable[[Path, Path], Cluster], home: Path, chosen: Sequenc
             observer = Observer(Client(cluster), store, scenario.__name__)
             try:
                 scenario(observer)
-            except (Failed, OSError) as error:
+            except (Failed, WaitError, OSError) as error:
                 observer.note(FAILURE, str(error))
             return observer.seen
 

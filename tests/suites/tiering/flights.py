@@ -19,13 +19,20 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-
-from kafka_launcher import LogbusCluster, Node, SeaweedFS
-from kafka_launcher.jars import ROOT
-from raw_client import EARLIEST, EARLIEST_LOCAL, LATEST, Client, Failed, Partition, error_name, wait_until
-from readers import COMMITTED, NEW_GROUP, READERS, UNCOMMITTED, Record
-from writer import Writer, now_ms
+from tests.harness import LogbusCluster, Node, SeaweedFS, WaitError
+from tests.harness.flights import flight_records
+from tests.suites.tiering.raw_client import (
+    EARLIEST,
+    EARLIEST_LOCAL,
+    LATEST,
+    Client,
+    Failed,
+    Partition,
+    error_name,
+    wait_until,
+)
+from tests.suites.tiering.readers import COMMITTED, NEW_GROUP, READERS, UNCOMMITTED, Record
+from tests.suites.tiering.writer import Writer, now_ms
 
 TOPIC, PREFIX = "flights", "tiered/"
 REPLICAS = ([1, 2, 3], [2, 3, 1], [3, 1, 2])
@@ -55,12 +62,6 @@ Row = tuple[str, str]
 
 def log(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
-
-
-def load_rows(count: int, directory: Path) -> list[Row]:
-    path = directory / "flights.tsv"
-    subprocess.run([sys.executable, ROOT / "tests/harness/clients/flights.py", str(count), path], check=True)
-    return [(key, value) for key, value in (line.split("\t") for line in path.read_text().splitlines())]
 
 
 def local_bases(node: Node, partition: int) -> list[int]:
@@ -251,14 +252,14 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="logbus-tiering-") as scratch:
         home = options.keep or Path(scratch)
         home.mkdir(parents=True, exist_ok=True)
-        rows = load_rows(options.rows, home)
+        rows = flight_records(options.rows)
         with (
             SeaweedFS(home) as store,
             LogbusCluster(options.logbus, configs=BROKER_CONFIGS | store.broker_configs(PREFIX), home=home) as cluster,
         ):
             try:
                 Suite(cluster, store).run(rows)
-            except Failed as error:
+            except (Failed, WaitError) as error:
                 for node in cluster.nodes.values():
                     print(f"The log of {node.name} ends:\n{node.log_tail()}\n")
                 log(f"FAILED: {error}")

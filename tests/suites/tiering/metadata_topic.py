@@ -6,7 +6,8 @@ import uuid
 from typing import Any
 
 from kafka.partitioner.default import murmur2
-from raw_client import Client, Failed, Partition, batches, expect_success
+
+from tests.suites.tiering.raw_client import Client, Failed, Partition, batches, expect_success
 
 TOPIC = "__remote_log_metadata"
 TYPES = ("segment", "update", "partition delete")

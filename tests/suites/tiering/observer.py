@@ -7,8 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-import metadata_topic
-from raw_client import (
+from tests.suites.tiering import metadata_topic
+from tests.suites.tiering.raw_client import (
     EARLIEST,
     EARLIEST_LOCAL,
     LATEST,

@@ -5,13 +5,15 @@ import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from kafka.errors import for_code
 from kafka.protocol import admin, consumer, metadata, producer
 from kafka.record.default_records import DefaultRecordBatchBuilder
 from kafka.record.memory_records import MemoryRecords
-from kafka_launcher import Cluster
+
+from tests.harness import Cluster, waits
 
 TIMEOUT_S = 120
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD = range(-1, -7, -1)
@@ -25,12 +27,7 @@ class Failed(Exception):
     """A step of a suite failed."""
 
 
-def wait_until(what: str, condition: Callable[[], object], seconds: float = TIMEOUT_S) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise Failed(f"waited {seconds:g} s until {what}")
-        time.sleep(0.25)
+wait_until = partial(waits.wait_until, seconds=TIMEOUT_S, pause=0.25)
 
 
 def error_name(code: int) -> str:

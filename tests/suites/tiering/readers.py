@@ -6,10 +6,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from confluent_kafka import OFFSET_STORED, Consumer, KafkaError, TopicPartition
-from kafka_launcher import Cluster
-from kafka_launcher.jars import ROOT
-from kafka_launcher.java import java
-from raw_client import Failed
+
+from tests.harness import Cluster
+from tests.harness.java import java
+from tests.harness.programs import java_classes
+from tests.suites.tiering.raw_client import Failed
 
 COMMITTED, UNCOMMITTED = ISOLATION_LEVELS = ("read_committed", "read_uncommitted")
 READ_TIMEOUT_S = 600
@@ -28,7 +29,7 @@ class Record(NamedTuple):
 def read_with_java(cluster: Cluster, topic: str, group: str) -> dict[str, list[Record]]:
     """Returns the records by isolation level, in the order in which they were delivered."""
     source = Path(__file__).with_name("ReadToEnd.java")
-    classes = subprocess.check_output([ROOT / "scripts/java-classes", source], text=True).strip()
+    classes = java_classes(source)
     jvm = java(cluster.release, f"{cluster.release.class_path()}:{classes}", cluster.home, "WARN", "256m")
     arguments = [cluster.bootstrap, topic, group, "earliest" if group == NEW_GROUP else "none", str(cluster.home)]
     command = [*jvm, source.stem, *arguments]

@@ -1,8 +1,8 @@
 """The steps that compare.py runs on both brokers. Each scenario has a topic of its own, named after it."""
 
-import metadata_topic
-from observer import FIRST_TIMESTAMP, Observer, fetched, listed
-from raw_client import (
+from tests.suites.tiering import metadata_topic
+from tests.suites.tiering.observer import FIRST_TIMESTAMP, Observer, fetched, listed
+from tests.suites.tiering.raw_client import (
     DEBUGGING_REPLICA,
     EARLIEST,
     EARLIEST_LOCAL,

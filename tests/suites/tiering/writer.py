@@ -4,9 +4,10 @@ import time
 import zlib
 
 from confluent_kafka import KafkaError, Message, Producer
-from kafka_launcher import Cluster
-from raw_client import TIMEOUT_S, Failed
-from readers import Record
+
+from tests.harness import Cluster
+from tests.suites.tiering.raw_client import TIMEOUT_S, Failed
+from tests.suites.tiering.readers import Record
 
 BATCH_BYTES = 100_000
 PADDING = "-" * 10_000

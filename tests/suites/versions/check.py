@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypedDict, Unpack
 
-from kafka_launcher import SUPER_USER
+from tests.harness import SUPER_USER
 
 from .daemon import CLUSTER_PATH, Daemon, environment
 from .features import Feature

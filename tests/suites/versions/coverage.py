@@ -8,7 +8,7 @@ import urllib.request
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kafka_launcher import Processes, free_port
+from tests.harness import Processes, free_port
 
 from .daemon import CLUSTER_PATH, Daemon
 from .table import REQUIRED, Row
@@ -53,7 +53,7 @@ def gaps(discovered: set[str], rows: Sequence[Row], exemptions: Mapping[str, str
     for name in sorted(discovered - exemptions.keys()):
         situations = {situation for row in rows if name in row.covers for situation in row.situations}
         if missing := [situation.value for situation in REQUIRED if situation not in situations]:
-            found.append(f"`{name}` has no row for {', '.join(missing)}: add one in tests/suites/versions/version_suite/rows")
+            found.append(f"`{name}` has no row for {', '.join(missing)}: add one in tests/suites/versions/rows")
     found += [f"`{name}` is in the table, but not in logbus" for name in sorted({*covered, *exemptions} - discovered)]
     found += [f"`{name}` has both a row and an exemption" for name in sorted(covered & exemptions.keys())]
     return found

@@ -8,7 +8,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from kafka_launcher import LaunchError, Processes, free_port
+from tests.harness import LaunchError, Processes, free_port
 
 CLUSTER_PATH = "/v3/clusters/{cluster_id}"
 TIMEOUT_S = 60

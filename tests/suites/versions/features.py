@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from kafka_launcher import Cluster
+from tests.harness import Cluster
 
 
 @dataclass(frozen=True)

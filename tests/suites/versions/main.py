@@ -1,6 +1,6 @@
 """Runs every command and route that talks to a cluster on real Apache Kafka releases, and checks the results.
 
-Run it with `.cache/venv/bin/python`, after `make setup`. The rows are in `version_suite/rows`.
+It needs `make setup`. The rows are in `rows/`.
 """
 
 import argparse
@@ -10,11 +10,10 @@ import sys
 import traceback
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "launcher"))
-from version_suite import coverage
-from version_suite.rows import EXEMPTIONS, ROWS
-from version_suite.runner import Selection, run_release
-from version_suite.table import Situation
+from tests.suites.versions import coverage
+from tests.suites.versions.rows import EXEMPTIONS, ROWS
+from tests.suites.versions.runner import Selection, run_release
+from tests.suites.versions.table import Situation
 
 RELEASES = ["2.8.2", "3.6.2", "3.9.1", "4.1.1", "4.4.0"]
 SMOKE_RELEASE = "3.6.2"

@@ -6,12 +6,14 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
+from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 import confluent_kafka as ck
 import kafka
 from confluent_kafka import admin as ca
-from kafka_launcher import SUPER_USER, Cluster
+
+from tests.harness import SUPER_USER, Cluster, waits
 
 TIMEOUT_S = 60
 # librdkafka may wait for its whole timeout if a group has no coordinator yet, so such requests are short and repeated.
@@ -38,12 +40,7 @@ class Partition(NamedTuple):
     isr: list[int]
 
 
-def wait_for(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {TIMEOUT_S} s for {what}")
-        time.sleep(0.1)
+wait_until = partial(waits.wait_until, seconds=TIMEOUT_S, pause=0.1)
 
 
 def results(futures: Mapping[Any, Future[T]]) -> list[T]:
@@ -109,7 +106,7 @@ class Oracle:
     def wait_for_topic(self, name: str) -> None:
         """Waits until every broker knows the topic, and its leaders serve it."""
         nodes = self.cluster.running_nodes()
-        wait_for(f"all brokers to know {name}", lambda: all(name in self.cluster.metadata(n).topics for n in nodes))
+        wait_until(f"all brokers know {name}", lambda: all(name in self.cluster.metadata(n).topics for n in nodes))
         self.end_offsets(name)
 
     def delete_topics(self, names: Sequence[str]) -> None:
@@ -126,7 +123,7 @@ class Oracle:
         return self._offsets(topic, ca.OffsetSpec.earliest(), ck.IsolationLevel.READ_UNCOMMITTED)
 
     def _offsets(self, topic: str, spec: Any, isolation: ck.IsolationLevel) -> list[int]:
-        wait_for(f"topic {topic}", lambda: self.replicas(topic))
+        wait_until(f"topic {topic} exists", lambda: self.replicas(topic))
         wanted = {ck.TopicPartition(topic, n): spec for n in range(len(self.replicas(topic)))}
         found = retried(lambda: results(self.admin.list_offsets(wanted, isolation_level=isolation)))
         return [one.offset for one in found]

@@ -1,8 +1,6 @@
 """A secured three-broker cluster with the fixtures that the rows read, and a daemon."""
 
 import json
-import subprocess
-import sys
 import threading
 import time
 import zlib
@@ -13,12 +11,12 @@ from datetime import datetime
 from pathlib import Path
 
 import confluent_kafka as ck
-from kafka_launcher import Cluster, Node, free_port
+
+from tests.harness import Cluster, Node
+from tests.harness.flights import flight_records
 
 from .daemon import Daemon
-from .oracle import Oracle, Record, wait_for
-
-ROOT = Path(__file__).resolve().parents[3]
+from .oracle import Oracle, Record, wait_until
 
 LIMITED_USER = "app"
 # These have the limited user's ACLs. Each is used by one row, which counts its denials in the brokers' logs.
@@ -69,13 +67,10 @@ BROKER_CONFIGS = {
 }
 
 
-def load_flights(directory: Path) -> list[Record]:
+def load_flights() -> list[Record]:
     """Returns flights, keyed by tail number, with their scheduled hour as the timestamp."""
-    lines = directory / "flights.tsv"
-    subprocess.run([sys.executable, ROOT / "tests/harness/clients/flights.py", str(FLIGHTS), lines], check=True)
     flights = []
-    for line in lines.read_text().splitlines():
-        key, value = line.split("\t")
+    for key, value in flight_records(FLIGHTS):
         hour = datetime.fromisoformat(json.loads(value)["time_hour"])
         flights.append(Record(zlib.crc32(key.encode()) % 3, key, value, int(hour.timestamp() * 1000)))
     return sorted(flights, key=lambda flight: flight.partition)
@@ -86,7 +81,7 @@ class World:
         self.cluster, self.logbus, self._cleanup = cluster, logbus, cleanup
         self.oracle = Oracle(cluster)
         self.cluster_id = cluster.metadata().cluster_id
-        self.flights = load_flights(cluster.home)
+        self.flights = load_flights()
         self.entry = self._choose_entry()
         self._create_fixtures()
         options = [*cluster.connection(through=self.entry), "--serve-schema-registry"]
@@ -132,7 +127,7 @@ class World:
             views = [self.cluster.metadata(node).topics for node in self.cluster.running_nodes()]
             return not any(topic.startswith(SCRATCH_PREFIX) for topics in views for topic in topics)
 
-        wait_for("all brokers to apply the deletions", is_deleted)
+        wait_until("all brokers have applied the deletions", is_deleted)
         self._wait_until_settled()
 
     def _choose_entry(self) -> Node:
@@ -146,7 +141,7 @@ class World:
             partitions = [partition for topic in self.oracle.topics().values() for partition in topic]
             return all(p.isr == sorted(running & set(p.replicas)) for p in partitions if running & set(p.replicas))
 
-        wait_for("the ISRs to consist of the running brokers", is_settled)
+        wait_until("the ISRs consist of the running brokers", is_settled)
 
     def _create_fixtures(self) -> None:
         quota = ["--alter", "--entity-type", "users", "--entity-name", CAROL]
@@ -198,7 +193,7 @@ class World:
         thread.start()
         self._cleanup.callback(thread.join, 5)
         self._cleanup.callback(closing.set)
-        wait_for(f"group {group} to have a member", assigned.is_set)
+        wait_until(f"group {group} has a member", assigned.is_set)
 
 
 @contextmanager
@@ -206,9 +201,6 @@ def started_world(release: str, logbus: Path, home: Path | None) -> Iterator[Wor
     users = [LIMITED_USER, CONSOLE_USER, DAEMON_USER, USER_WITHOUT_ACLS]
     cluster = Cluster(release, users=users, configs=BROKER_CONFIGS, home=home)
     for node in cluster.nodes.values():
-        listener = f",PLAINTEXT://127.0.0.1:{free_port()}"
-        node.configs["listeners"] += listener
-        node.configs["advertised.listeners"] += listener
-        node.configs["listener.security.protocol.map"] += ",PLAINTEXT:PLAINTEXT"
+        node.add_listener("PLAINTEXT", "PLAINTEXT")
     with cluster, ExitStack() as cleanup:
         yield World(cluster, logbus, cleanup)

@@ -10,8 +10,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from nodes import Node
-from segments import CorruptBatch, Record, batches, committed, read_log
+from tests.harness.isolated.nodes import Node
+from tests.suites.chaos.segments import CorruptBatch, Record, batches, committed, read_log
 
 from . import wire
 from .oracle import Expected, Violation, describe

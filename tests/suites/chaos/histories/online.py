@@ -6,11 +6,11 @@ import contextlib
 import functools
 from collections.abc import Callable, Iterator
 
-from disks import Disk
-from nodes import Node
-from probe_requests import metadata
-from segments import Record, read_log
-from shell import wait_until
+from tests.harness.isolated.disks import Disk
+from tests.harness.isolated.nodes import Node
+from tests.harness.waits import holds_within as wait_until
+from tests.suites.chaos.probe_requests import metadata
+from tests.suites.chaos.segments import Record, read_log
 
 from . import wire
 from .checks import check_erased, check_leader

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from red import Red
-from segments import Record
+from tests.suites.chaos.red import Red
+from tests.suites.chaos.segments import Record
 
 KINDS = {
     "lost-record": "an acknowledged record is missing",

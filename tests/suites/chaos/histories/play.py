@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from probe_requests import metadata
+from tests.suites.chaos.probe_requests import metadata
 
 from . import checks, online, outages, wire
 from .world import World, disks_with

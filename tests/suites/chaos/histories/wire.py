@@ -8,9 +8,11 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from crc32c import crc32c
-from probe_requests import Partition, Response, send
-from protocol import DEBUGGING_REPLICA, EARLIEST, MIB
-from segments import CONTROL, TRANSACTIONAL, Record, batches
+
+from tests.harness.wire import Response
+from tests.suites.chaos.probe_requests import Partition, send
+from tests.suites.chaos.protocol import DEBUGGING_REPLICA, EARLIEST, MIB
+from tests.suites.chaos.segments import CONTROL, TRANSACTIONAL, Record, batches
 
 PRODUCE, FETCH, LIST_OFFSETS, FIND_COORDINATOR = 0, 1, 2, 10
 CREATE_TOPICS, DELETE_TOPICS, DELETE_RECORDS, INIT_PRODUCER_ID, ADD_PARTITIONS_TO_TXN, END_TXN = 19, 20, 21, 22, 24, 26

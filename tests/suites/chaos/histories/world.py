@@ -14,11 +14,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from disks import Disk
-from network import Network, address
-from nodes import CONTROLLER, KAFKA, Node
-from probe_requests import Partition, PartitionState, metadata
-from shell import run, wait_until
+from tests.harness.isolated.disks import Disk
+from tests.harness.isolated.network import Network, address
+from tests.harness.isolated.nodes import CONTROLLER, KAFKA, Node
+from tests.harness.isolated.shell import run
+from tests.harness.waits import holds_within as wait_until
+from tests.suites.chaos.probe_requests import Partition, PartitionState, metadata
 
 from .oracle import Expected, Violation
 from .wire import Refused

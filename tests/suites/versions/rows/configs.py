@@ -2,7 +2,7 @@
 
 import json
 
-from kafka_launcher import SUPER_USER
+from tests.harness import SUPER_USER
 
 from ..check import Check, one, pick
 from ..features import CLIENT_METRICS, GROUP_CONFIGS

@@ -3,7 +3,7 @@
 import json
 import re
 
-from kafka_launcher import free_port
+from tests.harness import free_port
 
 from ..check import Check, one, pick
 from ..features import CLIENT_METRICS, KRAFT, REPLICATION_FACTOR_GUARD, TRANSACTION_APIS

@@ -3,7 +3,7 @@
 import json
 import shlex
 
-from kafka_launcher import SUPER_USER
+from tests.harness import SUPER_USER
 
 from ..check import Check
 from ..daemon import environment

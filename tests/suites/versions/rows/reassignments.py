@@ -4,7 +4,7 @@ import threading
 from pathlib import Path
 
 from ..check import Check, one, pick
-from ..oracle import wait_for
+from ..oracle import wait_until
 from ..table import Access, Situation, row
 from .configs import BROKER_CONFIG, BROKER_DEFAULT
 
@@ -22,7 +22,7 @@ def stalled_reassignment(c: Check) -> str:
     # With ZooKeeper, brokers ignore this config if it is set when the topic is created.
     c.oracle.set_config("topic", topic, FOLLOWER_REPLICAS, "*")
     c.oracle.set_config("broker", 2, FOLLOWER_RATE, "1")
-    c.cleanup.callback(wait_for, "the reassignment to end", lambda: topic not in c.oracle.reassigning())
+    c.cleanup.callback(wait_until, "the reassignment ends", lambda: topic not in c.oracle.reassigning())
     c.cleanup.callback(c.oracle.set_config, "broker", 2, FOLLOWER_RATE, None)
     c.cleanup.callback(c.oracle.reassign, topic, None)
     # A broker applies config changes in order, and does not report the rate, so another config serves as a marker.
@@ -117,7 +117,7 @@ def drain_and_rebalance(c: Check) -> None:
 
     def assign(wanted: dict[tuple[str, int], list[int]]) -> None:
         c.oracle.reassign_all(wanted)
-        wait_for("the reassignment", lambda: replicas() == wanted and not c.oracle.reassigning())
+        wait_until("the reassignment is done", lambda: replicas() == wanted and not c.oracle.reassigning())
 
     c.world.remove_scratch()
     before = replicas()

@@ -4,17 +4,10 @@ import json
 import os
 import shlex
 import subprocess
-import sys
-import time
 import unittest
-from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "launcher"))
-from kafka_launcher import SUPER_USER, TIERED_STORAGE_JARS, Cluster
-
-__all__ = ["TIERED_STORAGE_JARS", "Cluster", "ClusterTest"]
+from tests.harness import SUPER_USER, Cluster
 
 TIMEOUT_S = 180
 
@@ -47,11 +40,3 @@ class ClusterTest(unittest.TestCase):
         return subprocess.run(
             command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_S, check=True
         ).stdout
-
-    @staticmethod
-    def wait_until(what: str, condition: Callable[[], object]) -> None:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not condition():
-            if time.monotonic() > deadline:
-                raise AssertionError(f"waited {TIMEOUT_S} s until {what}")
-            time.sleep(0.5)

@@ -6,7 +6,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from support import Cluster, ClusterTest
+from tests.harness import Cluster
+from tests.suites.versions.storage.support import ClusterTest
 
 FORMATS = {"v0": "0.9.0", "v1": "0.10.2"}
 CODECS = {"none": "uncompressed", "gzip": "gzip", "snappy": "snappy", "lz4": "lz4"}

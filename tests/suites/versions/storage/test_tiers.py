@@ -4,7 +4,8 @@ import json
 import shlex
 from typing import Any
 
-from support import TIERED_STORAGE_JARS, Cluster, ClusterTest
+from tests.harness import TIERED_STORAGE_JARS, Cluster, wait_until
+from tests.suites.versions.storage.support import ClusterTest
 
 RECORDS, RECORD_BYTES = 20_000, 1_000
 # Batch and record headers add about 1%.
@@ -48,7 +49,7 @@ class Tiers(ClusterTest):
             cls.kcat("-P", "-t", topic, "-Xbatch.size=100000", stdin=f"{'x' * RECORD_BYTES}\n" * RECORDS)
         for topic in TOPICS:
             limit = 0 if topic == "app-cold" else 1 << 20
-            cls.wait_until(f"{topic} is tiered", lambda topic=topic, limit=limit: cls.local_bytes(topic) <= limit)  # type: ignore[misc]
+            wait_until(f"{topic} is tiered", lambda topic=topic, limit=limit: cls.local_bytes(topic) <= limit)  # type: ignore[misc]
 
     @classmethod
     def local_bytes(cls, topic: str) -> int:
@@ -97,12 +98,12 @@ class Tiers(ClusterTest):
         def extent() -> Any:
             return self.data("topics describe app-stuck")[0]["extents"][0]
 
-        self.wait_until("a segment is uploaded", lambda: extent()["tiers"]["remote_bytes"])
+        wait_until("a segment is uploaded", lambda: extent()["tiers"]["remote_bytes"])
         (directory,) = self.cluster.home.glob("**/remote/**/app-stuck-0-*")
         away = directory.rename(self.cluster.home / "away")
         directory.touch()
         self.kcat("-P", "-t", "app-stuck", "-Xbatch.size=100000", stdin=f"{'x' * RECORD_BYTES}\n" * 2_000)
-        self.wait_until("uploads fail", lambda: extent()["uploads"].get("cause") == "failing")
+        wait_until("uploads fail", lambda: extent()["uploads"].get("cause") == "failing")
         checks = json.loads(self.run_logbus("health --sample 0s -o json", code=5).stdout)["data"]
         (finding,) = next(check for check in checks if check["check"] == "delayed uploads")["findings"]
         last_tiered = self.data("offsets get app-stuck --at latest-tiered")[0]["offset"]
@@ -127,7 +128,7 @@ class Tiers(ClusterTest):
             return int(self.kcat("-Q", "-t", "app-shrunk:0:-2").split()[-1])
 
         # Kafka deletes whole segments, of about 1,000 records.
-        self.wait_until("retention has run", lambda: deleted() > risk["records"] - 1_100)
+        wait_until("retention has run", lambda: deleted() > risk["records"] - 1_100)
         self.assertLessEqual(deleted(), risk["records"] + 100)
 
     def test_an_estimated_or_unknown_size_is_not_taken_as_safe(self) -> None:
