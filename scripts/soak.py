@@ -32,7 +32,7 @@ def suite(words: list[str]) -> str:
             steps.append(["env", "-C", room, "RUSTC_BOOTSTRAP=1", program["executable"], *RUNNER, *slow, *words])
         else:
             logbus = os.environ.get("LOGBUS_BIN", program["executable"])
-            steps.append(["tests/suites/parity/compare.py", "--logbus", logbus, "--stored", "tests/data/golden/parity"])
+            steps.append(["env", f"LOGBUS_BIN={logbus}", "tests/suites/parity/run", "--stored"])
     lines = [f"{shlex.join(step)} || red=1" for step in sorted(steps)]
     return "\n".join(["ip link set lo up || exit", "red=0", *lines, "exit $red"])
 
