@@ -26,7 +26,7 @@ class Server:
     def __init__(self, name: str, home: Path, processes: Processes) -> None:
         self.name = name
         self.home = home / name
-        self.home.mkdir(parents=True)
+        self.home.mkdir(parents=True, exist_ok=True)
         self.data_dir = self.home / "data"
         self.config_file = self.home / "server.properties"
         self.log_file = self.home / "server.log"
