@@ -174,17 +174,17 @@ nightly: ## Run the benchmark smoke test, and five minutes of chaos with a new s
 
 bench: setup release ## Benchmark logbus and Apache Kafka (hours; BENCH="--rows start,produce-1k" for less)
 	@scripts/setup/bench-env
-	bench/pairs.py kafka $(RELEASE) $(BENCH)
+	benches/run pairs kafka $(RELEASE) --load $(RELEASE) $(BENCH)
 
 bench-row: setup release ## Benchmark one workload against Apache Kafka: ROW=produce-1k
 	@scripts/setup/bench-env
-	bench/pairs.py kafka $(TARGET)/release/logbus --rows $(or $(ROW),produce-1k)
+	benches/run pairs kafka $(RELEASE) --load $(RELEASE) --rows $(or $(ROW),produce-1k)
 
 bench-smoke: ## Check instruction counts and ratios to the null broker (a minute, after an optimized build)
-	bench/smoke.py
+	benches/run smoke
 
 bench-baseline: ## Update the instruction counts; explain the change in the commit
-	bench/instructions.py --rewrite
+	benches/run instructions --rewrite
 
 ##@ Generated files
 

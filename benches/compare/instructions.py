@@ -1,8 +1,8 @@
-#!/usr/bin/env python3
 """Instructions that the broker spends on a request, counted by callgrind over a fixed replay (benches/replay/main.rs).
 
-    bench/instructions.py             compare with bench/instructions.json; fails when a kind spends 5 % more
-    bench/instructions.py --rewrite   make that the baseline
+    benches/run instructions                 compare with instructions.json; fails when a kind spends 5 % more
+    benches/run instructions --rewrite       make that the baseline
+    benches/run instructions --replay FILE   use this build of the replay, which needs its symbols
 
 A count does not depend on how busy the machine is, so it can guard a change where a time cannot. It depends on the
 compiler and on what the processor can do: with another rustc than the baseline's the counts are shown and judge nothing.
@@ -12,13 +12,13 @@ import argparse
 import glob
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
 import tempfile
 
-import artifacts
+from benches.compare.support import artifacts, callgrind
+from tests.harness import ROOT
 
 BASELINE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "instructions.json")
 ALLOWED = 1.05
@@ -30,12 +30,11 @@ def compiler():
     return subprocess.check_output(["rustc", "--version"], text=True).split()[1]
 
 
-def counted():
+def counted(replay):
     """Instructions a request, by kind."""
-    (replay,) = artifacts.built("--bench replay")
     with tempfile.TemporaryDirectory(prefix="logbus-bench-") as directory:
         out = os.path.join(directory, "counts")
-        command = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}", "--collect-atstart=no"]
+        command = callgrind.command(out, "--collect-atstart=no")
         # Two patterns: callgrind takes one setting from each.
         command += ["--toggle-collect=*replayed*", "--dump-after=replay::replayed*", replay]
         env = {**os.environ, "TMPDIR": directory}
@@ -44,7 +43,7 @@ def counted():
             raise SystemExit(f"the replay ended with {done.returncode} under valgrind:\n{done.stderr[-3000:]}")
         calls = [(kind, int(count)) for kind, count in (line.split() for line in done.stdout.splitlines())]
         dumps = {int(path.rsplit(".", 1)[1]): path for path in glob.glob(out + ".*")}
-        totals = [total(dumps[n]) for n in sorted(dumps)][: len(calls)]
+        totals = [callgrind.total(dumps[n]) for n in sorted(dumps)][: len(calls)]
     if len(totals) != len(calls) or not all(totals):
         raise SystemExit(f"{len(calls)} replays and {len(totals)} counts: does callgrind find the function `replayed`?")
     sizes = {}
@@ -56,11 +55,6 @@ def counted():
         # The difference leaves what a replay costs once out of it.
         per_request[kind] = round((high - low) / (many - few))
     return per_request
-
-
-def total(path):
-    with open(path) as f:
-        return int(re.search(r"^(?:totals|summary): (\d+)", f.read(), re.M).group(1))
 
 
 def compare(now, baseline, binding):
@@ -82,15 +76,14 @@ def compare(now, baseline, binding):
 
 def skip(reason):
     """Reports that the counts are not checked, and returns the exit code."""
-    script = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../scripts/skip")
-    return subprocess.run([script, "instruction counts", reason]).returncode
+    return subprocess.run([ROOT / "scripts/skip", "instruction counts", reason]).returncode
 
 
-def check(rewrite=False):
+def check(rewrite=False, replay=None):
     """Counts and compares, or counts and writes; the exit code."""
     if not shutil.which("valgrind"):
         return skip("no valgrind")
-    now = counted()
+    now = counted(os.path.abspath(replay) if replay else artifacts.built("--bench replay")[0])
     if rewrite:
         with open(BASELINE, "w") as f:
             json.dump({"rustc": compiler(), "per_request": now}, f, indent=2)
@@ -102,15 +95,13 @@ def check(rewrite=False):
     binding = baseline["rustc"].split(".")[:2] == compiler().split(".")[:2]
     if compare(now, baseline, binding):
         return 0
-    print(f"more than {ALLOWED - 1:.0%} over bench/instructions.json: {ADVICE}", file=sys.stderr)
+    print(f"more than {ALLOWED - 1:.0%} over benches/compare/instructions.json: {ADVICE}", file=sys.stderr)
     return 1
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rewrite", action="store_true", help="make what is counted now the baseline")
-    return check(parser.parse_args().rewrite)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    parser.add_argument("--replay", metavar="FILE", help="the replay's binary (default: built with the profile `fast`)")
+    options = parser.parse_args()
+    return check(options.rewrite, options.replay)

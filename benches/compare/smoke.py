@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A minute of measuring for every change: logbus beside the null broker, and the instruction counts.
 
 The bounds on the ratios are wide: they catch a broker that has lost its pipelining or its buffers, on any machine and
@@ -6,17 +5,13 @@ however busy it is. What slows a request by a twentieth is caught by the counts.
 """
 
 import argparse
-import os
 import statistics
 import sys
+import tempfile
 
-import artifacts
-import brokers
-import clients
-import instructions
-import machine
-import probes
-from pairs import rounded
+from benches.compare import instructions
+from benches.compare.support import artifacts, brokers, clients, probes
+from benches.compare.support.paired import rounded
 
 # Figure, which way is better, and the ratio to the null broker that no sound build is on the wrong side of in every
 # round. Times are shown and bind nothing: on a busy machine they are the machine's.
@@ -64,7 +59,7 @@ def ratios(tools, rounds):
         order = (brokers.Logbus, brokers.NullBroker)
         for contestant in order if number_of_round % 2 == 0 else order[::-1]:
             probes.prewarm(300 * probes.MIB)
-            with brokers.Directory(None) as directory, contestant(tools, directory) as broker:
+            with tempfile.TemporaryDirectory(prefix="logbus-bench-") as directory, contestant(tools, directory) as broker:
                 read[broker.name] = readings(broker, light)
         for name, values in found.items():
             values.append(read["logbus"][name] / max(read["null"][name], 1e-9))
@@ -75,12 +70,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", help="the binary (default: built with the profile `fast`)")
     parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--replay", help="benches/replay, built with symbols (default: built with the profile `fast`)")
     options = parser.parse_args()
     binary = options.logbus or artifacts.built("--bin logbus", "--bench replay")[0]
-    machine.raise_file_limit()
     sound = True
     print("| logbus / null broker | median [lowest–highest] | bound |\n|---|---|---|")
-    found = ratios(brokers.Tools(binary, os.devnull, os.devnull, os.devnull), options.rounds)
+    found = ratios(brokers.Tools(binary), options.rounds)
     for name, better, bound in BOUNDS:
         sign = "≥" if better == "higher" else "≤"
         print(f"| {name} | {spread(found[name])} | {f'{sign} {bound}' if bound else ''} |", flush=True)
@@ -89,8 +84,4 @@ def main():
             sound = False
             print(f"FAILED {name}: {rounded(best)} times the null broker's at best, bound {bound}", file=sys.stderr)
     print()
-    return max(instructions.check(), 0 if sound else 1)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    return max(instructions.check(replay=options.replay), 0 if sound else 1)

@@ -1,9 +1,9 @@
 //! Replays a fixed set of requests through the broker's request path, without sockets, so that callgrind can count
 //! instructions.
 //!
-//! `bench/instructions.py` runs this under valgrind. Each call of [`replayed`] is one measurement: callgrind collects
-//! only inside that function and writes a dump after each call, and a line on stdout identifies the dump. Each kind of
-//! request is replayed at two sizes, so the difference is the cost of the requests alone.
+//! `benches/run instructions` runs this under valgrind. Each call of [`replayed`] is one measurement: callgrind
+//! collects only inside that function and writes a dump after each call, and a line on stdout identifies the dump. Each
+//! kind of request is replayed at two sizes, so the difference is the cost of the requests alone.
 
 #![allow(clippy::expect_used, missing_docs)]
 

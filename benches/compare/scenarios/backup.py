@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Compares the rate of `logbus backup create` with the raw fetch rate of the same broker, and measures its memory.
 
-    bench/backup.py --logbus target/release/logbus                       about three minutes
-    bench/backup.py --logbus target/quick/logbus --megabytes 50          a rehearsal
+    benches/run backup --logbus target/release/logbus                       about three minutes
+    benches/run backup --logbus target/quick/logbus --megabytes 50          a rehearsal
 
 fetch       `logbus bench consume`, which reads only batch headers.
 stream      A backup to /dev/null: fetching, checksums and framing.
@@ -23,17 +22,12 @@ import json
 import os
 import shutil
 import statistics
-import subprocess
-import sys
 import tempfile
 import time
-from pathlib import Path
-from typing import NamedTuple
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/launcher"))
-
-import brokers
-from kafka_launcher import SeaweedFS
+from benches.compare.support import brokers
+from benches.compare.support.cost import Cost, cost_of
+from tests.harness import SeaweedFS
 
 MIN_RATIO = 0.7
 # For each row: the row that it is compared with, and its memory limit in MB.
@@ -42,23 +36,8 @@ PUT_MEGABYTES = 16
 PARTITIONS, RECORD_BYTES = 8, 1000
 
 
-class Cost(NamedTuple):
-    seconds: float
-    peak_rss_mb: float
-
-
 def measure(*words: str, env: dict[str, str] | None = None) -> Cost:
-    """Runs a command and discards its output."""
-    with tempfile.TemporaryFile() as errors:
-        started = time.monotonic()
-        process = subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=errors, env=env)
-        _, status, usage = os.wait4(process.pid, 0)
-        seconds = time.monotonic() - started
-        process.returncode = os.waitstatus_to_exitcode(status)
-        if process.returncode != 0:
-            errors.seek(0)
-            raise RuntimeError(f"{' '.join(words)} exited with {process.returncode}: {errors.read().decode()}")
-    return Cost(seconds, usage.ru_maxrss * 1024 / 1e6)
+    return cost_of(words, env=env)
 
 
 def write_and_sync(path: str, megabytes: int) -> Cost:
@@ -70,7 +49,7 @@ def write_and_sync(path: str, megabytes: int) -> Cost:
         os.fdatasync(file.fileno())
     seconds = time.monotonic() - started
     os.remove(path)
-    return Cost(seconds, 0)
+    return Cost(seconds)
 
 
 def measure_bucket(logbus: str, store: SeaweedFS, address: str, megabytes: int) -> dict[str, Cost]:
@@ -86,17 +65,17 @@ def measure_bucket(logbus: str, store: SeaweedFS, address: str, megabytes: int) 
         with store.request("GET", key) as response:
             while response.read(1 << 20):
                 pass
-    costs["get"] = Cost(time.monotonic() - started, 0)
+    costs["get"] = Cost(time.monotonic() - started)
     started = time.monotonic()
     for done in range(0, megabytes, PUT_MEGABYTES):
         store.put(f"plain/{done}", block[: (megabytes - done) * 1_000_000])
-    costs["put"] = Cost(time.monotonic() - started, 0)
+    costs["put"] = Cost(time.monotonic() - started)
     return costs
 
 
 def run_rounds(logbus: str, directory: str, megabytes: int, rounds: int, with_bucket: bool) -> list[dict[str, Cost]]:
     # The fetch rate must not depend on the disk, so the log stays in the page cache.
-    with brokers.Logbus(brokers.Tools(logbus, "", "", ""), directory, {brokers.LOG_CACHE: "0"}) as broker:
+    with brokers.Logbus(brokers.Tools(logbus), directory, brokers.UNBOUNDED_CACHE) as broker:
         at, saved = ("-b", broker.address), os.path.join(directory, "backup")
         records = str(megabytes * 1_000_000 // RECORD_BYTES)
         measure(logbus, "topics", "create", "events", "-p", str(PARTITIONS), *at)
@@ -124,7 +103,7 @@ def run_rounds(logbus: str, directory: str, megabytes: int, rounds: int, with_bu
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--logbus", default="target/release/logbus", metavar="BIN")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, metavar="BIN")
     parser.add_argument("--megabytes", type=int, default=1000, help="size of the topic")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--no-bucket", action="store_true", help="do not start SeaweedFS")
@@ -142,7 +121,3 @@ def main() -> int:
         passed &= ratio >= MIN_RATIO and rss < max_rss_mb
     print(json.dumps({name: round(value, 2) for name, value in figures.items()}, indent=2))
     return 0 if passed else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """The log cleaner beside Apache Kafka's on the same records, and what it leaves beside a model.
 
-    bench/compaction.py                        ten million records over 100,000 keys: ten minutes, 6 GB of disk
-    bench/compaction.py --records 1000000      a rehearsal
+    benches/run compaction                        ten million records over 100,000 keys: ten minutes, 6 GB of disk
+    benches/run compaction --records 1000000      a rehearsal
 
 Records, tombstones and transactions, a fifth of them aborted, are written once to a directory that both can serve. Each then
 compacts a copy of it. A third copy is compacted by logbus while it is killed (SIGKILL) again and again; Apache Kafka's dump-log
@@ -16,15 +15,15 @@ import os
 import random
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
 
-import brokers
+from benches.compare.support import brokers
+from benches.compare.support.progress import say
+from tests.harness import run, wait_until
+from tests.harness.paths import KAFKA_JARS
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-PYTHON = os.path.join(ROOT, ".cache/venv/bin/python3")
 TOPIC = "table"
 SEGMENT = 64 << 20
 PAD = "x" * 60
@@ -32,22 +31,14 @@ PAD = "x" * 60
 TRANSACTION, ABORTED = 2_000, 5
 
 
-def say(text: str) -> None:
-    print(f"{time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
-
-
 class Node(brokers.Kafka):
     """One node's directory and properties, which either broker serves."""
 
     program = "logbus"
 
-    def command(self) -> list[str]:
-        if self.program == "kafka":
-            return super().command()
-        return [self.tools.logbus, "broker", "--config", self.properties, "--admin-listener", "none"]
-
-    def tool(self, *words: str) -> str:
-        return brokers.run([self.tools.logbus, *words, "-b", self.address])
+    def start(self) -> float:
+        self.cluster.nodes[1].logbus = self.tools.logbus if self.program == "logbus" else None
+        return super().start()
 
     def compacted(self) -> int:
         """Up to which offset the partition is compacted."""
@@ -73,11 +64,8 @@ class Node(brokers.Kafka):
         self.tool("configs", "set", "--topic", TOPIC, "cleanup.policy=compact")
 
     def wait_until_compacted(self) -> None:
-        deadline = time.monotonic() + 600
-        while self.compacted() < self.sealed_up_to():
-            if time.monotonic() > deadline:
-                raise SystemExit(f"{self.program} did not compact {TOPIC} in ten minutes\n{self.log_tail()}")
-            time.sleep(0.02)
+        what = f"{self.program} has compacted {TOPIC}"
+        wait_until(what, lambda: self.compacted() >= self.sealed_up_to(), 600, pause=0.02)
 
 
 class Records:
@@ -190,7 +178,7 @@ def timed(copies: Copies, program: str, records: Records) -> dict[str, object]:
     before, cpu, began = node.size(), node.cpu(), time.monotonic()
     node.compact()
     node.wait_until_compacted()
-    figures = {
+    figures: dict[str, object] = {
         "seconds": round(time.monotonic() - began, 2),
         "cpu seconds": round(node.cpu() - cpu, 2),
         "peak MB": node.peak_rss() // 10**6,
@@ -217,7 +205,7 @@ def killed(copies: Copies, records: Records) -> dict[str, object]:
     node.stop()
     for segment in node.segments():
         words = ["org.apache.kafka.tools.DumpLogSegments", "--deep-iteration", "--files", segment]
-        told = brokers.run([*node.tools.java("-Xmx512m"), *words])
+        told = run(*node.tools.java("-Xmx512m"), *words, timeout=600)
         if "mismatch" in told.lower() or "not consecutive" in told.lower():
             raise SystemExit(f"Apache Kafka finds a fault in {segment}")
     node.program = "kafka"
@@ -226,11 +214,7 @@ def killed(copies: Copies, records: Records) -> dict[str, object]:
     before = node.compacted()
     for _ in range(2):
         records.write_plain(node, range(records.count // 5))
-    deadline = time.monotonic() + 120
-    while node.compacted() <= before:
-        if time.monotonic() > deadline:
-            raise SystemExit("Apache Kafka does not clean on")
-        time.sleep(0.1)
+    wait_until("Apache Kafka has compacted more", lambda: node.compacted() > before, 120)
     node.stop()
     return {"kills": kills, "left": left, "served by Apache Kafka": served == left, "cleaned on by it": True}
 
@@ -239,38 +223,22 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--records", type=int, default=10_000_000)
     parser.add_argument("--keys", type=int, default=100_000)
-    parser.add_argument("--logbus", default=os.path.join(ROOT, "target/release/logbus"), help="the binary")
-    parser.add_argument("--jars", default=os.path.join(ROOT, ".cache/kafka-libs"), help="Apache Kafka's")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
+    parser.add_argument("--jars", default=KAFKA_JARS, help="Apache Kafka's")
     given = parser.parse_args()
-    try:
-        import confluent_kafka  # noqa: F401
-    except ImportError:
-        if os.path.exists(PYTHON) and sys.executable != PYTHON:
-            os.execv(PYTHON, [PYTHON, *sys.argv])
-        raise SystemExit("no confluent_kafka: run `make setup`") from None
-    tools = brokers.Tools(given.logbus, given.jars, "", "")
+    tools = brokers.Tools(given.logbus, given.jars)
     records = Records(given.records, given.keys)
-    with tempfile.TemporaryDirectory(prefix="compaction-") as directory:
-        node = Node(tools, directory, {"log.cleaner.backoff.ms": "100", "log.segment.delete.delay.ms": "1000"})
-        node.prepare()
-        try:
-            node.start()
-            node.create(TOPIC, segment_bytes=SEGMENT)
-            records.write(node)
-            say(f"{given.records} records written, {node.size() // 10**6} MB")
-            node.stop()
-            copies = Copies(node)
-            figures: dict[str, object] = {}
-            for program in ("logbus", "kafka"):
-                figures[program] = timed(copies, program, records)
-                say(f"{program}: {figures[program]}")
-            figures["killed"] = killed(copies, records)
-        finally:
-            if node.process is not None:
-                node.kill()
+    configs = {"log.cleaner.backoff.ms": "100", "log.segment.delete.delay.ms": "1000"}
+    with tempfile.TemporaryDirectory(prefix="compaction-") as directory, Node(tools, directory, configs) as node:
+        node.create(TOPIC, segment_bytes=SEGMENT)
+        records.write(node)
+        say(f"{given.records} records written, {node.size() // 10**6} MB")
+        node.stop()
+        copies = Copies(node)
+        figures: dict[str, object] = {}
+        for program in ("logbus", "kafka"):
+            figures[program] = timed(copies, program, records)
+            say(f"{program}: {figures[program]}")
+        figures["killed"] = killed(copies, records)
     print(json.dumps(figures, indent=2))
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Compares `logbus copy` with a warmed-up MirrorMaker 2 on compressed records, and measures an idle standby.
 
-    bench/copy_rate.py --logbus target/release/logbus [--baseline OLD]                            about 3 minutes
-    bench/copy_rate.py --logbus target/quick/logbus --records 200000 --rounds 1 --idle-seconds 5  a rehearsal
+    benches/run copy --logbus target/release/logbus [--baseline OLD]                            about 3 minutes
+    benches/run copy --logbus target/quick/logbus --records 200000 --rounds 1 --idle-seconds 5  a rehearsal
 
 copy           `logbus copy` of one topic to another broker, from process start to exit.
 MirrorMaker 2  The connector of `--mirror-maker`, with large batches and the same codec. Its first copy is not measured,
@@ -15,8 +14,6 @@ stdout. The exit code is 1 unless `copy` has 3 times the rate of MirrorMaker 2 a
 less than 100 MB, and idles at less than 2 % of a core. Needs Java and Maven.
 """
 
-# This file cannot be named copy.py: that would hide Python's own `copy` module from every script in this directory.
-
 import argparse
 import contextlib
 import json
@@ -24,20 +21,16 @@ import os
 import random
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-import brokers
-
-import machine
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/launcher"))
-from kafka_launcher import Processes
-from kafka_launcher.connect import ConnectWorker
+from benches.compare.support import brokers, machine
+from benches.compare.support.cost import cost_of
+from tests.harness import Processes, wait_until
+from tests.harness.connect import ConnectWorker
 
 MIN_RATE_RATIO, MAX_CPU_RATIO, MAX_RSS_MB, MAX_IDLE_PERCENT = 3, 0.25, 100, 2
 PARTITIONS, IDLE_TOPICS, DISTINCT_RECORDS = 8, 300, 20_000
@@ -89,19 +82,10 @@ def two_brokers(logbus: str) -> Iterator[Clusters]:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="logbus-copy-")))
         addresses = []
         for name in ("source", "destination"):
-            (directory / name).mkdir()
             # The rates must not depend on the disk, so the logs stay in the page cache.
-            broker = brokers.Logbus(brokers.Tools(logbus, "", "", ""), directory / name, {brokers.LOG_CACHE: "0"})
+            broker = brokers.Logbus(brokers.Tools(logbus), directory / name, brokers.UNBOUNDED_CACHE)
             addresses.append(stack.enter_context(broker).address)
         yield Clusters(logbus, directory, *addresses)
-
-
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"timed out waiting for {what}")
-        time.sleep(0.1)
 
 
 def fill(clusters: Clusters, records: int, codec: str) -> None:
@@ -129,18 +113,10 @@ def fill(clusters: Clusters, records: int, codec: str) -> None:
 
 
 def copy_with_logbus(clusters: Clusters, topic: str, records: int) -> Cost:
-    with tempfile.TemporaryFile() as errors:
-        command = [clusters.logbus, *clusters.copy(f"events {topic}").split()]
-        started = time.monotonic()
-        process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=errors)
-        _, status, usage = os.wait4(process.pid, 0)
-        seconds = time.monotonic() - started
-        process.returncode = os.waitstatus_to_exitcode(status)
-        if process.returncode != 0 or clusters.arrived(topic) != records:
-            errors.seek(0)
-            raise RuntimeError(f"the copy is incomplete (exit code {process.returncode}): {errors.read().decode()}")
-    # Linux counts this script's memory at the time of the fork too, so the peak is an upper bound.
-    return Cost(records, seconds, usage.ru_utime + usage.ru_stime, usage.ru_maxrss * 1024 / 1e6)
+    cost = cost_of([clusters.logbus, *clusters.copy(f"events {topic}").split()])
+    if (arrived := clusters.arrived(topic)) != records:
+        raise RuntimeError(f"the copy has {arrived} of {records} records")
+    return Cost(records, *cost)
 
 
 def copy_with_mirror_maker(clusters: Clusters, worker: ConnectWorker, topic: str, records: int, codec: str) -> Cost:
@@ -149,11 +125,11 @@ def copy_with_mirror_maker(clusters: Clusters, worker: ConnectWorker, topic: str
     connector = clusters.run(f"{clusters.copy(f'events {topic}')} -z {codec} --follow --mirror-maker --tasks {tasks}")
     tuning = " ".join(f"--set {key}={value}" for key, value in MIRROR_MAKER_TUNING.items())
     clusters.run(f"connect create -f - {tuning} {at}", connector)
-    wait_until("MirrorMaker's first record", lambda: clusters.arrived(topic) > 0)
+    wait_until("MirrorMaker's first record arrives", lambda: clusters.arrived(topic) > 0, pause=0.1)
     left, started, cpu = records - clusters.arrived(topic), time.monotonic(), machine.cpu_seconds(pid)
     if left <= 0:
         raise RuntimeError("MirrorMaker finished before it could be measured: raise --records")
-    wait_until("MirrorMaker's last record", lambda: clusters.arrived(topic) >= records)
+    wait_until("MirrorMaker's last record arrives", lambda: clusters.arrived(topic) >= records, pause=0.1)
     cost = Cost(left, time.monotonic() - started, machine.cpu_seconds(pid) - cpu, machine.memory_bytes(pid)[1] / 1e6)
     clusters.run(f"connect delete {json.loads(connector)['name']} --yes {at}")
     return cost
@@ -187,7 +163,9 @@ def follow_idle_topics(logbus: str, copier: str, options: list[str], seconds: fl
         )
         command = [copier, *clusters.copy("* *").split(), "--state", str(clusters.directory / "state"), "--follow"]
         process = processes.start(command + options, log)
-        wait_until("the idle topics", lambda: process.poll() is not None or clusters.arrived() == IDLE_TOPICS)
+        wait_until(
+            "the idle topics are copied", lambda: process.poll() is not None or clusters.arrived() == IDLE_TOPICS
+        )
         # The first checkpoints are not part of idling.
         time.sleep(min(seconds, 5))
         if process.poll() is not None:
@@ -200,7 +178,7 @@ def follow_idle_topics(logbus: str, copier: str, options: list[str], seconds: fl
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--logbus", default="target/release/logbus", metavar="BIN")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, metavar="BIN")
     parser.add_argument("--baseline", metavar="OLD", help="an older binary, for the idle row")
     parser.add_argument("--records", type=int, default=1_000_000)
     parser.add_argument("--codec", default="zstd", choices=["gzip", "snappy", "lz4", "zstd"])
@@ -227,7 +205,3 @@ def main() -> int:
     is_fast = rate_ratio >= MIN_RATE_RATIO and cpu_ratio <= MAX_CPU_RATIO
     is_light = figures["copy: peak RSS, MB"] < MAX_RSS_MB and figures["idle: % of a core"] < MAX_IDLE_PERCENT
     return 0 if is_fast and is_light else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

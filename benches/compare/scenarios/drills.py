@@ -1,12 +1,11 @@
-#!/usr/bin/env python3
 """Drills: what clients feel while a cluster of real processes loses a node, restarts one by one, or moves data.
 
-    bench/drills.py failover [--partitions 10000]   kill -9 of a broker: until every partition takes records again
-    bench/drills.py rolling  [--rounds 1]           each node stopped in order and started, under load
-    bench/drills.py move     [--gib 5]              a topic moved with a throttle and a kill -9 of either end, then undone
-    bench/drills.py tools    [--partitions 20000]   the tools' time and memory on a large cluster with many groups
+    benches/run drills failover [--partitions 10000]   kill -9 of a broker: until every partition takes records again
+    benches/run drills rolling  [--rounds 1]           each node stopped in order and started, under load
+    benches/run drills move     [--gib 5]              a topic moved with a throttle and a kill -9 of either end, then undone
+    benches/run drills tools    [--partitions 20000]   the tools' time and memory on a large cluster with many groups
 
-Each makes a cluster with `logbus cluster start` in a temporary directory, and prints what it measured as JSON. The load is
+Each starts a cluster in a temporary directory, and prints what it measured as JSON. The load is
 librdkafka's (`make setup` has it): idempotent, acks=all, default retries; every record carries its partition's number and a
 count, and `move` and `rolling` read everything back and say what was lost, doubled or out of order. Nothing else should run
 meanwhile. `docs/internals/benchmarks.md` has the figures.
@@ -14,59 +13,37 @@ meanwhile. `docs/internals/benchmarks.md` has the figures.
 
 import argparse
 import collections
+import contextlib
 import json
 import os
-import shutil
 import subprocess
-import sys
-import tempfile
 import threading
 import time
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-PYTHON = os.path.join(ROOT, ".cache/venv/bin/python3")
+from benches.compare.support import brokers
+from benches.compare.support.progress import say
+from tests.harness import LogbusCluster, wait_until
 
 
-def say(text):
-    print(f"{time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
+@contextlib.contextmanager
+def started(binary, nodes, configs=None):
+    """A cluster with the configs of `logbus cluster start`."""
+    configs = (brokers.REPLICATED if nodes >= 3 else {}) | {"group.initial.rebalance.delay.ms": "0"} | (configs or {})
+    with LogbusCluster(binary, nodes, admin=True, cheap=False, configs=configs) as cluster:
+        yield cluster
 
 
-class Cluster:
-    """Nodes on this machine, gone with the `with` that holds them."""
+def ask(cluster, *words, check=True):
+    command = [cluster.logbus, *words, "-b", cluster.bootstrap]
+    done = subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+    if check and done.returncode != 0:
+        raise SystemExit(f"logbus {' '.join(words)} ended with {done.returncode}:\n{done.stdout}{done.stderr}")
+    return done
 
-    def __init__(self, binary, nodes, *settings):
-        self.binary, self.count = binary, nodes
-        self.dir = tempfile.mkdtemp(prefix="drill-")
-        overrides = [word for setting in settings for word in ("--override", setting)]
-        try:
-            self.run("cluster", "start", "--nodes", str(nodes), "--dir", self.dir, *overrides, "--timeout", "120s")
-            self.bootstrap = ",".join(node["kafka"] for node in self.nodes())
-        except BaseException:
-            self.__exit__()
-            raise
 
-    def run(self, *words, check=True):
-        done = subprocess.run([self.binary, *words], capture_output=True, text=True, stdin=subprocess.DEVNULL)
-        if check and done.returncode != 0:
-            raise SystemExit(f"logbus {' '.join(words)} ended with {done.returncode}:\n{done.stdout}{done.stderr}")
-        return done
-
-    def ask(self, *words, check=True):
-        return self.run(*words, "-b", self.bootstrap, check=check)
-
-    def node(self, verb, node):
-        self.run("cluster", verb, str(node), "--dir", self.dir)
-
-    def nodes(self):
-        return json.loads(self.run("cluster", "status", "--dir", self.dir, "-o", "json").stdout)["data"]
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for node in range(1, self.count + 1):
-            self.run("cluster", "kill", str(node), "--dir", self.dir, check=False)
-        shutil.rmtree(self.dir, ignore_errors=True)
+def start_again(cluster, node):
+    cluster.nodes[node].start()
+    cluster.wait_until_ready()
 
 
 class Load:
@@ -155,10 +132,10 @@ def verdict(load, found):
 def failover(given):
     from confluent_kafka import Producer
 
-    with Cluster(given.logbus, 3) as cluster:
+    with started(given.logbus, 3) as cluster:
         topics, each = given.partitions // 1000 or 1, min(given.partitions, 1000)
         for t in range(topics):
-            cluster.ask("topics", "create", f"t{t}", "--partitions", str(each))
+            ask(cluster, "topics", "create", f"t{t}", "--partitions", str(each))
         producer = Producer({
             "bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "linger.ms": 5,
             "topic.metadata.refresh.interval.ms": 1000, "queue.buffering.max.messages": 1_000_000, "log_level": 0,
@@ -177,11 +154,11 @@ def failover(given):
             return sorted(at for at, _ in done)
 
         healthy = write_all()
-        controller = json.loads(cluster.ask("quorum", "describe", "-o", "json").stdout)["data"]["leader_id"]
+        controller = json.loads(ask(cluster, "quorum", "describe", "-o", "json").stdout)["data"]["leader_id"]
         dead = next(node for node in (1, 2, 3) if node != controller)
         say(f"node {dead} is killed")
         killed = time.monotonic()
-        cluster.node("kill", dead)
+        cluster.nodes[dead].kill()
         times = {}
 
         def watch():
@@ -204,12 +181,17 @@ def failover(given):
         }
 
 
+def is_in_sync(cluster):
+    report = ask(cluster, "isr", "-o", "json", check=False).stdout
+    return report and not json.loads(report)["data"]
+
+
 def rolling(given):
     from confluent_kafka import Consumer
 
     partitions = 12
-    with Cluster(given.logbus, 3) as cluster:
-        cluster.ask("topics", "create", "rolled", "--partitions", str(partitions))
+    with started(given.logbus, 3) as cluster:
+        ask(cluster, "topics", "create", "rolled", "--partitions", str(partitions))
         rebalances, stop = [], threading.Event()
 
         def consume():
@@ -227,11 +209,10 @@ def rolling(given):
                 time.sleep(8)
                 for node in [1, 2, 3] * given.rounds:
                     began, before = time.monotonic(), len(rebalances)
-                    cluster.node("stop", node)
+                    cluster.nodes[node].stop()
                     stopped = time.monotonic() - began
-                    cluster.node("start", node)
-                    while json.loads(cluster.ask("isr", "-o", "json", check=False).stdout or '{"data":[1]}')["data"]:
-                        time.sleep(0.2)
+                    start_again(cluster, node)
+                    wait_until("all replicas are in sync", lambda: is_in_sync(cluster))
                     time.sleep(5)
                     steps.append({
                         "node": node, "stop_s": round(stopped, 2), "longest gap of a partition, ms": round(load.longest_gap(began) * 1000),
@@ -246,11 +227,11 @@ def rolling(given):
 
 def move(given):
     partitions = 4
-    with Cluster(given.logbus, 4, "log.segment.bytes=268435456") as cluster:
-        cluster.ask("topics", "create", "moved", "--assignment", "1:2,2:1,1:2,2:1", "--config", "min.insync.replicas=1")
-        cluster.ask("bench", "produce", "moved", "--size", "1000", "--records", str(given.gib * (1 << 30) // 1000), "--timeout", "600s")
-        plan, undo = os.path.join(cluster.dir, "plan.json"), os.path.join(cluster.dir, "undo.json")
-        cluster.ask("partitions", "reassign", "plan", "--topic", "moved", "--onto", "3,4", "--out", plan, check=False)
+    with started(given.logbus, 4, {"log.segment.bytes": "268435456"}) as cluster:
+        ask(cluster, "topics", "create", "moved", "--assignment", "1:2,2:1,1:2,2:1", "--config", "min.insync.replicas=1")
+        ask(cluster, "bench", "produce", "moved", "--size", "1000", "--records", str(given.gib * (1 << 30) // 1000), "--timeout", "600s")
+        plan, undo = os.path.join(cluster.home, "plan.json"), os.path.join(cluster.home, "undo.json")
+        ask(cluster, "partitions", "reassign", "plan", "--topic", "moved", "--onto", "3,4", "--out", plan, check=False)
         with Load(cluster.bootstrap, "moved", partitions, given.rate) as load:
             time.sleep(3)
             began = time.monotonic()
@@ -259,21 +240,21 @@ def move(given):
             sizes, kills = [], {60: 3, 120: 1}
             while apply.poll() is None:
                 at = time.monotonic() - began
-                sizes.append((at, [size_of(os.path.join(cluster.dir, f"node-{n}", "data"), "moved-") for n in (3, 4)]))
+                sizes.append((at, [size_of(cluster.nodes[n].data_dir, "moved-") for n in (3, 4)]))
                 due = next((k for k in kills if at >= k), None)
                 if due:
                     node = kills.pop(due)
                     say(f"kill -9 of node {node}")
-                    cluster.node("kill", node)
+                    cluster.nodes[node].kill()
                     time.sleep(5)
-                    cluster.node("start", node)
+                    start_again(cluster, node)
                 time.sleep(1)
             moved = time.monotonic() - began
             say(f"moved in {moved:.0f} s: {apply.stdout.read()[-600:]}")
-            throttles = cluster.ask("configs", "describe", "--topic", "moved", "-o", "json").stdout
+            throttles = ask(cluster, "configs", "describe", "--topic", "moved", "-o", "json").stdout
             say("the way back")
-            back = cluster.ask("partitions", "reassign", "apply", undo, "--timeout", "600s", check=False)
-        described = cluster.ask("topics", "describe", "moved").stdout
+            back = ask(cluster, "partitions", "reassign", "apply", undo, "--timeout", "600s", check=False)
+        described = ask(cluster, "topics", "describe", "moved").stdout
         say(described)
         windows = []
         for begin, end in zip(sizes, sizes[20:]):
@@ -291,10 +272,10 @@ def tools(given):
     from confluent_kafka import ConsumerGroupTopicPartitions, Producer, TopicPartition
     from confluent_kafka.admin import AdminClient
 
-    with Cluster(given.logbus, 1) as cluster:
+    with started(given.logbus, 1) as cluster:
         topics, each = given.partitions // 1000, 1000
         for t in range(topics):
-            cluster.ask("topics", "create", f"t{t}", "--partitions", str(each))
+            ask(cluster, "topics", "create", f"t{t}", "--partitions", str(each))
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "linger.ms": 5, "log_level": 0, "queue.buffering.max.messages": 1_000_000})
         failed = []
         for t in range(topics):
@@ -333,7 +314,7 @@ def size_of(data, prefix):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("drill", choices=["failover", "rolling", "move", "tools"])
-    parser.add_argument("--logbus", default=os.path.join(ROOT, "target/release/logbus"), help="the binary")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
     parser.add_argument("--partitions", type=int, help="failover, tools: partitions of the cluster")
     parser.add_argument("--groups", type=int, default=2000, help="tools: groups of the cluster")
     parser.add_argument("--rounds", type=int, default=1, help="rolling: how often every node is restarted")
@@ -341,16 +322,6 @@ def main():
     parser.add_argument("--rate", type=int, default=2000, help="records a second of the load")
     given = parser.parse_args()
     given.partitions = given.partitions or (20_000 if given.drill == "tools" else 10_000)
-    try:
-        import confluent_kafka  # noqa: F401
-    except ImportError:
-        if os.path.exists(PYTHON) and sys.executable != PYTHON:
-            os.execv(PYTHON, [PYTHON, *sys.argv])
-        raise SystemExit("no confluent_kafka: run `make setup`") from None
     read = globals()[given.drill](given)
     print(json.dumps(read, indent=2))
     return 1 if any(read.get(wrong) for wrong in ("lost", "doubled", "out_of_order", "errors", "exit", "undone")) else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

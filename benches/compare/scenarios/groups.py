@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Measures consumer groups and share groups on logbus and on Apache Kafka, with franz-go clients.
 
-    bench/groups.py                                                           about five minutes
-    bench/groups.py --members 10 --records 100000 --groups 500 --rounds 1     a rehearsal
+    benches/run groups                                                           about five minutes
+    benches/run groups --members 10 --records 100000 --groups 500 --rounds 1     a rehearsal
 
 settle   Members join a new consumer group at once, until each has its ten partitions. They fetch no records.
 share    Four members of a new share group read and accept records of 100 bytes from eight partitions.
@@ -15,35 +14,29 @@ The figures are JSON on stdout. The exit code is 1 if one misses its target.
 
 import argparse
 import json
-import os
 import socket
 import statistics
 import struct
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
+from pathlib import Path
 from typing import NamedTuple
 
-import brokers
-import clusters
-import watched
+from benches.compare.support import brokers, machine
+from benches.compare.support.deployments import CLASSES, Deployment
+from benches.compare.support.progress import say
+from tests.harness import isolate, run, wire
+from tests.harness.programs import go_program
 
-import machine
-import wire
-
-sys.path.append(os.path.join(watched.ROOT, "tests/suites/groups"))
-import programs
-from support import isolate, run
-
+LOAD = Path(__file__).resolve().parent / "group_load"
 OFFSET_FETCH, FIND_COORDINATOR = 9, 10
 PARTITIONS_PER_MEMBER = 10
 SHARE_MEMBERS, SHARE_PARTITIONS = 4, 8
 # Settling takes a whole number of heartbeat intervals, so two equally fast brokers differ by noise.
 SETTLE_TOLERANCE = 1.02
-ONE_NODE = {"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1"}
 THREE_NODES = {
     "offsets.topic.num.partitions": "1",
     # The members send no heartbeats after they have joined.
@@ -59,9 +52,9 @@ class Cost(NamedTuple):
     broker_cpu_seconds: float
 
 
-def load(broker: brokers.Process, command: str, *arguments: object) -> Cost:
-    """Runs a command of tests/suites/groups/franz/load, and returns the cost of its measured part."""
-    words = [*programs.franz("load"), command, broker.address, *map(str, arguments)]
+def load(broker: brokers.Broker, command: str, *arguments: object) -> Cost:
+    """Runs a command of the Go program, and returns the cost of its measured part."""
+    words = [*go_program(LOAD), command, broker.address, *map(str, arguments)]
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as client:
         assert client.stdout
         samples = {line.strip(): (time.monotonic(), broker.cpu()) for line in client.stdout}
@@ -75,14 +68,14 @@ def median_cost(measure: Callable[[str], Cost], prefix: str, rounds: int) -> Cos
     return Cost(*map(statistics.median, zip(*costs)))
 
 
-def settle(broker: brokers.Process, members: int, rounds: int) -> Figures:
+def settle(broker: brokers.Broker, members: int, rounds: int) -> Figures:
     partitions = members * PARTITIONS_PER_MEMBER
     broker.create("wide", partitions)
     cost = median_cost(lambda group: load(broker, "settle", "wide", group, members, partitions), "settle", rounds)
     return {"settle: time, s": cost.seconds, "settle: broker CPU, s": cost.broker_cpu_seconds}
 
 
-def share(broker: brokers.Process, records: int, rounds: int) -> Figures:
+def share(broker: brokers.Broker, records: int, rounds: int) -> Figures:
     logbus, bootstrap = broker.tools.logbus, ["--bootstrap-server", broker.address]
     broker.create("queue", SHARE_PARTITIONS)
     lines = f"{0:0100}\n" * (records // SHARE_PARTITIONS)
@@ -105,18 +98,18 @@ def share(broker: brokers.Process, records: int, rounds: int) -> Figures:
 
 
 def coordinator_port(sock: socket.socket, group: str) -> int | None:
-    response = wire.exchange(sock, FIND_COORDINATOR, 0, watched.string(group))
+    response = wire.exchange(sock, FIND_COORDINATOR, 0, wire.string(group))
     return struct.unpack(">i", response[-4:])[0] if response[:2] == b"\0\0" else None
 
 
 def serves_offset(sock: socket.socket, group: str) -> bool:
     """Returns whether a node responds with the offset 0 that the group has committed for partition 0."""
-    request = watched.string(group) + struct.pack(">i", 1) + watched.string("narrow") + struct.pack(">ii", 1, 0)
+    request = wire.string(group) + struct.pack(">i", 1) + wire.string("narrow") + struct.pack(">ii", 1, 0)
     return wire.exchange(sock, OFFSET_FETCH, 2, request).endswith(struct.pack(">iqhhh", 0, 0, 0, 0, 0))
 
 
-def fail_over(cluster: clusters.Cluster, group: str) -> Figures:
-    nodes = {int(node.address.rpartition(":")[2]): node for node in cluster.nodes}
+def fail_over(cluster: brokers.Broker, group: str) -> Figures:
+    nodes = {node.port: node for node in cluster.nodes}
     with ExitStack() as stack:
         sockets = {port: stack.enter_context(wire.connect(node.address)) for port, node in nodes.items()}
         (old,) = (port for port, sock in sockets.items() if serves_offset(sock, group))
@@ -136,14 +129,14 @@ def fail_over(cluster: clusters.Cluster, group: str) -> Figures:
     raise RuntimeError(f"{cluster.title}: no node serves the offsets of {group} two minutes after the kill")
 
 
-def many_groups(cluster: clusters.Cluster, count: int) -> Figures:
+def many_groups(cluster: brokers.Broker, count: int) -> Figures:
     cluster.create("narrow", PARTITIONS_PER_MEMBER)
     load(cluster, "fill", "narrow", "first-", 1, PARTITIONS_PER_MEMBER)
-    before = [node.rss() for node in cluster.nodes]
+    before = [machine.memory_bytes(node.pid)[0] for node in cluster.nodes]
     load(cluster, "fill", "narrow", "group-", count, PARTITIONS_PER_MEMBER)
-    growth = max(node.rss() - rss for node, rss in zip(cluster.nodes, before))
+    growth = max(machine.memory_bytes(node.pid)[0] - rss for node, rss in zip(cluster.nodes, before))
     figures = {"groups: RSS growth of a node, MB": growth / 1e6, **fail_over(cluster, f"group-{count - 1}")}
-    survivors = ",".join(node.address for node in cluster.nodes if node.process)
+    survivors = ",".join(node.address for node in cluster.nodes if node.running)
     listed = run(cluster.tools.logbus, "kafka-consumer-groups", "--list", "--state", "--bootstrap-server", survivors)
     if (stable := listed.split().count("Stable")) != count + 1:
         raise RuntimeError(f"{cluster.title}: {stable} of {count + 1} groups are stable after the failover")
@@ -151,18 +144,18 @@ def many_groups(cluster: clusters.Cluster, count: int) -> Figures:
 
 
 def measure_all(name: str, given: argparse.Namespace) -> Figures:
-    tools = brokers.Tools(given.logbus, programs.JARS, "", "")
+    tools = brokers.Tools(given.logbus)
     figures: Figures = {}
-    config = ONE_NODE | {"group.share.min.heartbeat.interval.ms": "100"}
+    config = {"group.share.min.heartbeat.interval.ms": "100"}
     for case in given.cases:
-        watched.say(f"{name}: {case}")
+        say(f"{name}: {case}")
         with tempfile.TemporaryDirectory(prefix="groups-") as directory:
             isolate(directory)
             if case == "groups":
-                with clusters.CLUSTERS[name](tools, directory, THREE_NODES) as cluster:
+                with CLASSES[Deployment.THREE_NODES][name](tools, directory, THREE_NODES) as cluster:
                     figures |= many_groups(cluster, given.groups)
             else:
-                with brokers.CONTESTANTS[name](tools, directory, config) as broker:
+                with CLASSES[Deployment.ONE_NODE][name](tools, directory, config) as broker:
                     measure, size = (settle, given.members) if case == "settle" else (share, given.records)
                     figures |= measure(broker, size, given.rounds)
     return {figure: round(value, 3) for figure, value in figures.items()}
@@ -192,18 +185,13 @@ def main() -> int:
     parser.add_argument("--records", type=int, default=4_000_000, help="records that the share group reads")
     parser.add_argument("--groups", type=int, default=10_000, help="groups that fail over")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--logbus", default=os.path.join(watched.ROOT, "target/release/logbus"), help="the binary")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
     parser.add_argument("--kafka", action="store_true", help="measure only Apache Kafka, and check no targets")
     given = parser.parse_args()
-    machine.raise_file_limit()
     names = ["kafka-tuned"] if given.kafka else ["logbus", "kafka-tuned"]
     figures = {name: measure_all(name, given) for name in names}
     print(json.dumps(figures, indent=2), flush=True)
     missed = [] if given.kafka else missed_targets(figures["logbus"], figures["kafka-tuned"])
     for target in missed:
-        watched.say(f"missed: {target}")
+        say(f"missed: {target}")
     return 1 if missed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,32 +1,21 @@
-#!/usr/bin/env python3
 """The same load on ten times as much: how time, CPU and memory of a broker grow with what it holds.
 
-    bench/growth.py                       partitions, groups, connections and bytes: ten minutes
-    bench/growth.py --only groups
+    benches/run growth                       partitions, groups, connections and bytes: ten minutes
+    benches/run growth --only groups
 
 Every size gets a broker of its own, in a fresh directory. The table is Markdown on stdout; `make release` builds the binary.
 """
 
 import argparse
-import importlib
-import os
-import sys
 import tempfile
 import time
 from collections.abc import Callable
 from typing import Any
 
-import brokers
-import probes
-from watched import WIDE, commit
+from benches.compare.support import brokers, clients, probes, wide_cluster
+from benches.compare.support.cost import cost_of
+from tests.harness import wire
 
-import machine
-import wire
-
-# Another folder has a module of this name, which type checkers find first.
-clients = importlib.import_module("clients")
-
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 TIMES = 10
 Figures = dict[str, float]
 
@@ -39,8 +28,7 @@ def again(broker: brokers.Logbus) -> float:
 
 def tool(broker: brokers.Logbus, *words: str) -> float:
     """Milliseconds of a command against the broker."""
-    wall, _ = clients.whole_process([broker.tools.logbus, *words, "-b", broker.address])
-    return float(wall)
+    return cost_of([broker.tools.logbus, *words, "-b", broker.address]).seconds * 1e3
 
 
 def partitions(by: Any, broker: brokers.Logbus, count: int) -> Figures:
@@ -59,13 +47,12 @@ def partitions(by: Any, broker: brokers.Logbus, count: int) -> Figures:
 
 def groups(_: Any, broker: brokers.Logbus, count: int) -> Figures:
     """Each commits twenty offsets."""
-    broker.create("held", WIDE)
-    first = ["groups", "reset-offsets", "first", "--topic", "held", "--to-earliest", "--execute"]
-    brokers.run([broker.tools.logbus, *first, "-b", broker.address])
+    broker.create("held", wide_cluster.WIDE)
+    wide_cluster.create_offsets_topic(broker, "held")
     before = broker.cpu()
     with wire.connect(broker.address) as sock:
         for number in range(count):
-            if not commit(sock, f"group-{number}", "held"):
+            if not wide_cluster.commit(sock, f"group-{number}", "held"):
                 raise RuntimeError(f"the offsets of group-{number} were refused")
     return {
         "commits, CPU s": broker.cpu() - before,
@@ -114,10 +101,9 @@ def rounded(value: float) -> str:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", choices=GROWS, action="append", help="what grows; may be repeated (default: all)")
-    parser.add_argument("--logbus", default=os.path.join(ROOT, "target/release/logbus"), help="the binary")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
     given = parser.parse_args()
-    machine.raise_file_limit()
-    tools = brokers.Tools(given.logbus, "", "", "")
+    tools = brokers.Tools(given.logbus)
     by = clients.Light(tools, clients.Meter())
     print("| what grows | figure | least | ten times that | factor |\n|---|---|---|---|---|", flush=True)
     for name in given.only or GROWS:
@@ -134,7 +120,3 @@ def main() -> int:
             factor = f"{large / small:.1f}" if small > 0 else "-"
             print(f"| {least:,} {name} | {figure} | {rounded(small)} | {rounded(large)} | {factor} |", flush=True)
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

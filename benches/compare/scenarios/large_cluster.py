@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Runs `logbus health` and plans a rebalance against mock brokers with the metadata of a very large cluster.
 
-    bench/large_cluster.py --brokers 1000 --partitions 500000
+    benches/run large-cluster --brokers 1000 --partitions 500000
 
 Each command starts with the common soft limit of 1,024 open files. The script fails if a verdict is wrong.
 """
@@ -20,12 +19,10 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from mock_cluster import HOST, MockCluster, State
+from benches.compare.support.brokers import RELEASE_BINARY
+from benches.compare.support.mock_cluster import HOST, MockCluster, State
+from tests.harness import wire
 
-import machine
-import wire
-
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FAILING_CHECKS = {
     State.HEALTHY: [],
     State.RACK_FENCED: ["under-replicated partitions"],
@@ -71,9 +68,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--brokers", type=int, default=1_000)
     parser.add_argument("--partitions", type=int, default=500_000)
-    parser.add_argument("--logbus", default=os.path.join(ROOT, "target/release/logbus"), help="the binary")
+    parser.add_argument("--logbus", default=RELEASE_BINARY, help="the binary")
     given = parser.parse_args()
-    machine.raise_file_limit()
     problems = []
     print("| Command | Cluster | Seconds | CPU s | Peak RSS, MiB |\n|---|---|---|---|---|", flush=True)
     for state, expected in FAILING_CHECKS.items():
@@ -91,7 +87,3 @@ def main() -> int:
     for problem in problems:
         print(problem, file=sys.stderr)
     return 1 if problems else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """Measures Avro decoding against confluent-kafka-python, searches against plain `consume`, and loading a registry.
 
-    bench/schemas.py                                                 under three minutes
-    bench/schemas.py --flights 5000 --records 50000 --schemas 2000   a rehearsal
-    bench/schemas.py --baseline OLD_BINARY                           also compares with another build
+    benches/run schemas                                                 under three minutes
+    benches/run schemas --flights 5000 --records 50000 --schemas 2000   a rehearsal
+    benches/run schemas --baseline OLD_BINARY                           also compares with another build
 
 Times are medians, and include starting the process. The figures are JSON on stdout. The exit code is 1 if one misses
 its target. `make release` builds the binary, and scripts/setup/schema-clients installs the Python client.
@@ -11,22 +10,18 @@ its target. `make release` builds the binary, and scripts/setup/schema-clients i
 
 import argparse
 import json
-import os
-import resource
 import statistics
-import subprocess
-import sys
 import tempfile
 import time
 from dataclasses import dataclass
 
-import brokers
-import watched
-
-import admin
-
-sys.path.append(os.path.join(watched.ROOT, "tests/suites/schemas"))
-from support import CLIENTS, SCHEMAS, flights, isolate, json_lines, run
+from benches.compare.support import brokers
+from benches.compare.support.cost import cost_of, median
+from benches.compare.support.daemon import start_daemon
+from benches.compare.support.progress import say
+from tests.harness import isolate, run
+from tests.harness.flights import json_lines, typed_flights
+from tests.harness.schema_clients import CLIENTS, SCHEMAS
 
 PARTITIONS = 6
 VERSIONS_PER_SUBJECT = 10
@@ -38,6 +33,12 @@ WHOLE_TOPIC = ["--from", "earliest", "--until", "end", "--quiet"]
 Figures = dict[str, float]
 
 
+class Node(brokers.Logbus):
+    """A broker whose admin listener serves the Schema Registry."""
+
+    has_admin_listener = True
+
+
 @dataclass
 class Rate:
     per_second: int
@@ -47,25 +48,10 @@ class Rate:
         return {f"{name}, records/s": self.per_second, f"{name}, records per CPU second": self.per_cpu_second}
 
 
-def children_cpu_seconds() -> float:
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
-
-
 def race(commands: list[list[str]], records: int, rounds: int) -> list[Rate]:
     """Runs the commands in turn with their output discarded, and returns the median rate of each."""
-    seconds: list[list[float]] = [[] for _ in commands]
-    cpu_seconds: list[list[float]] = [[] for _ in commands]
-    for _ in range(rounds):
-        for command, wall, cpu in zip(commands, seconds, cpu_seconds):
-            started, used = time.monotonic(), children_cpu_seconds()
-            subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
-            wall.append(time.monotonic() - started)
-            cpu.append(children_cpu_seconds() - used)
-    return [
-        Rate(round(records / statistics.median(wall)), round(records / statistics.median(cpu)))
-        for wall, cpu in zip(seconds, cpu_seconds)
-    ]
+    costs = map(median, zip(*([cost_of(command) for command in commands] for _ in range(rounds))))
+    return [Rate(round(records / cost.seconds), round(records / cost.cpu_seconds)) for cost in costs]
 
 
 def expect_lines(command: list[str], start: str, count: int) -> None:
@@ -89,8 +75,8 @@ def against(baseline: str | None, name: str, command: list[str], records: int, r
     }
 
 
-def decoding(node: watched.Node, count: int, rounds: int, baseline: str | None) -> Figures:
-    logbus, url, rows = node.tools.logbus, f"http://{node.admin}", flights(count)
+def decoding(node: Node, count: int, rounds: int, baseline: str | None) -> Figures:
+    logbus, url, rows = node.tools.logbus, f"http://{node.server.admin_address}", typed_flights(count)
     python = [*CLIENTS["confluent"], node.address, url, "flights", "avsc"]
     servers = ["-b", node.address, "--schema-registry", url]
     node.create("flights", PARTITIONS)
@@ -114,7 +100,7 @@ def decoding(node: watched.Node, count: int, rounds: int, baseline: str | None) 
     }
 
 
-def search(node: watched.Node, count: int, rounds: int, baseline: str | None) -> Figures:
+def search(node: Node, count: int, rounds: int, baseline: str | None) -> Figures:
     logbus = node.tools.logbus
     node.create("events", PARTITIONS)
     lines = "".join(f"user-{number % KEYS:06}\t{number:0100}\n" for number in range(count))
@@ -143,14 +129,14 @@ def schema_record(number: int) -> str:
     return f"{compact({'keytype': 'SCHEMA', **version, 'magic': 1})}\t{compact(value)}\n"
 
 
-def loading(node: brokers.Process, count: int, rounds: int) -> Figures:
+def loading(node: brokers.Broker, count: int, rounds: int) -> Figures:
     logbus = node.tools.logbus
     node.create("_schemas", cleanup_policy="compact")
     run(logbus, "produce", "_schemas", "-k", "\t", "-b", node.address, stdin="".join(map(schema_record, range(count))))
     from_request, from_start, memory = [], [], []
     for _ in range(rounds):
         started = time.monotonic()
-        with admin.start_daemon(logbus, node.address, ["--serve-schema-registry"]) as daemon:
+        with start_daemon(logbus, node.address, "--serve-schema-registry") as daemon:
             requested = time.monotonic()
             # The response waits for the load. The schema with this ID is the last record.
             daemon.get(f"/schemas/ids/{count}")
@@ -171,17 +157,17 @@ def main() -> int:
     parser.add_argument("--records", type=int, default=4_000_000, help="records of 100 bytes to search")
     parser.add_argument("--schemas", type=int, default=100_000, help="schemas to load")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--logbus", default=os.path.join(watched.ROOT, "target/release/logbus"), help="the binary")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
     parser.add_argument("--baseline", metavar="BINARY", help="a build that this one must be as fast as")
     given = parser.parse_args()
-    tools = brokers.Tools(given.logbus, "", "", "")
+    tools = brokers.Tools(given.logbus)
     with tempfile.TemporaryDirectory(prefix="schemas-") as first, tempfile.TemporaryDirectory() as second:
         isolate(first)
-        with watched.Node(tools, first) as node:
+        with Node(tools, first) as node:
             figures = decoding(node, given.flights, given.rounds, given.baseline)
             figures |= search(node, given.records, given.rounds, given.baseline)
-        with brokers.Logbus(tools, second) as node:
-            figures |= loading(node, given.schemas, given.rounds)
+        with brokers.Logbus(tools, second) as plain:
+            figures |= loading(plain, given.schemas, given.rounds)
     print(json.dumps(figures, indent=2), flush=True)
     targets = {
         "Avro decoding is at least 5 times as fast as Python's": figures["Avro: ratio"] >= 5,
@@ -195,9 +181,5 @@ def main() -> int:
             targets[f"{name.partition(':')[0]} is as fast as in the baseline"] = ratio >= 1 - NOISE
     for target, is_met in targets.items():
         if not is_met:
-            watched.say(f"missed: {target}")
+            say(f"missed: {target}")
     return 0 if all(targets.values()) else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 """Measures `logbus sql` from broker to result, on JSON values of about 150 bytes.
 
-    bench/sql.py --logbus target/release/logbus                          about four minutes, and 12 GB in TMPDIR
-    bench/sql.py --sections speed                                        one section
-    bench/sql.py --records 20000 --memory-records 5000 --gigabytes 0.1   a rehearsal
-    bench/sql.py --baseline OLD --directory DIR --rows latest join       compare two binaries, and keep the data
+    benches/run sql --logbus target/release/logbus                          about four minutes, and 12 GB in TMPDIR
+    benches/run sql --sections speed                                        one section
+    benches/run sql --records 20000 --memory-records 5000 --gigabytes 0.1   a rehearsal
+    benches/run sql --baseline OLD --directory DIR --rows latest join       compare two binaries, and keep the data
 
 speed    Records per CPU-second of the process, to find a key and to filter on a field. The same filter runs through
          `kcat | jq` and `kcat | duckdb`, where the CPU time is that of both programs. The broker's is not counted.
@@ -23,8 +22,6 @@ import json
 import os
 import shlex
 import shutil
-import signal
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -34,11 +31,11 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import NamedTuple
 
-import brokers
+from benches.compare.support import brokers, machine
+from benches.compare.support.cost import Cost, cost_of, median
+from tests.harness import CACHE
 
-import machine
-
-DUCKDB = Path(__file__).resolve().parent.parent / ".cache/sql/duckdb"
+DUCKDB = CACHE / "sql/duckdb"
 SECTIONS = ("speed", "memory", "recent", "compare")
 MIN_KEY_RATE, MIN_FILTER_RATE = 1_000_000, 500_000
 MIN_RATIOS = {"kcat | jq": 5, "kcat | duckdb": 1}
@@ -51,12 +48,6 @@ AVRO_TYPES = dict.fromkeys(("id", "amount"), "long") | {"gift": "boolean"}
 AVRO_FIELDS = ("id", "customer", "product", "amount", "currency", "created", "status", "gift")
 
 Rows = list[dict[str, int]]
-
-
-class Cost(NamedTuple):
-    seconds: float
-    cpu_seconds: float
-    peak_rss_mb: float
 
 
 class Figure(NamedTuple):
@@ -104,28 +95,14 @@ COMPARISONS = {
 
 def measure(command: list[str], expected: Rows) -> Cost:
     """Runs a command, which must print the expected rows as JSON lines, in any order."""
-    with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
-        started = time.monotonic()
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=errors)
-        try:
-            _, status, usage = os.wait4(process.pid, 0)
-            process.returncode = os.waitstatus_to_exitcode(status)
-        finally:
-            process.kill()
-        seconds = time.monotonic() - started
+    with tempfile.TemporaryFile() as output:
+        cost = cost_of(command, stdout=output)
         output.seek(0)
-        errors.seek(0)
-        if process.returncode != 0:
-            raise RuntimeError(f"{shlex.join(command)} exited with {process.returncode}: {errors.read().decode()}")
         found = sorted((json.loads(line) for line in output), key=str)
     if found != sorted(expected, key=str):
         wanted = f"{len(expected)} such as {expected[0]}"
         raise RuntimeError(f"{shlex.join(command)} printed {len(found)} rows such as {found[:1]}, not {wanted}")
-    return Cost(seconds, usage.ru_utime + usage.ru_stime, usage.ru_maxrss * 1024 / 1e6)
-
-
-def median(costs: list[Cost]) -> Cost:
-    return Cost(*map(statistics.median, zip(*costs)))
+    return cost
 
 
 def sql(broker: brokers.Logbus, statement: str) -> list[str]:
@@ -211,7 +188,7 @@ def memory(broker: brokers.Logbus, base_records: int) -> Iterator[Figure]:
 
 def require_orders(broker: brokers.Logbus, topic: str, records: int, *options: str) -> None:
     """Fills a topic, unless an earlier run in the same directory has."""
-    started, finished = (Path(broker.directory, f"{topic}.{state}") for state in ("started", "finished"))
+    started, finished = (broker.server.home / f"{topic}.{state}" for state in ("started", "finished"))
     if finished.exists():
         return
     if started.exists():
@@ -262,7 +239,7 @@ def fill_history(broker: brokers.Logbus, gigabytes: float) -> float:
     """Writes the old records of the large topic, and returns the time from which they are older than a minute."""
     broker.create("history", PARTITIONS)
     size = ["-n", str(int(gigabytes * 1e9 / OLD_RECORD_BYTES)), "-s", str(OLD_RECORD_BYTES)]
-    brokers.run([broker.tools.logbus, "bench", "produce", "history", *size, "-b", broker.address])
+    broker.tool("bench", "produce", "history", *size)
     old_at = time.monotonic() + 61
     os.sync()
     return old_at
@@ -302,7 +279,7 @@ def run_sections(broker: brokers.Logbus, options: argparse.Namespace) -> Iterato
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--logbus", default="target/release/logbus", metavar="BIN")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, metavar="BIN")
     parser.add_argument("--sections", nargs="+", choices=SECTIONS, help="[default: all but compare]")
     parser.add_argument("--baseline", metavar="BIN", help="the binary to compare with")
     parser.add_argument("--rows", nargs="+", choices=COMPARISONS, default=list(COMPARISONS), help="rows of compare")
@@ -327,16 +304,14 @@ def parse_options() -> argparse.Namespace:
 
 def main() -> int:
     options, figures = parse_options(), []
-    # The data must be deleted after SIGTERM, too.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    tools = brokers.Tools(options.logbus, "", "", "")
+    tools = brokers.Tools(options.logbus)
     if options.directory:
         os.makedirs(options.directory, exist_ok=True)
     with (
         nullcontext(options.directory)
         if options.directory
         else tempfile.TemporaryDirectory(prefix="logbus-sql-") as directory,
-        brokers.Logbus(tools, directory, {brokers.LOG_CACHE: "0"}) as broker,
+        brokers.Logbus(tools, directory, brokers.UNBOUNDED_CACHE) as broker,
     ):
         for figure in run_sections(broker, options):
             print(
@@ -346,7 +321,3 @@ def main() -> int:
             figures.append(figure)
     print(json.dumps({figure.name: round(figure.value, 2) for figure in figures}, indent=2))
     return 0 if all(figure.meets_goal for figure in figures) else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Measures tiered topics on SeaweedFS: remote reads, their effect on producers, and the start of a new replica.
 
-    bench/tiering.py --logbus target/release/logbus                      about five minutes, 15 GB of disk
-    bench/tiering.py --logbus target/quick/logbus --megabytes 40 --replica-megabytes 40 --segment-megabytes 4
+    benches/run tiering --logbus target/release/logbus                      about five minutes, 15 GB of disk
+    benches/run tiering --logbus target/quick/logbus --megabytes 40 --replica-megabytes 40 --segment-megabytes 4
 
 read      `logbus bench consume` on a partition that is in the bucket, from a broker that has just started. It is
           compared with plain GET requests for the same objects, one after another. A third figure shows what the
@@ -21,7 +20,6 @@ import glob
 import json
 import os
 import statistics
-import struct
 import sys
 import tempfile
 import threading
@@ -31,13 +29,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/launcher"))
-
-import brokers
-import clusters
-from kafka_launcher import SeaweedFS
-
-import wire
+from benches.compare.support import brokers
+from tests.harness import SeaweedFS, wait_until, wire
 
 MIN_READ_RATIO, MAX_RSS_MB, MAX_P99_RATIO, MIN_REPLICA_SPEEDUP = 0.7, 150, 2, 10
 RECORD_BYTES = 1000
@@ -55,25 +48,17 @@ BROKER_CONFIGS = {
 Figures = dict[str, float]
 
 
-def wait_until(what: str, condition: Callable[[], object], pause: float = 0.2) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"waited {TIMEOUT_S} s until {what}")
-        time.sleep(pause)
-
-
 class Testbed:
     """A broker or a cluster, and its store. Every topic has one partition, on the first node."""
 
-    def __init__(self, broker: brokers.Process, data: str, store: SeaweedFS, options: argparse.Namespace) -> None:
-        self.broker, self.data, self.store = broker, data, store
+    def __init__(self, broker: brokers.Broker, store: SeaweedFS, options: argparse.Namespace) -> None:
+        self.broker, self.data, self.store = broker, broker.data, store
         self.segment_megabytes: int = options.segment_megabytes
         self.record_bytes = COMPRESSED_RECORD_BYTES if options.compressed else RECORD_BYTES
         self.batching = ["--compression", "zstd", "--batch-records", "1"] if options.compressed else []
 
     def tool(self, *words: str) -> str:
-        return brokers.run([self.broker.tools.logbus, *words, "--bootstrap-server", self.broker.address], TIMEOUT_S)
+        return self.broker.tool(*words, timeout=TIMEOUT_S)
 
     def bench(self, *words: str) -> Any:
         return json.loads(self.tool("bench", *words, "-o", "json"))["data"]
@@ -101,7 +86,7 @@ class Testbed:
             except FileNotFoundError:
                 return False
 
-        wait_until(f"{topic} is tiered", is_tiered)
+        wait_until(f"{topic} is tiered", is_tiered, TIMEOUT_S)
         os.sync()
 
     def segments(self, topic: str) -> dict[str, int]:
@@ -109,7 +94,7 @@ class Testbed:
 
     def delete(self, topic: str) -> None:
         self.broker.delete(topic)
-        wait_until(f"the objects of {topic} are deleted", lambda: not self.segments(topic))
+        wait_until(f"the objects of {topic} are deleted", lambda: not self.segments(topic), TIMEOUT_S)
 
     def download(self, topic: str, request_bytes: int = 1 << 31) -> float:
         """Returns the rate of plain GET requests for a topic's segments, in MB/s."""
@@ -189,9 +174,7 @@ def latency_round(bed: Testbed, options: argparse.Namespace) -> Figures:
 def is_replicated(address: str, topic: str) -> bool:
     """Returns whether the ISR of a topic's only partition has the brokers 1 and 2."""
     with wire.connect(address) as connection:
-        response = wire.exchange(connection, wire.METADATA, 1, struct.pack(">ih", 1, len(topic)) + topic.encode())
-    # The response ends with the ISR: its size, and then the IDs.
-    return struct.unpack(">iii", response[-12:]) in ((2, 1, 2), (2, 2, 1))
+        return sorted(wire.metadata(connection, [topic]).topics[topic][0].isr) == [1, 2]
 
 
 def seconds_until_in_sync(bed: Testbed, topic: str, directory: Path) -> float:
@@ -199,7 +182,8 @@ def seconds_until_in_sync(bed: Testbed, topic: str, directory: Path) -> float:
     plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": topic, "partition": 0, "replicas": [1, 2]}]}))
     started = time.monotonic()
     bed.tool("kafka-reassign-partitions", "--execute", "--reassignment-json-file", str(plan))
-    wait_until(f"the new replica of {topic} is in sync", lambda: is_replicated(bed.broker.address, topic), 0.01)
+    what = f"the new replica of {topic} is in sync"
+    wait_until(what, lambda: is_replicated(bed.broker.address, topic), TIMEOUT_S, pause=0.01)
     return time.monotonic() - started
 
 
@@ -225,12 +209,12 @@ def summarize(rounds: list[Figures]) -> Figures:
 
 
 def measure(options: argparse.Namespace, directory: Path, store: SeaweedFS) -> Figures:
-    tools, parts = brokers.Tools(options.logbus, "", "", ""), options.only or ["read", "latency", "replica"]
+    tools, parts = brokers.Tools(options.logbus), options.only or ["read", "latency", "replica"]
     configs = BROKER_CONFIGS | store.broker_configs("bench/")
     figures: Figures = {}
     if "read" in parts or "latency" in parts:
         with brokers.Logbus(tools, str(directory), configs) as broker:
-            bed = Testbed(broker, broker.data, store, options)
+            bed = Testbed(broker, store, options)
             broker.create("plain")
             bed.fill("old", options.megabytes)
             bed.tier("old", keep_active=False)
@@ -241,15 +225,15 @@ def measure(options: argparse.Namespace, directory: Path, store: SeaweedFS) -> F
                     figures |= summarize([run_round(bed, options) for _ in range(options.rounds)])
             bed.delete("old")
     if "replica" in parts:
-        with clusters.LogbusCluster(tools, str(directory), configs) as cluster:
-            bed = Testbed(cluster, cluster.nodes[0].data, store, options)
+        with brokers.LogbusCluster(tools, str(directory), configs) as cluster:
+            bed = Testbed(cluster, store, options)
             figures |= new_replica(bed, options, directory)
     return figures
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--logbus", default="target/release/logbus", metavar="BIN")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, metavar="BIN")
     parser.add_argument("--only", action="append", choices=["read", "latency", "replica"], help="may be repeated")
     parser.add_argument("--megabytes", type=int, default=1000, help="size of the topics that are read and uploaded")
     parser.add_argument("--replica-megabytes", type=int, default=5000, help="size of the partition that gets a replica")
@@ -272,7 +256,3 @@ def main() -> int:
     for name in missed:
         print(f"missed the target: {name}", file=sys.stderr)
     return 1 if missed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,36 +1,30 @@
-#!/usr/bin/env python3
 """Compares the cost of TLS on one node of logbus and of Apache Kafka, which are loaded alternately.
 
-    bench/tls.py [--pairs 6] [--seconds 4] [--idle 5000]
+    benches/run tls [--pairs 6] [--seconds 4] [--idle 5000]
 
 Both get the same librdkafka client, certificate, cipher suite and batches. Run `make setup release` first.
-Handshakes and three nodes with TLS are rows of bench/pairs.py.
+Handshakes and three nodes with TLS are rows of `pairs`.
 """
 
 import argparse
 import json
-import os
 import statistics
 import sys
 import tempfile
 import time
 
-import brokers
-import handshakes
-from deployments import STORES, TlsKafka, TlsLogbus
-from pairs import interval
+from benches.compare.support import brokers, handshakes
+from benches.compare.support.deployments import CA_FILE, TlsKafka, TlsLogbus
+from benches.compare.support.paired import interval
+from tests.harness.paths import KAFKA_JARS
 
-import machine
-
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-PYTHON = os.path.join(ROOT, ".cache/venv/bin/python3")
 VALUE = b"x" * 1_000
 Figures = dict[str, float]
-Node = brokers.Process
+Node = brokers.Broker
 
 
 def client(node: Node) -> dict[str, str]:
-    return {"bootstrap.servers": node.client_address, "security.protocol": "ssl", "ssl.ca.location": f"{STORES}/ca.pem"}
+    return {"bootstrap.servers": node.client_address, "security.protocol": "ssl", "ssl.ca.location": CA_FILE}
 
 
 def produce(node: Node, topic: str, seconds: float) -> tuple[int, Figures]:
@@ -93,17 +87,10 @@ def main() -> int:
     parser.add_argument("--pairs", type=int, default=6)
     parser.add_argument("--seconds", type=float, default=4, help="how long a load lasts")
     parser.add_argument("--idle", type=int, default=5_000, help="idle connections to hold")
-    parser.add_argument("--logbus", default=os.path.join(ROOT, "target/release/logbus"), help="the binary")
-    parser.add_argument("--jars", default=os.path.join(ROOT, ".cache/kafka-libs"), help="Apache Kafka's")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
+    parser.add_argument("--jars", default=KAFKA_JARS, help="Apache Kafka's")
     given = parser.parse_args()
-    try:
-        import confluent_kafka  # noqa: F401
-    except ImportError:
-        if os.path.exists(PYTHON) and sys.executable != PYTHON:
-            os.execv(PYTHON, [PYTHON, *sys.argv])
-        raise SystemExit("no confluent_kafka: run `make setup`") from None
-    machine.raise_file_limit()
-    tools = brokers.Tools(given.logbus, given.jars, "", "")
+    tools = brokers.Tools(given.logbus, given.jars)
     with (
         tempfile.TemporaryDirectory(prefix="tls-") as a,
         tempfile.TemporaryDirectory(prefix="tls-") as b,
@@ -129,7 +116,3 @@ def main() -> int:
         print(f"| {name} | {middles} | {low:.2f}–{high:.2f} |")
     print(f"| idle connection, KiB | {memory['logbus']} | {memory['kafka']} | | |")
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """What transactions cost, on logbus and on Apache Kafka: both stand side by side and are loaded in turn.
 
-    bench/transactions.py [--rounds 5] [--seconds 10]
+    benches/run transactions [--rounds 5] [--seconds 10]
 
 A round writes records of 1 KB as fast as it goes, without transactions and in transactions of 100 ms, to each broker;
 idempotent, acks=all, by librdkafka. Commits are timed at a rate that both can keep, 20 MB/s, and after their records are
@@ -16,10 +15,9 @@ import sys
 import tempfile
 import time
 
-import brokers
+from benches.compare.support import brokers
+from tests.harness.paths import KAFKA_JARS
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-PYTHON = os.path.join(ROOT, ".cache/venv/bin/python3")
 VALUE = b"x" * 1_000
 TRANSACTION_SECONDS = 0.1
 # Records of a transaction whose commit is timed.
@@ -66,7 +64,7 @@ def load(address: str, topic: str, seconds: float, transactional: bool, most: in
     return {name: round(value, 2) for name, value in figures.items()}
 
 
-def share_of_plain(node: brokers.Process, topic: str, seconds: float) -> tuple[float, float]:
+def share_of_plain(node: brokers.Broker, topic: str, seconds: float) -> tuple[float, float]:
     """The rate in transactions, and its share of the rate without, from loads that follow each other at once."""
     rates, shares = [], []
     for pair in range(PAIRS):
@@ -76,7 +74,7 @@ def share_of_plain(node: brokers.Process, topic: str, seconds: float) -> tuple[f
     return statistics.median(rates), statistics.median(shares)
 
 
-def one_round(nodes: list[brokers.Process], number: int, seconds: float) -> dict[str, float]:
+def one_round(nodes: list[brokers.Broker], number: int, seconds: float) -> dict[str, float]:
     """Each broker's figures, and logbus' commits beside Apache Kafka's."""
     read: dict[str, dict[str, float]] = {}
     for node in nodes[number % 2 :] + nodes[: number % 2]:
@@ -96,35 +94,23 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=10, help="how long each kind of load lasts")
-    parser.add_argument("--logbus", default=os.path.join(ROOT, "target/release/logbus"), help="the binary")
-    parser.add_argument("--jars", default=os.path.join(ROOT, ".cache/kafka-libs"), help="Apache Kafka's")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
+    parser.add_argument("--jars", default=KAFKA_JARS, help="Apache Kafka's")
     given = parser.parse_args()
-    try:
-        import confluent_kafka  # noqa: F401
-    except ImportError:
-        if os.path.exists(PYTHON) and sys.executable != PYTHON:
-            os.execv(PYTHON, [PYTHON, *sys.argv])
-        raise SystemExit("no confluent_kafka: run `make setup`") from None
-    tools = brokers.Tools(given.logbus, given.jars, "", "")
-    with tempfile.TemporaryDirectory(prefix="transactions-") as directory:
-        for name in ("logbus", "kafka"):
-            os.mkdir(os.path.join(directory, name))
-        with (
-            brokers.Logbus(tools, os.path.join(directory, "logbus")) as logbus,
-            brokers.Kafka(tools, os.path.join(directory, "kafka")) as kafka,
-        ):
-            nodes = [logbus, kafka]
-            for node in nodes:
-                node.create("warm", 6)
-                load(node.address, "warm", given.seconds, True)
-            rounds = []
-            for number in range(given.rounds):
-                rounds.append(one_round(nodes, number, given.seconds))
-                print(rounds[-1], file=sys.stderr, flush=True)
+    tools = brokers.Tools(given.logbus, given.jars)
+    with (
+        tempfile.TemporaryDirectory(prefix="transactions-") as directory,
+        brokers.Logbus(tools, os.path.join(directory, "logbus")) as logbus,
+        brokers.Kafka(tools, os.path.join(directory, "kafka")) as kafka,
+    ):
+        nodes = [logbus, kafka]
+        for node in nodes:
+            node.create("warm", 6)
+            load(node.address, "warm", given.seconds, True)
+        rounds = []
+        for number in range(given.rounds):
+            rounds.append(one_round(nodes, number, given.seconds))
+            print(rounds[-1], file=sys.stderr, flush=True)
     medians = {name: statistics.median(one[name] for one in rounds) for name in rounds[0]}
     print(json.dumps({"rounds": rounds, "medians": medians}, indent=2))
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

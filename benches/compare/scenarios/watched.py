@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """What it costs to watch a cluster: `top`, the daemon's picture, scrapes and REST requests, on one broker that holds much.
 
-    bench/watched.py                              40,000 partitions, 2,000 groups: five minutes
-    bench/watched.py --partitions 4000 --groups 200 --seconds 5      a rehearsal
+    benches/run watched                              40,000 partitions, 2,000 groups: five minutes
+    benches/run watched --partitions 4000 --groups 200 --seconds 5      a rehearsal
 
 CPU comes from /proc and means something on a busy machine, too. The figures of `produce` are times: they need a machine that does
 nothing else (`--latency`). The figures are JSON on stdout. `make release` builds the binary.
@@ -14,109 +13,36 @@ import json
 import os
 import pty
 import statistics
-import struct
 import subprocess
-import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 
-import brokers
+from benches.compare.support import brokers, machine, wide_cluster
+from benches.compare.support.daemon import Daemon
+from benches.compare.support.progress import say
+from tests.harness import ROOT
 
-import machine
-import wire
-
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-OFFSET_COMMIT = 8
-# Partitions of a topic. Each group reads one topic.
-WIDE = 20
-# Partitions that a broker makes for one request, at most.
-AT_ONCE = 8_000
 # REST requests a second, and the connections that they come on.
 RATE, CONNECTIONS = 1_000, 4
-
-
-def say(text: str) -> None:
-    print(f"{time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
 
 
 class Node(brokers.Logbus):
     """A broker with its admin daemon."""
 
-    def prepare(self) -> None:
-        self.admin = f"127.0.0.1:{machine.free_port()}"
+    has_admin_listener = True
 
-    def command(self) -> list[str]:
-        words = [self.admin if word == "none" else word for word in super().command()]
-        return words
+    @property
+    def daemon(self) -> Daemon:
+        return Daemon(self.pid, self.server.admin_address)
 
     def get(self, path: str) -> bytes:
-        connection = http.client.HTTPConnection(self.admin, timeout=60)
-        try:
-            connection.request("GET", path)
-            answer = connection.getresponse()
-            body = answer.read()
-            if answer.status != 200:
-                raise RuntimeError(f"{path}: {answer.status} {body[:500]!r}")
-            return body
-        finally:
-            connection.close()
-
-    def cluster(self) -> str:
-        return "/v3/clusters/" + json.loads(self.get("/v3/clusters"))["data"][0]["cluster_id"]
+        return self.daemon.get(path, compressed=False)
 
 
 def bench(node: Node, *words: object) -> dict[str, dict[str, float]]:
     """What a `logbus bench` command found."""
-    out = brokers.run(
-        [node.tools.logbus, "bench", *map(str, words), "-b", node.address, "--timeout", "5m", "-o", "json"],
-        timeout=1_200,
-    )
-    return json.loads(out)["data"]
-
-
-def string(text: str) -> bytes:
-    return struct.pack(">h", len(text)) + text.encode()
-
-
-def commit(sock: object, group: str, topic: str, offset: int = 0) -> bool:
-    """Commits an offset for all partitions of a topic. Returns whether the commit succeeded."""
-    partitions = b"".join(struct.pack(">iqh", index, offset, -1) for index in range(WIDE))
-    body = string(group) + struct.pack(">i", -1) + string("") + struct.pack(">qi", -1, 1)
-    answer = wire.exchange(sock, OFFSET_COMMIT, 2, body + string(topic) + struct.pack(">i", WIDE) + partitions)
-    return answer.endswith(struct.pack(">h", 0))
-
-
-def fill(node: Node, partitions: int, groups: int) -> list[str]:
-    """Creates the topics and the groups, and returns the names of the topics."""
-    for at in range(0, partitions, AT_ONCE):
-        count = min(AT_ONCE, partitions - at)
-        held = [
-            "--topics",
-            count // WIDE,
-            "--prefix",
-            f"wide-{at}-",
-            "--hold",
-            "1s",
-            "--keep",
-            "--broker-pid",
-            node.pid,
-        ]
-        bench(node, "partitions", count, *held)
-    names = json.loads(brokers.run([node.tools.logbus, "topics", "list", "-b", node.address, "-o", "json"]))["data"]
-    wide = [topic["name"] for topic in names if topic["name"].startswith("wide-")]
-    say(f"{partitions} partitions in {len(wide)} topics")
-    # The first group makes the broker create the topic that holds groups.
-    first = ["groups", "reset-offsets", "first", "--topic", wide[0], "--to-earliest", "--execute"]
-    brokers.run([node.tools.logbus, *first, "-b", node.address])
-    with wire.connect(node.address) as sock:
-        for number in range(groups):
-            if not commit(sock, f"group-{number}", wide[number % len(wide)]):
-                raise RuntimeError(f"the offsets of group-{number} were refused")
-    say(f"{groups} groups")
-    return wide
+    return json.loads(node.tool("bench", *words, "--timeout", "5m", "-o", "json", timeout=1_200))["data"]
 
 
 def share(pid: int, seconds: float) -> float:
@@ -124,24 +50,6 @@ def share(pid: int, seconds: float) -> float:
     before = machine.cpu_seconds(pid)
     time.sleep(seconds)
     return round((machine.cpu_seconds(pid) - before) / seconds * 100, 2)
-
-
-@contextmanager
-def again_and_again(what: Callable[[], object], every: float) -> Iterator[None]:
-    """Does something meanwhile."""
-    ends = threading.Event()
-
-    def work() -> None:
-        while not ends.wait(every):
-            what()
-
-    thread = threading.Thread(target=work)
-    thread.start()
-    try:
-        yield
-    finally:
-        ends.set()
-        thread.join()
 
 
 def with_top(node: Node, seconds: float) -> dict[str, float]:
@@ -170,8 +78,8 @@ def with_top(node: Node, seconds: float) -> dict[str, float]:
 
 
 def with_picture(node: Node, seconds: float) -> dict[str, float]:
-    path = f"{node.cluster()}/picture"
-    with again_and_again(lambda: node.get(path), 1):
+    path = f"{node.daemon.cluster_path()}/picture"
+    with wide_cluster.again_and_again(lambda: node.get(path), 1):
         time.sleep(10)
         used = share(node.pid, seconds)
     return {"picture: CPU of the broker, %": used, "picture: RSS of the broker, MB": round(node.rss() / 1e6)}
@@ -204,8 +112,9 @@ def requests(admin: str, path: str, seconds: float) -> None:
 
 
 def rest(node: Node, seconds: float) -> subprocess.Popen[bytes]:
-    path = f"{node.cluster()}/topics/load"
-    return subprocess.Popen([sys.executable, __file__, "--ask", node.admin, path, "--seconds", str(seconds)])
+    path = f"{node.daemon.cluster_path()}/topics/load"
+    options = ["--ask", node.daemon.address, path, "--seconds", str(seconds)]
+    return subprocess.Popen([ROOT / "benches/run", "watched", *options])
 
 
 def rest_cpu(node: Node, seconds: float) -> dict[str, float]:
@@ -235,17 +144,16 @@ def main() -> int:
     parser.add_argument("--groups", type=int, default=2_000)
     parser.add_argument("--seconds", type=float, default=30, help="how long each kind of look lasts")
     parser.add_argument("--latency", action="store_true", help="the time of produce requests, too")
-    parser.add_argument("--logbus", default=os.path.join(ROOT, "target/release/logbus"), help="the binary")
+    parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
     parser.add_argument("--ask", nargs=2, metavar=("ADDRESS", "PATH"), help=argparse.SUPPRESS)
     given = parser.parse_args()
     if given.ask:
         address, path = given.ask
         requests(address, path, given.seconds)
         return 0
-    machine.raise_file_limit()
-    tools = brokers.Tools(given.logbus, "", "", "")
+    tools = brokers.Tools(given.logbus)
     with tempfile.TemporaryDirectory(prefix="watched-") as directory, Node(tools, directory) as node:
-        fill(node, given.partitions, given.groups)
+        wide_cluster.fill(node, given.partitions, given.groups)
         node.create("load")
         time.sleep(10)
         figures = {"nobody looks: CPU of the broker, %": share(node.pid, given.seconds)}
@@ -258,7 +166,3 @@ def main() -> int:
         figures |= with_picture(node, given.seconds)
     print(json.dumps(figures, indent=2, ensure_ascii=False))
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,306 +1,255 @@
-"""Who is measured: logbus, the null broker, Apache Kafka in two settings, and the floors that are no brokers at all."""
+"""The brokers and clusters that are measured: their configs, and what they cost. `tests.harness` starts them."""
 
+import contextlib
 import os
 import shutil
-import signal
-import subprocess
-import tempfile
 import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Self
 
-import machine
-import wire
+from benches.compare.support import machine
+from tests.harness import CACHE, ROOT, Cluster, Server, StandaloneBroker, create_topic, run, topics, wire
+from tests.harness.node import wait_for_servers
+from tests.harness.paths import KAFKA_JARS
+from tests.harness.standalone import Standalone
 
+RELEASE_BINARY = str(ROOT / "target/release/logbus")
+RDKAFKA_PERFORMANCE = str(CACHE / "librdkafka/rdkafka_performance")
 # bin/kafka-run-class.sh gives these to every JVM; the heap is that of bin/kafka-server-start.sh.
 KAFKA_JVM = [
     "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
     "-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true",
 ]  # fmt: skip
 KAFKA_HEAP = ["-Xms1g", "-Xmx1g"]
-# What stands in config/server.properties of the release.
-KAFKA_SHIPPED = """
-num.network.threads=3
-num.io.threads=8
-socket.send.buffer.bytes=102400
-socket.receive.buffer.bytes=102400
-socket.request.max.bytes=104857600
-num.partitions=1
-num.recovery.threads.per.data.dir=2
-offsets.topic.replication.factor=1
-transaction.state.log.replication.factor=1
-transaction.state.log.min.isr=1
-log.retention.hours=168
-log.segment.bytes=1073741824
-log.retention.check.interval.ms=300000
-"""
+# From config/server.properties of the release.
+KAFKA_SHIPPED = {
+    "num.network.threads": "3",
+    "num.io.threads": "8",
+    "socket.send.buffer.bytes": "102400",
+    "socket.receive.buffer.bytes": "102400",
+    "socket.request.max.bytes": "104857600",
+    "num.partitions": "1",
+    "num.recovery.threads.per.data.dir": "2",
+    "log.retention.hours": "168",
+    "log.segment.bytes": "1073741824",
+    "log.retention.check.interval.ms": "300000",
+}
 # For two cores: as many threads as cores, and socket buffers that the kernel sizes.
-KAFKA_TUNED = """
-num.network.threads=2
-num.io.threads=2
-socket.send.buffer.bytes=-1
-socket.receive.buffer.bytes=-1
-"""
-# Partitions of one request: Kafka's controller refuses those that lead to more than 10,000 records.
-AT_ONCE = 5_000
-# The setting that bounds the page cache of the log; 0 leaves it to the kernel.
-LOG_CACHE = "log.cache.bytes"
+KAFKA_TUNED = KAFKA_SHIPPED | {
+    "num.network.threads": "2",
+    "num.io.threads": "2",
+    "socket.send.buffer.bytes": "-1",
+    "socket.receive.buffer.bytes": "-1",
+}
+REPLICATED = {"default.replication.factor": "3", "min.insync.replicas": "2"}
+# Leaves the log's pages in the page cache, so that a read does not depend on the disk.
+UNBOUNDED_CACHE = {"log.cache.bytes": "0"}
 
 
 class Tools:
     """Where the programs are."""
 
-    def __init__(self, logbus, jars, rdkafka, group_commit):
-        self.logbus, self.jars, self.rdkafka, self.group_commit = map(
-            os.path.abspath, (logbus, jars, rdkafka, group_commit)
-        )
+    def __init__(
+        self, logbus: str, jars: str | Path = KAFKA_JARS, rdkafka: str = RDKAFKA_PERFORMANCE, group_commit: str = ""
+    ) -> None:
+        self.logbus, self.jars, self.rdkafka = (os.path.abspath(path) for path in (logbus, jars, rdkafka))
+        self.group_commit = group_commit
 
-    def java(self, *options):
+    def java(self, *options: str) -> list[str]:
         return ["java", *options, "-cp", f"{self.jars}/*"]
 
-    def missing(self, need):
-        """Why a client or contestant cannot run here, or None."""
-        return {
-            "kafka": None if os.path.exists(f"{self.jars}/complete") else f"no Apache Kafka jars in {self.jars}",
-            "librdkafka": None if os.path.exists(self.rdkafka) else f"no {os.path.basename(self.rdkafka)}",
-            "group-commit": None if os.path.exists(self.group_commit) else "the group_commit bench is not built",
-        }.get(need)
 
+class Broker:
+    """One node or several, whose costs are added up. Entering it starts it, and leaving it kills it."""
 
-class Contestant:
-    """Something to measure, in a directory of its own."""
-
-    name = ""
-    title = ""
-    is_broker = True
+    name = title = ""
     is_jvm = False
 
-    def __init__(self, tools, directory, settings=()):
-        self.tools, self.directory, self.settings = tools, directory, dict(settings)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        pass
-
-
-class Process(Contestant):
-    """A broker process on a loopback port."""
-
-    def __init__(self, tools, directory, settings=()):
-        super().__init__(tools, directory, settings)
-        self.address = f"127.0.0.1:{machine.free_port()}"
+    def __init__(self, tools: Tools, directory: str | Path, configs: Mapping[str, str] | None = None) -> None:
+        self.tools, self.directory, self.configs = tools, str(directory), dict(configs or {})
+        self.nodes: list[Server] = []
+        # The plaintext listener of the first node.
+        self.address = ""
         # Where real clients connect, and the security configs that each needs there.
-        self.client_address, self.java_security, self.librdkafka_security = self.address, {}, {}
-        self.data = os.path.join(directory, "data")
-        self.process = None
-        self.start_seconds = None
+        self.client_address = ""
+        self.java_security: dict[str, str] = {}
+        self.librdkafka_security: dict[str, str] = {}
+        self.start_seconds = 0.0
+        self._cleanup = contextlib.ExitStack()
 
-    def __enter__(self):
-        self.prepare()
-        self.start()
+    def __enter__(self) -> Self:
+        with contextlib.ExitStack() as stack:
+            self.client_address = ""
+            self.nodes = self.prepare(stack)
+            self.address = self.nodes[0].address
+            self.client_address = self.client_address or self.address
+            self.start()
+            self._cleanup = stack.pop_all()
         return self
 
-    def __exit__(self, *_):
-        if self.process is not None:
-            self.stop()
+    def __exit__(self, *_: object) -> None:
+        self._cleanup.close()
 
-    def prepare(self):
-        pass
-
-    def command(self):
+    def prepare(self, cleanup: contextlib.ExitStack) -> list[Server]:
+        """Returns the nodes, ready to start."""
         raise NotImplementedError
 
-    def ready(self, sock):
-        return wire.has_brokers(sock)
+    def start(self) -> float:
+        """Returns the seconds until every node lists all brokers."""
 
-    def start(self, seconds=600):
-        """Starts the process and waits for the first answer that a client can work with."""
+        def check() -> None:
+            for node in self.nodes:
+                with wire.connect(node.address, timeout=5) as connection:
+                    if len(wire.metadata(connection, []).brokers) < len(self.nodes):
+                        raise ConnectionError(f"{node.name} does not list all brokers")
+
         started = time.monotonic()
-        self.launch()
-        self.wait(seconds)
+        for node in self.nodes:
+            node.start()
+        wait_for_servers(f"{self.title} to be ready", check, self.nodes, pause=0.002)
         self.start_seconds = time.monotonic() - started
         return self.start_seconds
 
-    def launch(self):
-        with open(os.path.join(self.directory, "broker.log"), "ab") as log:
-            self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    def stop(self) -> None:
+        """Shuts a single node down cleanly."""
+        (node,) = self.nodes
+        node.stop()
 
-    def wait(self, seconds):
-        try:
-            wire.wait_for(self.address, self.ready, seconds, lambda: self.process.poll() is None)
-        except BaseException as e:
-            self.kill()
-            if isinstance(e, TimeoutError):
-                raise RuntimeError(f"{self.title}: {e}\n{self.log_tail()}") from None
-            raise
+    def kill(self) -> None:
+        for node in self.nodes:
+            node.kill()
 
-    def log_tail(self):
-        with open(os.path.join(self.directory, "broker.log"), errors="replace") as f:
-            return f.read()[-2000:]
+    def remove_files(self) -> None:
+        for node in self.nodes:
+            shutil.rmtree(node.home)
 
     @property
-    def pid(self):
-        return self.process.pid
+    def pid(self) -> int:
+        return self.nodes[0].pid
 
-    def cpu(self):
-        return machine.cpu_seconds(self.pid)
+    @property
+    def data(self) -> str:
+        """The log directory of the first node."""
+        return str(self.nodes[0].data_dir)
 
-    def rss(self):
-        return machine.memory_bytes(self.pid)[0]
+    def cpu(self) -> float:
+        return sum(machine.cpu_seconds(node.pid) for node in self.nodes)
 
-    def peak_rss(self):
-        return machine.memory_bytes(self.pid)[1]
+    def rss(self) -> int:
+        return sum(machine.memory_bytes(node.pid)[0] for node in self.nodes)
 
-    def stop(self):
-        """An orderly end; a broker that takes more than two minutes for it is killed."""
-        process, self.process = self.process, None
-        process.send_signal(signal.SIGTERM)
-        try:
-            process.wait(120)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
+    def peak_rss(self) -> int:
+        return sum(machine.memory_bytes(node.pid)[1] for node in self.nodes)
 
-    def kill(self):
-        process, self.process = self.process, None
-        process.kill()
-        process.wait()
+    def tool(self, *words: object, timeout: float = 600) -> str:
+        """Runs a logbus command against the broker, and returns its stdout."""
+        return run(self.tools.logbus, *map(str, words), "--bootstrap-server", self.address, timeout=timeout)
 
-    def create(self, topic, partitions=1, **configs):
-        """A topic, made by our tool whatever the broker; the setting `flush_messages` is `flush.messages`."""
-        first = min(partitions, AT_ONCE)
-        command = [self.tools.logbus, "topics", "create", topic, "-p", str(first), "-b", self.address]
-        for name, value in configs.items():
-            command += ["-c", f"{name.replace('_', '.')}={value}"]
-        run(command, timeout=300)
-        for count in range(first + AT_ONCE, partitions + AT_ONCE, AT_ONCE):
-            more = ["topics", "alter", topic, "-p", str(min(count, partitions)), "-b", self.address]
-            run([self.tools.logbus, *more], timeout=300)
-        self.wait_for_leaders(topic)
+    def create(self, topic: str, partitions: int = 1, **configs: object) -> None:
+        """Creates a topic. The config `flush_messages` is `flush.messages`."""
+        dotted = {name.replace("_", "."): value for name, value in configs.items()}
+        create_topic(self.tools.logbus, self.address, topic, partitions, dotted)
 
-    def wait_for_leaders(self, topic):
-        """Until every partition answers: Kafka says that a topic is made before its metadata has it, and that it has a
-        leader before the leader knows. Clients ask again; a benchmark that sends raw requests must not have to."""
-        wire.wait_for(self.address, lambda sock: wire.has_leaders(sock, topic), 300)
-        deadline = time.monotonic() + 300
-        while True:
-            try:
-                return run([self.tools.logbus, "offsets", "get", topic, "-b", self.address], timeout=300)
-            except RuntimeError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.1)
+    def wait_for_leaders(self, topic: str) -> None:
+        topics.wait_for_leaders(self.tools.logbus, self.address, topic)
 
-    def delete(self, topic):
-        run([self.tools.logbus, "topics", "delete", topic, "--yes", "--timeout", "110s", "-b", self.address], timeout=120)
+    def delete(self, topic: str) -> None:
+        self.tool("topics", "delete", topic, "--yes", "--timeout", "110s")
 
 
-class Logbus(Process):
-    name, title = "logbus", "logbus"
+class Logbus(Broker):
+    """One node with its defaults."""
 
-    def command(self):
-        more = [word for pair in self.settings.items() for word in ("--override", "=".join(pair))]
-        listen = ["--data-dir", self.data, "--listener", self.address, "--admin-listener", "none"]
-        return [self.tools.logbus, "broker", *listen, *more]
+    name = title = "logbus"
+    has_admin_listener = False
+    listeners: tuple[str, ...] = ()
 
-
-class UnboundedLogbus(Logbus):
-    """logbus that leaves the pages of its log to the kernel, whatever the machine."""
-
-    name, title = "logbus-unbounded", "logbus, cache left to the kernel"
-
-    def __init__(self, tools, directory, settings=()):
-        super().__init__(tools, directory, {**dict(settings), LOG_CACHE: "0"})
+    def prepare(self, cleanup: contextlib.ExitStack) -> list[Server]:
+        self.server = StandaloneBroker(
+            self.tools.logbus, self.directory, self.configs, listeners=self.listeners, admin=self.has_admin_listener
+        )
+        return [cleanup.push(self.server)]
 
 
-class NullBroker(Process):
+class NullBroker(Broker):
+    """Acknowledges every request, and stores nothing."""
+
     name, title = "null", "null broker"
     partitions = 1
 
-    def command(self):
-        partitions = ["--partitions", str(self.partitions)]
-        return [self.tools.logbus, "bench", "null-broker", "--listener", self.address, *partitions]
+    def prepare(self, cleanup: contextlib.ExitStack) -> list[Server]:
+        self.server = cleanup.push(Standalone("null", self.directory))
+        return [self.server]
 
-    def create(self, topic, partitions=1, **configs):
-        """Every name exists already, with the partitions that the process was started with."""
+    def start(self) -> float:
+        options = ["--listener", self.address, "--partitions", str(self.partitions)]
+        self.server.command = [self.tools.logbus, "bench", "null-broker", *options]
+        return super().start()
+
+    def create(self, topic: str, partitions: int = 1, **configs: object) -> None:
+        """Every topic exists already, with the partitions that the process was started with."""
         if partitions != self.partitions:
             self.stop()
             self.partitions = partitions
             self.start()
 
-    def wait_for_leaders(self, topic):
-        pass
-
-    def delete(self, topic):
+    def delete(self, topic: str) -> None:
         pass
 
 
-class Kafka(Process):
-    name, title = "kafka", "Kafka as shipped"
-    is_jvm = True
-    tuning = ""
-    heap = KAFKA_HEAP
+class Floor(Broker):
+    """Stands in for a broker in the rows that are compared with raw I/O."""
 
-    def storage(self):
-        return self.tools.java("-Xmx256m", "-XX:TieredStopAtLevel=1") + ["kafka.tools.StorageTool"]
+    name = title = "floor"
 
-    def prepare(self):
-        controller = f"127.0.0.1:{machine.free_port()}"
-        self.properties = os.path.join(self.directory, "server.properties")
-        more = "\n".join("=".join(pair) for pair in self.settings.items())
-        with open(self.properties, "w") as f:
-            f.write(
-                f"process.roles=broker,controller\nnode.id=1\ncontroller.quorum.bootstrap.servers={controller}\n"
-                f"listeners=PLAINTEXT://{self.address},CONTROLLER://{controller}\n"
-                f"advertised.listeners=PLAINTEXT://{self.address},CONTROLLER://{controller}\n"
-                "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n"
-                f"controller.listener.names=CONTROLLER\nlog.dirs={self.data}\n{KAFKA_SHIPPED}{self.tuning}{more}\n"
-            )
-        cluster = run(self.storage() + ["random-uuid"]).split()[-1]
-        run(self.storage() + ["format", "--standalone", "-t", cluster, "-c", self.properties])
+    def __enter__(self) -> Self:
+        return self
 
-    def command(self):
-        return self.tools.java(*self.heap, *KAFKA_JVM) + ["kafka.Kafka", self.properties]
+    def create(self, topic: str, partitions: int = 1, **configs: object) -> None:
+        pass
+
+    def delete(self, topic: str) -> None:
+        pass
+
+
+class Formatted(Broker):
+    """Nodes that are brokers and controllers, with a properties file that suits both products."""
+
+    node_count = 1
+    defaults: Mapping[str, str] = {}
+
+    def prepare(self, cleanup: contextlib.ExitStack) -> list[Server]:
+        self.cluster = Cluster(
+            nodes=self.node_count,
+            logbus=None if self.is_jvm else self.tools.logbus,
+            dynamic_quorum=self.node_count == 1,
+            listener="PLAINTEXT",
+            cheap=False,
+            configs={**self.defaults, **self.configs},
+            jvm=self.tools.java(*KAFKA_HEAP, *KAFKA_JVM),
+            home=self.directory,
+        )
+        cleanup.push(self.cluster)
+        self.add_listeners()
+        self.cluster.format()
+        return list(self.cluster.brokers)
+
+    def add_listeners(self) -> None:
+        pass
+
+
+class Kafka(Formatted):
+    name, title, is_jvm, defaults = "kafka", "Kafka as shipped", True, KAFKA_SHIPPED
 
 
 class KafkaTuned(Kafka):
-    name, title = "kafka-tuned", "Kafka tuned"
-    tuning = KAFKA_TUNED
+    name, title, defaults = "kafka-tuned", "Kafka tuned", KAFKA_TUNED
 
 
-class Floor(Contestant):
-    """What the kernel asks for the bytes alone: `logbus bench floor`."""
-
-    name, title, is_broker = "floor", "floor", False
+class LogbusCluster(Formatted):
+    name, title, node_count, defaults = "logbus", "logbus, three nodes", 3, REPLICATED
 
 
-class GroupCommit(Contestant):
-    """What the disk gives to appenders that sync together: benches/group_commit.rs."""
-
-    name, title, is_broker = "group-commit", "group commit", False
-
-
-CONTESTANTS = {c.name: c for c in (Logbus, UnboundedLogbus, Kafka, KafkaTuned, NullBroker, Floor, GroupCommit)}
-
-
-def run(command, timeout=600):
-    """A command's stdout; its stderr in the exception when it fails."""
-    done = subprocess.run(command, capture_output=True, text=True, timeout=timeout)
-    if done.returncode != 0:
-        said = (done.stderr or done.stdout).strip()[-1500:]
-        raise RuntimeError(f"{os.path.basename(command[0])} ended with {done.returncode}\n{' '.join(command)}\n{said}")
-    return done.stdout
-
-
-class Directory:
-    """A directory that is gone afterwards, whatever happens."""
-
-    def __init__(self, root):
-        self.root = root
-
-    def __enter__(self):
-        self.path = tempfile.mkdtemp(prefix="logbus-bench-", dir=self.root)
-        return self.path
-
-    def __exit__(self, *_):
-        shutil.rmtree(self.path, ignore_errors=True)
+class KafkaCluster(KafkaTuned):
+    title, node_count, defaults = "Kafka tuned, three nodes", 3, KAFKA_TUNED | REPLICATED

@@ -8,7 +8,6 @@ import re
 import resource
 import subprocess
 import tempfile
-import time
 from dataclasses import dataclass, field
 
 # The same for every client: 1 MB batches that wait 5 ms at most, five requests under way, no codec.
@@ -263,16 +262,3 @@ def steady_rate(points, out):
         first -= 1
     milliseconds = sum(ms for _, ms in points[first + 1 :])
     return (points[-1][0] - points[first][0]) / max(milliseconds / 1e3, 1e-3)
-
-
-def whole_process(command, timeout=120):
-    """Wall and CPU milliseconds of one command from start to end."""
-    started = time.perf_counter()
-    with open(os.devnull, "w") as null:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=null, stderr=null)
-        _, status, usage = os.wait4(process.pid, 0)
-    wall = time.perf_counter() - started
-    process.returncode = os.waitstatus_to_exitcode(status)
-    if process.returncode != 0:
-        raise RuntimeError(f"{os.path.basename(command[0])} ended with {process.returncode}\n{' '.join(command)}")
-    return wall * 1e3, (usage.ru_utime + usage.ru_stime) * 1e3

@@ -1,33 +1,21 @@
-"""The deployments that bench/pairs.py compares: one node or three, with or without TLS."""
+"""The deployments that `pairs` compares: one node or three, with or without TLS."""
 
+import contextlib
 import enum
-import os
-from typing import Any
 
-import brokers
-import clusters
+from benches.compare.support import brokers
+from tests.harness import TLS, Server
+from tests.harness.configs import KEY_STORE, TRUST_STORE, Security, login
 
-import machine
-
-STORES = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "tests/data/fixtures/tls")
-TLS = {
-    "ssl.keystore.location": f"{STORES}/broker.p12",
-    "ssl.keystore.password": "changeit",
-    "ssl.key.password": "changeit",
-    "ssl.keystore.type": "PKCS12",
-    "ssl.enabled.protocols": "TLSv1.3",
-    "ssl.cipher.suites": "TLS_AES_128_GCM_SHA256",
-}
-TRUST = {"ssl.truststore.location": f"{STORES}/ca.pem", "ssl.truststore.type": "PEM"}
-USER, PASSWORD = "bench", "bench-secret"
-LOGIN = f'org.apache.kafka.common.security.plain.PlainLoginModule required username="{USER}" password="{PASSWORD}"'
+BROKER_TLS = KEY_STORE | {"ssl.enabled.protocols": "TLSv1.3", "ssl.cipher.suites": "TLS_AES_128_GCM_SHA256"}
+CA_FILE = str(TLS / "ca.pem")
+USER = "bench"
 SASL = {
     "sasl.enabled.mechanisms": "PLAIN",
     "sasl.mechanism.inter.broker.protocol": "PLAIN",
     "inter.broker.listener.name": "SASL_SSL",
-    "listener.name.sasl_ssl.plain.sasl.jaas.config": f'{LOGIN} user_{USER}="{PASSWORD}";',
+    "listener.name.sasl_ssl.plain.sasl.jaas.config": f'{login(USER)} user_{USER}="{USER}";',
 }
-PROTOCOLS = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL"
 # Deletes the files of a run's topic at once, and not in the middle of a later run.
 NO_DELAY = {"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "100"}
 # At the default of five minutes, the sustained row would fill the disk first.
@@ -43,103 +31,85 @@ class Deployment(enum.Enum):
     THREE_NODES = "three nodes"
     THREE_NODES_SASL_SSL = "three nodes with SASL_SSL"
 
-    @property
-    def nodes(self) -> int:
-        return clusters.NODES if self in (Deployment.THREE_NODES, Deployment.THREE_NODES_SASL_SSL) else 1
-
-
-class Floor(brokers.Process):
-    """Stands in for a broker in the rows that are compared with raw I/O."""
-
-    def start(self, seconds: float = 0) -> float:
-        return 0
-
-    def create(self, topic: str, partitions: int = 1, **configs: object) -> None:
-        pass
-
-    def delete(self, topic: str) -> None:
-        pass
-
 
 class TlsLogbus(brokers.Logbus):
     """One node with a second listener, over TLS."""
 
-    def prepare(self) -> None:
-        self.client_address = f"127.0.0.1:{machine.free_port()}"
-        self.settings |= TLS | {"listeners": f"PLAINTEXT://{self.address},SSL://{self.client_address}"}
+    listeners = ("SSL",)
 
-    def command(self) -> list[str]:
-        command: list[str] = super().command()
-        at = command.index("--listener")
-        return command[:at] + command[at + 2 :]
+    def prepare(self, cleanup: contextlib.ExitStack) -> list[Server]:
+        self.configs = BROKER_TLS | self.configs
+        nodes = super().prepare(cleanup)
+        self.client_address = self.server.addresses["SSL"]
+        return nodes
 
 
 class TlsKafka(brokers.Kafka):
     """One node with a second listener, over TLS."""
 
-    def prepare(self) -> None:
-        self.client_address = f"127.0.0.1:{machine.free_port()}"
-        self.settings |= TLS | {"listener.security.protocol.map": PROTOCOLS}
-        super().prepare()
-        with open(self.properties, encoding="utf-8") as file:
-            lines = file.read().splitlines()
-        with open(self.properties, "w", encoding="utf-8") as file:
-            for line in lines:
-                is_listeners = line.startswith(("listeners=", "advertised.listeners="))
-                print(f"{line},SSL://{self.client_address}" if is_listeners else line, file=file)
+    defaults = brokers.KAFKA_SHIPPED | BROKER_TLS
+
+    def add_listeners(self) -> None:
+        self.client_address = self.cluster.nodes[1].add_listener("SSL", "SSL")
 
 
-def secure(cluster: clusters.Cluster) -> None:
-    """Adds a SASL_SSL listener to each node, for clients and for replication."""
-    for node in cluster.nodes:
-        node.client_address = f"127.0.0.1:{machine.free_port()}"
-        listeners = f"PLAINTEXT://{node.address},SASL_SSL://{node.client_address},CONTROLLER://{node.controller}"
-        node.settings |= TLS | TRUST | SASL | {"listeners": listeners, "listener.security.protocol.map": PROTOCOLS}
-    cluster.client_address = cluster.nodes[0].client_address
-    protocol = {"security.protocol": "SASL_SSL", "sasl.mechanism": "PLAIN"}
-    cluster.java_security = protocol | TRUST | {"sasl.jaas.config": f"{LOGIN};"}
-    login = {"sasl.username": USER, "sasl.password": PASSWORD}
-    cluster.librdkafka_security = protocol | login | {"ssl.ca.location": f"{STORES}/ca.pem"}
+class Secured(brokers.Formatted):
+    """Nodes with a SASL_SSL listener, for clients and for replication."""
+
+    def add_listeners(self) -> None:
+        for node in self.cluster.brokers:
+            node.configs |= BROKER_TLS | TRUST_STORE | SASL
+            address = node.add_listener("SASL_SSL", "SASL_SSL")
+            self.client_address = self.client_address or address
+        security = Security([USER], tls=True)
+        self.java_security, self.librdkafka_security = security.java_configs(USER), security.librdkafka_configs(USER)
 
 
+class SecuredLogbusCluster(Secured, brokers.LogbusCluster):
+    pass
+
+
+class SecuredKafkaCluster(Secured, brokers.KafkaCluster):
+    pass
+
+
+REAL_BROKERS: dict[str, type[brokers.Broker]] = {
+    "logbus": brokers.Logbus,
+    "kafka": brokers.Kafka,
+    "kafka-tuned": brokers.KafkaTuned,
+}
 # The class for each contestant of a deployment. Three JVMs on a small machine always get the tuned configuration.
-CLUSTERS = {"logbus": clusters.LogbusCluster, "kafka": clusters.KafkaCluster, "kafka-tuned": clusters.KafkaCluster}
-CLASSES: dict[Deployment, dict[str, Any]] = {
-    Deployment.ONE_NODE: {
-        "logbus": brokers.Logbus,
-        "kafka": brokers.Kafka,
-        "kafka-tuned": brokers.KafkaTuned,
-        "null": brokers.NullBroker,
-        "floor": Floor,
-    },
+CLASSES: dict[Deployment, dict[str, type[brokers.Broker]]] = {
+    Deployment.ONE_NODE: REAL_BROKERS | {"null": brokers.NullBroker, "floor": brokers.Floor},
     Deployment.ONE_NODE_TLS: {"logbus": TlsLogbus, "kafka": TlsKafka},
-    Deployment.NEW_NODE: {"logbus": brokers.Logbus, "kafka": brokers.Kafka, "kafka-tuned": brokers.KafkaTuned},
-    Deployment.THREE_NODES: CLUSTERS,
-    Deployment.THREE_NODES_SASL_SSL: CLUSTERS,
+    Deployment.NEW_NODE: REAL_BROKERS,
+    Deployment.THREE_NODES: {
+        "logbus": brokers.LogbusCluster,
+        "kafka": brokers.KafkaCluster,
+        "kafka-tuned": brokers.KafkaCluster,
+    },
+    Deployment.THREE_NODES_SASL_SSL: {
+        "logbus": SecuredLogbusCluster,
+        "kafka": SecuredKafkaCluster,
+        "kafka-tuned": SecuredKafkaCluster,
+    },
 }
 
 
 def kind(contestant: str) -> str:
     """Any contestant without a name of its own is the path of a logbus binary."""
     name = contestant.split(",")[0]
-    return name if name in CLASSES[Deployment.ONE_NODE].keys() - {"logbus"} else "logbus"
+    return name if name in CLASSES[Deployment.ONE_NODE] else "logbus"
 
 
 def supports(deployment: Deployment, contestant: str) -> bool:
     return kind(contestant) in CLASSES[deployment]
 
 
-def build(deployment: Deployment, contestant: str, tools: brokers.Tools, directory: str) -> brokers.Process:
+def build(deployment: Deployment, contestant: str, tools: brokers.Tools, directory: str) -> brokers.Broker:
     """Returns the broker or cluster. It starts when it is entered as a context."""
     name, *overrides = contestant.split(",")
     if kind(contestant) == "logbus":
         tools = brokers.Tools(name, tools.jars, tools.rdkafka, tools.group_commit)
-    settings = NO_DELAY | RETENTION | dict(override.split("=", 1) for override in overrides)
-    broker: brokers.Process = CLASSES[deployment][kind(contestant)](tools, directory, settings)
-    if isinstance(broker, clusters.Cluster) and deployment is Deployment.THREE_NODES_SASL_SSL:
-        secure(broker)
-    return broker
-
-
-def log_dirs(broker: brokers.Process) -> list[str]:
-    return [node.data for node in broker.nodes] if isinstance(broker, clusters.Cluster) else [broker.data]
+    configs = NO_DELAY | RETENTION | dict(override.split("=", 1) for override in overrides)
+    return CLASSES[deployment][kind(contestant)](tools, directory, configs)

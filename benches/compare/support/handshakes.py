@@ -4,9 +4,8 @@ import ssl
 import time
 from concurrent.futures import ProcessPoolExecutor
 
-from deployments import STORES
-
-import wire
+from benches.compare.support.deployments import CA_FILE
+from tests.harness import wire
 
 # Processes, because threads would wait for each other's interpreter lock.
 CLIENTS = 4
@@ -14,7 +13,7 @@ CLIENTS = 4
 
 def context(group: str = "X25519") -> ssl.SSLContext:
     """Names the key exchange group, because the default depends on the machine's OpenSSL configuration."""
-    tls = ssl.create_default_context(cafile=f"{STORES}/ca.pem")
+    tls = ssl.create_default_context(cafile=CA_FILE)
     tls.set_ecdh_curve(group)
     return tls
 

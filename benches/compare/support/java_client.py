@@ -3,11 +3,13 @@
 import json
 import os
 import subprocess
+from pathlib import Path
 from typing import Any
 
-import brokers
+from benches.compare.support import brokers
+from tests.harness.programs import java_classes
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+SOURCES = Path(__file__).resolve().parent / "java"
 # The same batches as the other clients. Everything else is the default, which includes acks=all and idempotence.
 BULK_CONFIG = {
     "batch.size": "1000000",
@@ -31,7 +33,7 @@ class Program:
             self.process.kill()
             self.process.wait()
 
-    def run(self, verb: str, broker: brokers.Process, *arguments: object) -> Any:
+    def run(self, verb: str, broker: brokers.Broker, *arguments: object) -> Any:
         path = os.path.join(broker.directory, f"{self.name}.properties")
         config = self.config | {"bootstrap.servers": broker.client_address} | broker.java_security
         with open(path, "w", encoding="utf-8") as file:
@@ -45,7 +47,7 @@ class Program:
         raise RuntimeError(f"the Java client failed on {broker.title}; its error is printed above")
 
     def start(self) -> subprocess.Popen[str]:
-        classes = brokers.run([f"{HERE}/../scripts/java-classes", f"{HERE}/java/{self.name}.java"]).strip()
+        classes = java_classes(SOURCES / f"{self.name}.java")
         # A small young generation keeps the client's own pauses short.
         options = ["-Xms1g", "-Xmx1g", "-Xmn128m", "-XX:+UseSerialGC", "-XX:+AlwaysPreTouch"]
         command = ["java", *options, "-cp", f"{classes}:{self.jars}/*", self.name]
@@ -63,21 +65,21 @@ class JavaClient:
         self.bulk.close()
         self.services.close()
 
-    def produce(self, broker: brokers.Process, topic: str, size: int, records: int) -> float:
+    def produce(self, broker: brokers.Broker, topic: str, size: int, records: int) -> float:
         """Produces as fast as possible, and returns the seconds that it took."""
         return float(self.bulk.run("produce", broker, topic, size, records)["seconds"])
 
-    def latency(self, broker: brokers.Process, topic: str, size: int, rate: float, seconds: float) -> Any:
+    def latency(self, broker: brokers.Broker, topic: str, size: int, rate: float, seconds: float) -> Any:
         """Produces at a fixed rate while a consumer reads. Returns the latencies `ack` and `end_to_end`."""
         return self.bulk.run("latency", broker, topic, size, int(rate * seconds), rate)
 
-    def start_services(self, broker: brokers.Process, topics: list[str]) -> None:
+    def start_services(self, broker: brokers.Broker, topics: list[str]) -> None:
         """Connects a producer and a consumer group to each topic."""
         self.services.run("start", broker, *topics)
 
-    def run_services(self, broker: brokers.Process, size: int, rate: float, seconds: float) -> Any:
+    def run_services(self, broker: brokers.Broker, size: int, rate: float, seconds: float) -> Any:
         """Sends records through the services at a fixed total rate. Returns the end-to-end latency."""
         return self.services.run("send", broker, size, int(rate * seconds), rate)
 
-    def stop_services(self, broker: brokers.Process) -> None:
+    def stop_services(self, broker: brokers.Broker) -> None:
         self.services.run("stop", broker)

@@ -1,33 +1,11 @@
 """What the operating system says of processes and of itself."""
 
-import contextlib
 import os
-import platform
-import random
 import resource
-import socket
-import subprocess
 import time
-
-# No test may request credentials from the instance metadata service of the machine that runs it.
-os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 TICK = os.sysconf("SC_CLK_TCK")
 PAGE = os.sysconf("SC_PAGE_SIZE")
-
-# A port looks free until its server listens. Its UDP twin, held until the end, keeps this run and others from choosing it again.
-CLAIMS = []
-
-
-def free_port():
-    """Below those of outgoing connections: who asks whether a server has started could reach himself there."""
-    while True:
-        port = random.randrange(20_000, 32_000)
-        with socket.socket() as s, socket.socket(type=socket.SOCK_DGRAM) as claim, contextlib.suppress(OSError):
-            claim.bind(("127.0.0.1", port))
-            s.bind(("127.0.0.1", port))
-            CLAIMS.append(claim.dup())
-            return port
 
 
 def raise_file_limit():
@@ -122,31 +100,3 @@ class Busy:
     def idle_percent(self):
         seconds, busy, _ = self.stop()
         return 100 * max(0, 1 - busy / (seconds * os.cpu_count()))
-
-
-def own_cpu_seconds():
-    """This process and all its children that have ended."""
-    t = os.times()
-    return t.user + t.system + t.children_user + t.children_system
-
-
-def description():
-    """The machine, for the record."""
-    model = "unknown"
-    with open("/proc/cpuinfo") as f:
-        for line in f:
-            if line.startswith("model name"):
-                model = line.split(":", 1)[1].strip()
-                break
-    return {
-        "cpus": os.cpu_count(),
-        "cpu": model,
-        "memory_gib": round(os.sysconf("SC_PHYS_PAGES") * PAGE / 2**30, 1),
-        "kernel": platform.release(),
-    }
-
-
-def commit():
-    """The commit that is measured, with a mark when files differ from it."""
-    run = lambda *args: subprocess.run(["git", *args], capture_output=True, text=True).stdout.strip()
-    return run("rev-parse", "--short", "HEAD") + ("+" if run("status", "--porcelain", "-uno") else "")

@@ -7,7 +7,7 @@ import statistics
 import tempfile
 import time
 
-import machine
+from benches.compare.support import machine
 
 MIB = 1 << 20
 MADV_POPULATE_WRITE = 23

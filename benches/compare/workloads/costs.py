@@ -1,13 +1,10 @@
 """The rows for what a codec, a request, a client or a command costs on one node."""
 
-import statistics
-from pathlib import Path
-
-import brokers
-import clients
-from rows import Clients, Measure, Readings, Row, cached, on_the_wire, readings, settle, written
-
-import machine
+from benches.compare.support import brokers, clients, machine, wide_cluster
+from benches.compare.support.cost import Cost, cost_of, median
+from benches.compare.support.paired import Readings
+from benches.compare.workloads.one_node import written
+from benches.compare.workloads.row import Clients, Measure, Row, cached, on_the_wire, readings, settle
 
 CODECS = ("lz4", "snappy", "zstd", "gzip")
 # The words of a native command, the same in Kafka's words, and the class of Kafka's tool.
@@ -27,7 +24,7 @@ COMMANDS = {
 
 
 def compressed(codec: str) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         records = by.scaled(3_000_000)
         settle(3 * 110 * records)
         plain = by.light.produce(broker, topic, records, 100)
@@ -48,7 +45,7 @@ def compressed(codec: str) -> Measure:
 def single_records(connections: int) -> Measure:
     """Returns a load in which each connection has one request with one record in flight."""
 
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         records = by.scaled(100_000)
         settle(1000 * records)
         load = by.light.produce(broker, topic, records, 1000, batch_records=1, in_flight=1, connections=connections)
@@ -58,7 +55,7 @@ def single_records(connections: int) -> Measure:
 
 
 def java_produce(size: int, records: int) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         settle(size * by.scaled(records))
         return readings(by.perf_tools.produce(broker, topic, by.scaled(records), size))
 
@@ -66,7 +63,7 @@ def java_produce(size: int, records: int) -> Measure:
 
 
 def java_consume(size: int, records: int) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         cached(broker, topic)
         return readings(by.perf_tools.consume(broker, topic, by.scaled(records), size))
 
@@ -76,7 +73,7 @@ def java_consume(size: int, records: int) -> Measure:
 def beside_light_client(client: str) -> Measure:
     """Returns a check that `logbus bench` costs a broker as much as a real client does at the same rate."""
 
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         records = by.scaled(1_000_000)
         settle(3 * 1000 * records)
         real = getattr(by, client).produce(broker, topic, records, 1000)
@@ -86,7 +83,7 @@ def beside_light_client(client: str) -> Measure:
     return measure
 
 
-def long_write(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+def long_write(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
     """Writes 10 GB, and reads some of it back. It shows the effect of `log.cache.bytes`."""
     records = by.scaled(10_000_000)
     settle(1000 * records)
@@ -98,29 +95,26 @@ def long_write(by: Clients, broker: brokers.Process, topic: str) -> Readings:
     }
 
 
-def commit_an_offset(by: Clients, broker: brokers.Process, topic: str) -> None:
-    undo = str(Path(broker.directory, f"{topic}.undo"))
-    reset = ["groups", "reset-offsets", "readers", "--topic", topic, "--to-earliest", "--execute", "--backup", undo]
-    brokers.run([broker.tools.logbus, *reset, "-b", broker.address])
+def commit_an_offset(by: Clients, broker: brokers.Broker, topic: str) -> None:
+    wide_cluster.create_offsets_topic(broker, topic, "readers")
 
 
 def command_row(name: str) -> Row:
     """Returns a row in which each product runs its own tool, from start to exit."""
     native, kafka_named, tool_class = COMMANDS[name]
 
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
-        def cost(program: list[str], words: str) -> list[float]:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
+        def cost(program: list[str], words: str) -> Cost:
             command = [*program, *words.format(topic=topic).split(), "--bootstrap-server", broker.address]
-            runs = [clients.whole_process(command) for _ in range(1 if broker.is_jvm else 5)]
-            return [statistics.median(column) for column in zip(*runs, strict=True)]
+            return median(cost_of(command) for _ in range(1 if broker.is_jvm else 5))
 
         if broker.is_jvm:
             # The heap is that of bin/kafka-run-class.sh.
             java = [*broker.tools.java("-Xmx256m"), f"org.apache.kafka.tools.{tool_class}"]
-            (wall, cpu) = (named, _) = cost(java, kafka_named.partition(" ")[2])
+            own = named = cost(java, kafka_named.partition(" ")[2])
         else:
-            (wall, cpu), (named, _) = (cost([broker.tools.logbus], words) for words in (native, kafka_named))
-        return {"ms": wall, "CPU ms": cpu, "by Kafka's name, ms": named}
+            own, named = cost([broker.tools.logbus], native), cost([broker.tools.logbus], kafka_named)
+        return {"ms": own.seconds * 1e3, "CPU ms": own.cpu_seconds * 1e3, "by Kafka's name, ms": named.seconds * 1e3}
 
     title = f"`{' '.join(native.split()[:2])}`"
     return Row(f"command-{name}", title, measure, commit_an_offset, warms_up=False)

@@ -1,19 +1,13 @@
-"""The loads that bench/pairs.py puts on brokers by turns, and what is read of each."""
+"""The rows for throughput and latency on one node."""
 
-import glob
 import json
-import os
 from collections.abc import Callable
-from dataclasses import dataclass, field
-from typing import Any
 
-import brokers
-import handshakes
-import probes
-from deployments import Deployment, Floor
-from java_client import JavaClient
-
-import machine
+from benches.compare.support import brokers, handshakes, machine
+from benches.compare.support.deployments import Deployment
+from benches.compare.support.paired import Readings
+from benches.compare.workloads.row import Clients, Measure, Row, cached, on_the_wire, readings, settle
+from tests.harness import run
 
 # Every record is on the disk before its answer.
 SYNCED: dict[str, object] = {"flush_messages": 1}
@@ -21,97 +15,30 @@ SYNCED: dict[str, object] = {"flush_messages": 1}
 COLD_RECORDS = 10_700_000
 # Topics of the loads that a row holds its own against.
 BESIDE, FEW = "beside", "few"
-REHEARSAL_DIVISOR = 20
-# What a run has of each broker, by figure.
-Readings = dict[str, float]
-
-
-@dataclass(frozen=True)
-class Clients:
-    """Who loads the brokers."""
-
-    light: Any
-    librdkafka: Any
-    perf_tools: Any
-    java: JavaClient
-    is_rehearsal: bool = False
-
-    def scaled(self, amount: int) -> int:
-        """Returns the size or duration of a load, which a rehearsal reduces."""
-        return max(1, amount // REHEARSAL_DIVISOR) if self.is_rehearsal else amount
-
-
-Measure = Callable[[Clients, brokers.Process, str], Readings]
-# Puts a load on a broker once, with the row's topic.
-Run = Callable[[brokers.Process, Measure], Readings]
-
-
-@dataclass(frozen=True)
-class Row:
-    """A load of a few seconds, and what is read of it."""
-
-    name: str
-    title: str
-    measure: Measure
-    # What a topic needs to hold before; without it each turn has a new one.
-    prepare: Callable[[Clients, brokers.Process, str], None] | None = None
-    partitions: int = 1
-    configs: dict[str, object] = field(default_factory=dict)
-    deployment: Deployment = Deployment.ONE_NODE
-    # For a load that depends on what the brokers or the machine can do. Returns the load that replaces `measure`.
-    calibrate: Callable[[list[brokers.Process], Run], Measure] | None = None
-    # Undoes `prepare`.
-    finish: Callable[[Clients, brokers.Process, str], None] | None = None
-    # A load of minutes, which each broker gets once after the pairs.
-    long_run: Measure | None = None
-    # False if the row measures a start, or a process other than the broker.
-    warms_up: bool = True
-
-
-def settle(writes: int) -> None:
-    """Before a load: none pays for what the last one left to the disk, nor for pages that the host has to find first."""
-    os.sync()
-    probes.prewarm(writes * 3 // 2)
-
-
-def cached(broker: brokers.Process, topic: str) -> None:
-    """Before a read from memory: some systems take pages that nobody touched for seconds."""
-    for path in glob.glob(os.path.join(broker.data, f"{topic}-0", "*.log")):
-        with open(path, "rb", buffering=0) as file:
-            while file.read(1 << 20):
-                pass
-
-
-def readings(load: Any) -> Readings:
-    return {"MB/s": load.mb_per_second, "CPU s/GB": load.cpu_per_gb}
-
-
-def on_the_wire(load: Any) -> Readings:
-    return {"MB/s": load.wire_bytes / load.seconds / 1e6, "CPU s/GB": load.cpu_per_gb}
 
 
 def produce(size: int, records: int, batch_records: int | None = None) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         count = by.scaled(records)
         settle(size * count)
-        if isinstance(broker, Floor):
+        if isinstance(broker, brokers.Floor):
             return on_the_wire(by.light.floor(size * count, broker.directory)[0])
         return on_the_wire(by.light.produce(broker, topic, count, size, batch_records))
 
     return measure
 
 
-def written(size: int, records: int) -> Callable[[Clients, brokers.Process, str], None]:
-    def prepare(by: Clients, broker: brokers.Process, topic: str) -> None:
-        if not isinstance(broker, Floor):
+def written(size: int, records: int) -> Callable[[Clients, brokers.Broker, str], None]:
+    def prepare(by: Clients, broker: brokers.Broker, topic: str) -> None:
+        if not isinstance(broker, brokers.Floor):
             by.light.produce(broker, topic, by.scaled(records), size)
 
     return prepare
 
 
 def consume(size: int, records: int) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
-        if isinstance(broker, Floor):
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
+        if isinstance(broker, brokers.Floor):
             return on_the_wire(by.light.floor(size * by.scaled(records), broker.directory)[1])
         cached(broker, topic)
         return on_the_wire(by.light.consume(broker, topic, by.scaled(records)))
@@ -120,7 +47,7 @@ def consume(size: int, records: int) -> Measure:
 
 
 def librdkafka_produce(size: int, records: int) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         # The client's queue takes as much again.
         settle(2 * size * by.scaled(records))
         return readings(by.librdkafka.produce(broker, topic, by.scaled(records), size))
@@ -129,7 +56,7 @@ def librdkafka_produce(size: int, records: int) -> Measure:
 
 
 def librdkafka_consume(size: int, records: int, *, jemalloc: bool = False) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         cached(broker, topic)
         return readings(by.librdkafka.consume(broker, topic, by.scaled(records), size, jemalloc))
 
@@ -139,7 +66,7 @@ def librdkafka_consume(size: int, records: int, *, jemalloc: bool = False) -> Me
 def latency(rate: int, until: str = "ack", acks: str = "1") -> Measure:
     """Returns a load at a fixed rate, which measures the time until `ack` or `end_to_end`."""
 
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         by.light.latency(broker, topic, rate, 1, acks=acks, ack_only=True)
         report = by.light.latency(broker, topic, rate, 2, acks=acks, ack_only=until == "ack")[until]
         return {"p50 ms": report["p50_ms"], "p99 ms": report["p99_ms"], "p99.9 ms": report["p999_ms"]}
@@ -150,7 +77,7 @@ def latency(rate: int, until: str = "ack", acks: str = "1") -> Measure:
 def fan_out(consumers: int) -> Measure:
     """100 MB/s in, and so many times as much out."""
 
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         settle(400_000_000)
         told, cpu = by.light.fan_out(broker, topic, consumers, 100_000, 3)
         return {"end-to-end p99 ms": told["end_to_end"]["p99_ms"], "CPU s/GB in": cpu / (told["sent"] / 1e6)}
@@ -158,7 +85,7 @@ def fan_out(consumers: int) -> Measure:
     return measure
 
 
-def catch_up(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+def catch_up(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
     """The time of a request while a consumer has old records read from the disk."""
     machine.drop_from_cache(broker.data)
     without = by.light.latency(broker, BESIDE, 1_000, 2, ack_only=True)["ack"]["p99_ms"]
@@ -171,7 +98,7 @@ def catch_up(by: Clients, broker: brokers.Process, topic: str) -> Readings:
     return {"p99 ms": during, "p99 ÷ that without": during / without, "MB/s read": read / 2e6}
 
 
-def cold(by: Clients, broker: brokers.Process, topic: str) -> None:
+def cold(by: Clients, broker: brokers.Broker, topic: str) -> None:
     broker.create(BESIDE)
     by.light.produce(broker, topic, COLD_RECORDS, 1000)
 
@@ -179,10 +106,10 @@ def cold(by: Clients, broker: brokers.Process, topic: str) -> None:
 def synced(producers: int) -> Measure:
     """One record a request and under way."""
 
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         settle(100_000_000)
-        if isinstance(broker, Floor):
-            told = brokers.run([broker.tools.group_commit, broker.directory, str(producers), "1"])
+        if isinstance(broker, brokers.Floor):
+            told = run(broker.tools.group_commit, broker.directory, str(producers), "1")
             return {"records/s": json.loads(told)["commits_per_second"]}
         count = 400 * producers
         load = by.light.produce(broker, topic, count, 1000, batch_records=1, in_flight=1, connections=producers)
@@ -195,31 +122,31 @@ def synced(producers: int) -> Measure:
 def first_records(partitions: int) -> Measure:
     """Every partition gets its first batch."""
 
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         settle(partitions * 32_000)
         return {"seconds": by.light.produce(broker, topic, partitions * 16, 1000, batch_records=16).seconds}
 
     return measure
 
 
-def passed(partitions: int) -> Callable[[Clients, brokers.Process, str], None]:
+def passed(partitions: int) -> Callable[[Clients, brokers.Broker, str], None]:
     """The files of every partition are there."""
     return lambda by, broker, topic: by.light.produce(broker, topic, partitions * 16, 1000, batch_records=16)
 
 
-def many_and_few(by: Clients, broker: brokers.Process, topic: str) -> None:
+def many_and_few(by: Clients, broker: brokers.Broker, topic: str) -> None:
     broker.create(FEW, 16)
     passed(10_000)(by, broker, topic)
 
 
-def beside_few(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+def beside_few(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
     """The same batches to many partitions and to sixteen."""
     few, many = (produce(1000, 500_000, 16)(by, broker, name) for name in (FEW, topic))
     return many | {"rate ÷ that of 16": many["MB/s"] / few["MB/s"]}
 
 
 def handshake_row(name: str, group: str) -> Row:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         seconds, before = 2, broker.cpu()
         count = handshakes.count(broker.client_address, group, seconds)
         return {"handshakes/s": count / seconds, "CPU ms": (broker.cpu() - before) / count * 1e3}
@@ -227,7 +154,7 @@ def handshake_row(name: str, group: str) -> Row:
     return Row(name, f"TLS handshakes with {group}", measure, deployment=Deployment.ONE_NODE_TLS)
 
 
-SINGLE_NODE_ROWS = [
+ONE_NODE_ROWS = [
     Row("produce-1k", "produce 1 KB", produce(1000, 1_000_000)),
     Row("produce-100", "produce 100 B", produce(100, 9_000_000)),
     Row("consume-1k", "consume 1 KB", consume(1000, 2_000_000), written(1000, 2_000_000)),

@@ -1,4 +1,4 @@
-"""The rows of bench/pairs.py for three nodes: 1 KB records, replication factor 3 and acks=all."""
+"""The rows for three nodes: 1 KB records, replication factor 3 and acks=all."""
 
 import functools
 import os
@@ -7,11 +7,11 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-import brokers
-from deployments import Deployment
-from rows import Clients, Measure, Readings, Row, Run, latency, on_the_wire, readings, settle
-
-import machine
+from benches.compare.support import brokers, machine
+from benches.compare.support.deployments import Deployment
+from benches.compare.support.paired import Readings
+from benches.compare.workloads.one_node import latency
+from benches.compare.workloads.row import Clients, Measure, Row, Run, on_the_wire, readings, settle
 
 SIZE = 1000
 REPLICAS = 3
@@ -28,7 +28,7 @@ SEGMENT_BYTES = 512 << 20
 SUSTAINED_TOPIC: dict[str, object] = {"segment_bytes": SEGMENT_BYTES, "retention_bytes": 3 * SEGMENT_BYTES}
 
 
-def java_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+def java_produce(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     records = by.scaled(RECORDS)
     settle(REPLICAS * SIZE * records)
     before = cluster.cpu()
@@ -37,12 +37,12 @@ def java_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
     return {"MB/s": gigabytes * 1e3 / seconds, "CPU s/GB": (cluster.cpu() - before) / gigabytes}
 
 
-def light_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+def light_produce(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     settle(REPLICAS * SIZE * by.scaled(RECORDS))
     return on_the_wire(by.light.produce(cluster, topic, by.scaled(RECORDS), SIZE, acks="all"))
 
 
-def librdkafka_produce(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+def librdkafka_produce(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     # The client's queue takes as much memory as a replica.
     settle((REPLICAS + 1) * SIZE * by.scaled(RECORDS))
     return readings(by.librdkafka.produce(cluster, topic, by.scaled(RECORDS), SIZE, acks=-1, partition=-1))
@@ -51,7 +51,7 @@ def librdkafka_produce(by: Clients, cluster: brokers.Process, topic: str) -> Rea
 def at_rate(megabytes_per_second: Callable[[], float], seconds: float, label: str = "") -> Measure:
     """Returns a load at a fixed rate, which a consumer reads."""
 
-    def measure(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
         rate = megabytes_per_second()
         settle(0)
         busy, before = machine.Busy(), cluster.cpu()
@@ -70,7 +70,7 @@ def at_rate(megabytes_per_second: Callable[[], float], seconds: float, label: st
     return measure
 
 
-def a_third_idle(clusters: list[brokers.Process], run: Run) -> Measure:
+def a_third_idle(clusters: list[brokers.Broker], run: Run) -> Measure:
     """Returns a load at a rate that leaves the machine a third idle with every cluster."""
     rate = min(run(each, java_produce)["MB/s"] for each in clusters) / 2
     load = at_rate(lambda: rate, LATENCY_SECONDS)
@@ -114,7 +114,7 @@ def worst_sync_seconds(directory: str, is_done: Callable[[], bool]) -> float:
     return worst
 
 
-def saturated(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+def saturated(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     """Produces faster than the disk writes, and creates a topic every second meanwhile."""
     settle(0)
     creations: list[float] = []
@@ -123,8 +123,7 @@ def saturated(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
         syncing = pool.submit(worst_sync_seconds, cluster.directory, producing.done)
         while not producing.done():
             started = time.monotonic()
-            name = f"created-{topic}-{len(creations)}"
-            brokers.run([cluster.tools.logbus, "topics", "create", name, "-b", cluster.address])
+            cluster.tool("topics", "create", f"created-{topic}-{len(creations)}")
             creations.append(time.monotonic() - started)
             time.sleep(1)
     load = producing.result()

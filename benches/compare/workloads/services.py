@@ -1,13 +1,12 @@
-"""The rows of bench/pairs.py for many small services on three nodes. Each service has a topic and a consumer group."""
+"""The rows for many small services on three nodes. Each service has a topic and a consumer group."""
 
 import math
 from dataclasses import replace
 
-import brokers
-from deployments import Deployment
-from rows import Clients, Readings, Row
-
-import machine
+from benches.compare.support import brokers, machine
+from benches.compare.support.deployments import Deployment
+from benches.compare.support.paired import Readings
+from benches.compare.workloads.row import Clients, Row
 
 SERVICES = 20
 SIZE = 500
@@ -23,13 +22,13 @@ def topics(first: str) -> list[str]:
     return [first, *(f"{first}.{service}" for service in range(1, SERVICES))]
 
 
-def stop(by: Clients, cluster: brokers.Process, topic: str) -> None:
+def stop(by: Clients, cluster: brokers.Broker, topic: str) -> None:
     by.java.stop_services(cluster)
     for other in topics(topic)[1:]:
         cluster.delete(other)
 
 
-def at_fixed_rate(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+def at_fixed_rate(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     busy, before = machine.Busy(), cluster.cpu()
     latency = by.java.run_services(cluster, SIZE, RATE, SECONDS)
     return {
@@ -41,7 +40,7 @@ def at_fixed_rate(by: Clients, cluster: brokers.Process, topic: str) -> Readings
     }
 
 
-def highest_rate(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
+def highest_rate(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     """Raises the rate until the p99 is too high, and then bisects."""
 
     def keeps_up(rate: float) -> bool:
@@ -63,7 +62,7 @@ def highest_rate(by: Clients, cluster: brokers.Process, topic: str) -> Readings:
 
 
 def row(name: str, title: str, partitions: int) -> Row:
-    def start(by: Clients, cluster: brokers.Process, topic: str) -> None:
+    def start(by: Clients, cluster: brokers.Broker, topic: str) -> None:
         for other in topics(topic)[1:]:
             cluster.create(other, partitions // SERVICES)
         by.java.start_services(cluster, topics(topic))

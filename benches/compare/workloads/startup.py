@@ -1,12 +1,13 @@
 """The rows that need a new node for each run: startup, recovery, and the cost of idle partitions and connections."""
 
+import math
 import time
 
-import brokers
-from deployments import Deployment
-from rows import Clients, Measure, Readings, Row, settle
-
-import machine
+from benches.compare.support import brokers, machine
+from benches.compare.support.deployments import Deployment
+from benches.compare.support.paired import Readings
+from benches.compare.workloads.row import Clients, Measure, Row, settle
+from tests.harness.topics import MAX_PARTITIONS_PER_REQUEST
 
 GIB = 1 << 30
 # With so many partitions, 20 GiB fill no segment, so that all records are in active segments.
@@ -15,7 +16,7 @@ RECOVERED_PARTITIONS = 31
 MAX_KAFKA_PARTITIONS = 30_000
 
 
-def restart_ms(broker: brokers.Process, topic: str) -> tuple[float, float]:
+def restart_ms(broker: brokers.Broker, topic: str) -> tuple[float, float]:
     """Starts a stopped broker. Returns the time to its first response, and until it serves every partition."""
     started = time.monotonic()
     ready = broker.start()
@@ -23,7 +24,7 @@ def restart_ms(broker: brokers.Process, topic: str) -> tuple[float, float]:
     return ready * 1e3, (time.monotonic() - started) * 1e3
 
 
-def start(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+def start(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
     read = {"empty directory, ms": broker.start_seconds * 1e3, "idle RSS MB": broker.rss() / 1e6}
     broker.create(topic, by.scaled(5000))
     broker.stop()
@@ -31,7 +32,7 @@ def start(by: Clients, broker: brokers.Process, topic: str) -> Readings:
 
 
 def recovery(gib: int) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         size = by.scaled(gib * GIB)
         broker.create(topic, RECOVERED_PARTITIONS)
         settle(size)
@@ -46,12 +47,14 @@ def recovery(gib: int) -> Measure:
 
 
 def idle_partitions(partitions: int) -> Measure:
-    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    def measure(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
         if broker.is_jvm and partitions > MAX_KAFKA_PARTITIONS:
             return {}
         count, seconds = by.scaled(partitions), by.scaled(20)
         rss, files = broker.rss(), machine.open_files(broker.pid)
-        created = by.light.partitions(broker, count, -(-count // brokers.AT_ONCE), f"{topic}-")["seconds"]
+        created = by.light.partitions(broker, count, math.ceil(count / MAX_PARTITIONS_PER_REQUEST), f"{topic}-")[
+            "seconds"
+        ]
         time.sleep(seconds / 2)
         before = broker.cpu()
         time.sleep(seconds)
@@ -66,7 +69,7 @@ def idle_partitions(partitions: int) -> Measure:
     return measure
 
 
-def idle_connections(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+def idle_connections(by: Clients, broker: brokers.Broker, topic: str) -> Readings:
     seconds = by.scaled(10)
     report = by.light.connections(broker, by.scaled(5000), seconds)
     held = report["broker"]

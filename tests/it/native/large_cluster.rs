@@ -8,7 +8,7 @@ use crate::support::harness::{command_result, logbus_bin, skip};
 #[ignore = "slow: make test-full"]
 fn verdicts_are_right_with_more_brokers_than_the_soft_limit_on_open_files() {
     let mut script = Command::new("python3");
-    script.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/bench/large_cluster.py"));
+    script.env("PYTHONPATH", env!("CARGO_MANIFEST_DIR")).args(["-m", "benches.compare", "large-cluster"]);
     script.args(["--brokers", "1100", "--partitions", "50000", "--logbus"]).arg(logbus_bin());
     let Ok(output) = script.output() else { return skip("a large cluster", "no python3") };
     let done = command_result(output);

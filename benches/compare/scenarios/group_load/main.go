@@ -1,4 +1,4 @@
-// The franz-go clients of bench/groups.py.
+// The franz-go clients of `benches/run groups`.
 //
 //	load settle BOOTSTRAP TOPIC GROUP MEMBERS PARTITIONS   joins a consumer group until its assignment is balanced
 //	load share  BOOTSTRAP TOPIC GROUP MEMBERS RECORDS      reads and accepts the records in a share group

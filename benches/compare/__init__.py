@@ -1,0 +1,1 @@
+"""Benchmarks that run the real binary. `benches/run` lists and starts them."""

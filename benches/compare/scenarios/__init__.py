@@ -1,0 +1,1 @@
+"""One benchmark for each feature, with its own setup and targets."""

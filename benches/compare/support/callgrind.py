@@ -1,0 +1,43 @@
+"""Counts the instructions of a process with callgrind. A count does not depend on how busy the machine is."""
+
+import contextlib
+import re
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+from benches.compare.support import brokers
+from tests.harness import Server, run
+
+
+def command(output: str | Path, *options: str) -> list[str]:
+    """Returns the words that precede the program."""
+    return ["valgrind", "--quiet", "--tool=callgrind", f"--callgrind-out-file={output}", *options]
+
+
+def total(output: str | Path) -> int:
+    found = re.search(r"^(?:totals|summary): (\d+)", Path(output).read_text(errors="replace"), re.MULTILINE)
+    if not found:
+        raise RuntimeError(f"callgrind wrote no total to {output}")
+    return int(found[1])
+
+
+class CountedLogbus(brokers.Logbus):
+    """One node under callgrind. The binary needs no symbols."""
+
+    def prepare(self, cleanup: contextlib.ExitStack) -> list[Server]:
+        nodes = super().prepare(cleanup)
+        self._dumps = Path(cleanup.enter_context(tempfile.TemporaryDirectory(dir=self.directory)))
+        self._pipes = f"--vgdb-prefix={self.directory}/vgdb"
+        self.server.command[:0] = command(self._dumps / "counts", self._pipes)
+        return nodes
+
+    def instructions_during(self, load: Callable[[], object]) -> int:
+        """Returns the instructions of all threads, without those of the kernel."""
+        run("vgdb", self._pipes, f"--pid={self.pid}", "zero")
+        load()
+        run("vgdb", self._pipes, f"--pid={self.pid}", "dump")
+        (dump,) = self._dumps.glob("counts.*")
+        count = total(dump)
+        dump.unlink()
+        return count
