@@ -82,7 +82,9 @@ impl Log {
         now: TimestampMs,
         report: &mut RecoveryReport,
     ) -> Result<Offset, LogError> {
-        while let Some(&offset) = snapshots.range(..=max_offset.0).next_back() {
+        let first = self.segments.first().map_or(self.start, |segment| segment.base);
+        // An earlier snapshot has outlived its segment, which may have ended a transaction that is open in it.
+        while let Some(&offset) = snapshots.range(..=max_offset.0).next_back().filter(|offset| **offset >= first.0) {
             if let Some(states) = self.read_snapshot(Offset(offset), now, report)? {
                 self.producers = states;
                 self.refill_windows(Offset(offset), now)?;
@@ -90,7 +92,7 @@ impl Log {
             }
             snapshots.remove(&offset);
         }
-        Ok(self.segments.first().map_or(self.start, |segment| segment.base))
+        Ok(first)
     }
 
     /// Reads a snapshot. A corrupt snapshot is removed and reported.

@@ -230,6 +230,11 @@ impl Node {
         self.apply(ErrorCode::None, None, high_watermark, batch);
     }
 
+    /// Learns from an empty response that the replica has caught up. Until then, it may clear a compacted log to copy it again.
+    pub(super) fn catch_up(&self) {
+        self.apply(ErrorCode::None, None, self.end(), Vec::new());
+    }
+
     pub(super) fn truncate(&self, to: i64) {
         self.apply(ErrorCode::None, Some(to), to, Vec::new());
     }

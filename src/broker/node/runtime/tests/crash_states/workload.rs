@@ -176,6 +176,7 @@ impl Workload {
             }
             Step::Fetch => {
                 node.follow(self.next_epoch());
+                node.catch_up();
                 for _ in 0..=rng.below(4) {
                     let gap = if self.policy.is_compacted() { rng.below(3) } else { 0 };
                     node.fetch(&self.batch(None, gap as i64, rng), end);
