@@ -4,7 +4,7 @@ use std::io::IoSlice;
 
 use smallvec::SmallVec;
 
-use super::error::{AppendError, LogError};
+use super::error::{AppendError, LogError, ignore_disk_full};
 use super::handle::Log;
 use super::producers::{AppendDecision, AppendOrigin, BatchMeta, ProducerRules, validate_first_sequence};
 use super::scan::LogEntry;
@@ -353,7 +353,10 @@ impl Log {
         if !self.active().has_aborted && !self.active().pending_aborted.is_empty() {
             self.entries.add();
         }
-        self.active_mut().write_pending_aborted()
+        // The marker is in the log by now. Its entry waits in memory, as after a recovery on a full disk.
+        ignore_disk_full(self.active_mut().write_pending_aborted())?;
+        self.has_pending_indexes |= !self.active().pending_aborted.is_empty();
+        Ok(())
     }
 
     /// Like [`Log::update_producer_state`], for a batch in any segment. Set `index_abort` if the transaction index does

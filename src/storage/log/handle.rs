@@ -277,13 +277,14 @@ impl Log {
         self.active_mut().preallocate(bytes)
     }
 
-    /// Writes the indexes that recovery had to keep in memory because the disk was full.
+    /// Writes the indexes that had to stay in memory because the disk was full.
     pub(super) fn write_pending_indexes(&mut self) -> Result<(), LogError> {
         if self.has_pending_indexes {
             let active = self.segments.len() - 1;
             self.segments[..active].iter_mut().try_for_each(Segment::seal)?;
             self.segments.iter_mut().try_for_each(Segment::write_pending_aborted)?;
             self.has_pending_indexes = false;
+            self.entries.add();
         }
         Ok(())
     }
