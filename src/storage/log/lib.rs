@@ -8,6 +8,7 @@
 //! - [`producers`] has the rules of idempotence and transactions.
 //! - [`inspect`] has offline readers.
 
+mod abort_check;
 mod append;
 mod catch_up;
 mod compaction;

@@ -8,6 +8,7 @@ use super::rewrite::{Compaction, SourceSegment};
 use crate::error::LogError;
 use crate::files::FileKind;
 use crate::handle::Log;
+use crate::segment::Segment;
 use logbus_model::{Offset, TimestampMs};
 
 /// The cleanable range of a log.
@@ -97,8 +98,9 @@ impl Log {
             let (path, source) = (self.dir.to_path_buf(), std::io::ErrorKind::StorageFull.into());
             return Err(LogError::Io { action: "write the indexes of", path, source });
         }
-        let closed = &self.segments[..self.segments.len() - 1];
-        let sources = closed.iter().enumerate().take_while(|(_, segment)| segment.base < range.end);
+        let source = |(i, s): (usize, &Segment)| SourceSegment { base: s.base, end: self.segment_end(i), size: s.size };
+        let mut sources: Vec<_> = self.segments.iter().enumerate().map(source).collect();
+        let later = sources.split_off(sources.partition_point(|source| source.base < range.end).min(sources.len() - 1));
         let producers = self.producers.iter().map(|(id, entry)| {
             (id, entry.last().map_or(LastRecord::Marker(entry.epoch), |last| LastRecord::Data(last.last_offset)))
         });
@@ -107,9 +109,8 @@ impl Log {
             config: Arc::clone(&self.config),
             truncations: self.truncations,
             first_dirty: range.first_dirty,
-            sources: sources
-                .map(|(i, s)| SourceSegment { base: s.base, end: self.segment_end(i), size: s.size })
-                .collect(),
+            sources,
+            later,
             // A transaction's marker may be in a later segment than its records.
             txn_indexes: self.segments.iter().filter(|s| s.has_aborted).map(|s| s.path(FileKind::TxnIndex)).collect(),
             producers: producers.collect::<HashMap<_, _>>(),

@@ -14,6 +14,7 @@ use super::offset_map::KeyOffsets;
 use super::replace::Rewritten;
 use super::retain::{BatchFilter, FilterResult, LastRecord, Scratch};
 use super::transactions::Transactions;
+use crate::abort_check::AbortCheck;
 use crate::catch_up::MAX_REPLICA_WAIT_MS;
 use crate::config::LogConfig;
 use crate::error::{IoContext, LogError};
@@ -57,6 +58,8 @@ pub struct Compaction {
     pub(super) truncations: u64,
     pub(super) first_dirty: Offset,
     pub(super) sources: Vec<SourceSegment>,
+    /// The segments after the sources, which may have the markers of their transactions.
+    pub(super) later: Vec<SourceSegment>,
     pub(super) txn_indexes: Vec<PathBuf>,
     pub(super) producers: HashMap<ProducerId, LastRecord>,
     /// How long tombstones and markers are kept beyond their delete horizon.
@@ -160,6 +163,7 @@ impl Compaction {
     ) -> Result<bool, LogError> {
         keys.reset(first_dirty);
         let first_dirty_index = self.sources.partition_point(|source| source.end <= first_dirty);
+        let mut check = AbortCheck::new(&aborted);
         let mut transactions = Transactions::new(aborted);
         let mut body = Vec::new();
         let mut is_full = false;
@@ -167,6 +171,7 @@ impl Compaction {
             let path = self.dir.join(segment_file_name(source.base, FileKind::Log));
             let completed = for_each_batch(&path, source, pace, &mut |entry, header, bytes| {
                 if header.next_offset() > first_dirty {
+                    check.on_batch(&path, header, bytes)?;
                     let unreadable =
                         |error: logbus_wire::batch::BatchError| corrupt_batch(&path, entry, &error.to_string());
                     let records = decompressed(header, bytes, &mut body, DEFAULT_DECOMPRESSED_LIMIT);
@@ -192,12 +197,37 @@ impl Compaction {
                 Ok(true)
             })?;
             if is_full {
-                return Ok(true);
+                break;
             }
             if !completed {
                 return Ok(false);
             }
             keys.advance_past_gap(source.end);
+        }
+        self.check_open_transactions(check, keys.end(), pace)
+    }
+
+    /// Reads on from `from` to the markers of the transactions that are open there. Returns `false` if `pace` aborted it.
+    fn check_open_transactions(
+        &self,
+        mut check: AbortCheck,
+        from: Offset,
+        pace: Throttler<'_>,
+    ) -> Result<bool, LogError> {
+        for source in self.sources.iter().chain(&self.later).filter(|source| source.end > from) {
+            if !check.has_open() {
+                break;
+            }
+            let path = self.dir.join(segment_file_name(source.base, FileKind::Log));
+            let completed = for_each_batch(&path, source, pace, &mut |_, header, bytes| {
+                if header.is_control() && header.base_offset >= from {
+                    check.on_batch(&path, header, bytes)?;
+                }
+                Ok(check.has_open())
+            })?;
+            if !completed && check.has_open() {
+                return Ok(false);
+            }
         }
         Ok(true)
     }

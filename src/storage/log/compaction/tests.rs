@@ -1,6 +1,7 @@
 //! Compacts random histories of keyed records and transactions, and compares the result with a table of the latest
 //! values.
 
+mod damaged_index;
 mod deletion;
 mod old_formats;
 

@@ -5,12 +5,14 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::abort_check::AbortCheck;
 use crate::append::read_marker;
 use crate::error::{IoContext, LogError};
 use crate::files::{FileKind, segment_file_name, write_atomically};
 use crate::handle::Log;
 use crate::producers::{ProducerStates, parse_snapshot};
 use crate::scan::{LOOKUP_CHUNK, SCAN_CHUNK, Scanner, Step, read_entry};
+use crate::txn_index::read_txn_index;
 use logbus_model::{Offset, TimestampMs};
 
 /// A closed segment. Its methods read from disk, and need no lock on the log.
@@ -46,7 +48,7 @@ impl SegmentToCopy {
         self.dir.join(segment_file_name(self.base, kind))
     }
 
-    /// Verifies every batch. Once a copy exists, the other replicas delete theirs, so it must not be corrupt.
+    /// Verifies every batch, and the transaction index. Once a copy exists, the other replicas delete theirs, so it must not be corrupt.
     ///
     /// # Errors
     /// [`LogError::Corrupt`] with the position of the first invalid batch, or an I/O error.
@@ -54,6 +56,7 @@ impl SegmentToCopy {
         let path = self.path(FileKind::Log);
         let mut scanner = Scanner::new(&self.file, &path, 0, self.size, SCAN_CHUNK);
         let mut next = self.base;
+        let mut aborts = AbortCheck::new(&read_txn_index(&self.path(FileKind::TxnIndex))?);
         loop {
             let position = scanner.position();
             let reason = match scanner.next()? {
@@ -64,6 +67,11 @@ impl SegmentToCopy {
                 }
                 Step::Entry(entry) if !scanner.checksum_matches(&entry)? => "wrong checksum".to_owned(),
                 Step::Entry(entry) => {
+                    if let Some(header) = entry.header.filter(|header| header.is_transactional()) {
+                        let bytes =
+                            if header.is_control() { read_entry(&self.file, &path, &entry)? } else { Vec::new() };
+                        aborts.on_batch(&path, &header, &bytes)?;
+                    }
                     next = entry.last_offset.next();
                     continue;
                 }
