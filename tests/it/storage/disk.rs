@@ -145,7 +145,31 @@ fn disk_filled_by_other_files_is_served_after_a_kill() {
 }
 
 #[test]
-fn recovery_on_a_full_disk_keeps_aborted_transactions_until_their_index_fits() {
+fn a_move_to_a_disk_that_is_too_small_is_cancelled_and_frees_it() {
+    let Some(disk) = TinyDisk::mount("a move to a small disk", 4) else { return };
+    let large = tempfile::tempdir().unwrap();
+    let broker = Broker::with(&[&format!("log.dirs={},{}", large.path().display(), disk.path().display())]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("big", 2, &[]);
+    let produce =
+        |partition, size| code(&client.produce("big", partition, batch_of(&vec![b'x'; size], TimestampMs::now())));
+    assert_eq!([produce(0, 1), produce(1, 1)], [ErrorCode::None; 2]);
+    let moved = i32::from(large.path().join("big-1").is_dir());
+    (0..12).for_each(|_| assert_eq!(produce(moved, 500_000), ErrorCode::None));
+
+    let (partition, to) = (format!("big:{moved}"), disk.path().display().to_string());
+    let args = ["partitions", "move-dir", &partition, "--broker", "1", "--to", &to, "-b", &broker.bootstrap()];
+    logbus(args).output().unwrap();
+    broker.wait_for_log("the destination is full");
+    let names =
+        || std::fs::read_dir(disk.path()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    assert!(wait_until(|| !names().any(|name| name.starts_with(&format!("big-{moved}.")))));
+    assert!(wait_until(|| produce(1 - moved, 1) == ErrorCode::None));
+    assert_eq!(client.read("big", moved, 13).len(), 13);
+}
+
+#[test]
+fn a_full_disk_keeps_aborted_transactions_in_memory_until_their_index_fits() {
     let Some(disk) = TinyDisk::mount("recovery with no free space", 1) else { return };
     let (dir, now) = (disk.path().join("t-0"), TimestampMs::now());
     let open = |clean_shutdown| {
@@ -163,17 +187,20 @@ fn recovery_on_a_full_disk_keeps_aborted_transactions_until_their_index_fits() {
     batch.append(&RecordToWrite { timestamp: now, value: Some(b"v"), ..Default::default() });
     let abort = EndTxnMarker { committed: false, coordinator_epoch: 0 };
     let abort = end_txn_batch(producer_id, producer_epoch, abort, now, Offset(0), LeaderEpoch(0));
-    let mut log = open(false);
-    for bytes in &[batch.build().unwrap(), abort] {
+    let append = |log: &mut Log, bytes: &[u8]| {
         let batch = BatchToAppend { header: BatchHeader::parse(bytes).unwrap(), bytes };
         log.append(&[batch], LeaderEpoch(0), now, &Default::default()).unwrap();
-    }
-    drop(log);
-    std::fs::remove_file(dir.join("00000000000000000000.txnindex")).unwrap();
+    };
+    let aborted = |log: &Log| log.aborted_transactions(Offset(0), Offset(2)).unwrap().len();
+    let mut log = open(false);
+    append(&mut log, &batch.build().unwrap());
     let filler = disk.path().join("filler");
     assert!(std::fs::write(&filler, vec![0; 2 << 20]).is_err());
+    // The marker fits into the segment's last block.
+    append(&mut log, &abort);
+    assert_eq!((aborted(&log), log.fence_cause()), (1, None));
+    drop(log);
 
-    let aborted = |log: &Log| log.aborted_transactions(Offset(0), Offset(2)).unwrap().len();
     let mut log = open(false);
     assert_eq!(aborted(&log), 1);
     assert!(log.close_clean(now).unwrap_err().is_full());

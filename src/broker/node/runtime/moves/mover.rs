@@ -79,6 +79,14 @@ impl Mover {
                 }
                 StepOutcome::Finished
             }
+            Err(CopyError::Copy(failure)) if failure.is_full() && !work.done => {
+                error!(partition = %partition.name(), to = %future.log_dir().display(), error = %failure, "cancelling the move to another log directory: the destination is full");
+                drop(work);
+                self.cancel(future);
+                // The deletion of the copy does not wait while the disk is full.
+                self.replicas.dirs().at(future.log_dir()).inspect(|dir| self.replicas.handle_dir_error(dir, &failure));
+                StepOutcome::Finished
+            }
             Err(CopyError::Copy(failure)) => {
                 error!(partition = %partition.name(), to = %future.log_dir().display(), error = %failure, "aborting the move to another log directory: I/O error in the future log");
                 self.abort(future, &work);
