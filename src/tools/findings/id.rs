@@ -39,6 +39,8 @@ kinds! {
     RecordsLost = "records-lost",
     /// A broker has set records aside for a reason that needs attention.
     RecordsSetAside = "records-set-aside",
+    /// A broker has detected corruption in its replica of a partition.
+    SegmentCorrupt = "segment-corrupt",
     /// A partition's end offset went backward. Only a poller can see that.
     EndOffsetRewound = "end-offset-rewound",
     /// A broker's disk usage is above the limit.
@@ -120,7 +122,7 @@ kinds! {
 impl Kind {
     /// Returns whether findings of this kind come from the brokers' storage notices.
     pub const fn is_from_notices(self) -> bool {
-        matches!(self, Kind::RecordsLost | Kind::RecordsSetAside)
+        matches!(self, Kind::RecordsLost | Kind::RecordsSetAside | Kind::SegmentCorrupt)
             || matches!(self, Kind::BucketNotShared | Kind::RemoteSegmentUnreadable)
             || matches!(self, Kind::RemoteDeletionOverdue | Kind::RemoteSegmentsOrphaned)
     }

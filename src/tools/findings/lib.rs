@@ -19,6 +19,7 @@
 
 pub mod cluster;
 pub mod connectors;
+pub mod corrupt_segments;
 pub mod explanation;
 mod finding;
 pub mod forecasts;
@@ -27,7 +28,7 @@ mod id;
 mod inspect;
 pub mod notices;
 pub mod remote_metadata;
-pub mod remote_objects;
+mod remote_objects;
 mod report;
 pub mod rewinds;
 pub mod sampled;

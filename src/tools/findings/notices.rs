@@ -127,6 +127,7 @@ pub fn evaluate(notices: &Notices) -> Vec<Finding> {
     notices.of_kind(SET_ASIDE).for_each(|notice| by_broker.entry(notice.broker).or_default().push(notice));
     let mut findings = losses(notices);
     findings.extend(by_broker.values().filter_map(|all| set_aside(all)));
+    findings.extend(crate::corrupt_segments::evaluate(notices));
     findings.extend(crate::remote_objects::evaluate(notices));
     findings
 }
@@ -136,6 +137,7 @@ pub fn checks(notices: &Notices) -> Vec<Check> {
     loss_check(notices)
         .into_iter()
         .chain(set_aside_check(notices))
+        .chain(crate::corrupt_segments::check(notices))
         .chain(crate::remote_objects::checks(notices))
         .collect()
 }

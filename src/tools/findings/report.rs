@@ -97,6 +97,7 @@ fn check_of(finding: &Finding) -> CheckId {
         (Kind::LogDirOffline, _) => CheckId::OfflineDirs,
         (Kind::RecordsLost | Kind::EndOffsetRewound, _) => CheckId::LostRecords,
         (Kind::RecordsSetAside, _) => CheckId::SetAside,
+        (Kind::SegmentCorrupt, _) => CheckId::CorruptSegments,
         (Kind::DiskFull, _) => CheckId::Disk,
         (Kind::ReplicasLagging, _) => CheckId::UnderReplicated,
         (Kind::PartitionsOffline, _) => CheckId::Offline,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::batch::BatchHeader;
 
-use crate::support::harness::{Broker, wait_until};
+use crate::support::harness::{Broker, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::{TestClient, batch_of, code};
 
@@ -76,6 +76,8 @@ fn single_broker_logs_corrupt_batches_and_serves_the_rest() {
         assert!(log.contains(&format!("invalid batch at position {position}: ")), "position {position}:\n{log}");
     }
     assert_eq!(code(&client.produce("orders", 0, batch_of(b"more", TimestampMs::now()))), ErrorCode::None);
+    let health = logbus(["health", "--sample", "0", "-o", "json", "-b", &broker.bootstrap()]).output().unwrap();
+    assert!(!health.status.success() && String::from_utf8_lossy(&health.stdout).contains("segment-corrupt:orders-0"));
 }
 
 #[test]

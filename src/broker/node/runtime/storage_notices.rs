@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::broker::Broker;
+use super::partition::Partition;
 use logbus_set_aside::Entry;
 use logbus_wire::messages::describe_load::StorageNotice;
 
@@ -12,6 +13,8 @@ pub(crate) const LOST: &str = "records-lost";
 const SET_ASIDE: &str = "records-set-aside";
 /// Records were set aside in normal operation.
 const ROUTINE: &str = "routine-set-aside";
+/// A replica has a segment that cannot be served.
+const CORRUPT: &str = "segment-corrupt";
 /// Represents the notices of one kind that did not fit. Its reason is that kind.
 const OMITTED: &str = "omitted";
 
@@ -25,10 +28,22 @@ impl Broker {
         let retention_ms = self.in_force.load().log_set_aside_retention_ms();
         let entries = self.replicas.set_aside_entries();
         let mut notices: Vec<_> = entries.iter().filter_map(|entry| of_set_aside(entry, retention_ms)).collect();
+        notices.extend(self.replicas.all().iter().filter_map(|partition| of_corruption(partition)));
         notices.extend(self.replicas.tiering().into_iter().flat_map(|tiering| tiering.notices()));
         notices.sort_by_key(|notice| std::cmp::Reverse(notice.since_ms));
         notices
     }
+}
+
+fn of_corruption(partition: &Partition) -> Option<StorageNotice> {
+    Some(StorageNotice {
+        first_offset: partition.first_corrupt_segment()?.0,
+        kind: CORRUPT.to_owned(),
+        topic: partition.name().topic.to_string(),
+        partition: partition.name().partition,
+        location: partition.log_dir().display().to_string(),
+        ..Default::default()
+    })
 }
 
 fn of_set_aside(entry: &Entry, retention_ms: i64) -> Option<StorageNotice> {

@@ -40,6 +40,7 @@ check_ids! {
     OfflineDirs = "offline log directories",
     LostRecords = "partitions with lost records",
     SetAside = "records set aside",
+    CorruptSegments = "partitions with corrupt segments",
     Uncleanable = "replicas not compacted",
     Tombstones = "compacted partitions missing a replica",
     Disk = "disk",

@@ -55,6 +55,7 @@ fn end_of(FindingId { kind, subject }: &FindingId) -> Option<String> {
         Kind::LogDirOffline => format!("all log directories of broker {subject} are online"),
         Kind::RecordsLost => format!("the loss in {subject} is no longer reported"),
         Kind::RecordsSetAside => format!("broker {subject} no longer reports records that were set aside"),
+        Kind::SegmentCorrupt => format!("no replica of {subject} is reported as corrupt any more"),
         Kind::BucketNotShared => "all brokers find the cluster's segments in the bucket".to_owned(),
         Kind::RemoteSegmentUnreadable => "no remote segment is reported as unreadable any more".to_owned(),
         Kind::RemoteDeletionOverdue => "no deletion of remote segments is overdue any more".to_owned(),

@@ -46,7 +46,12 @@ impl Partition {
 
     /// Returns whether the open log has a part that is corrupt or missing.
     pub(crate) fn has_damage(&self) -> bool {
-        self.inner.lock().log.made().is_some_and(|log| log.damaged().is_some())
+        self.first_corrupt_segment().is_some()
+    }
+
+    /// Returns the base offset of the first segment of the open log that is corrupt, or is followed by a hole.
+    pub(crate) fn first_corrupt_segment(&self) -> Option<Offset> {
+        self.inner.lock().log.made().and_then(Log::damaged).filter(|_| !self.is_offline())
     }
 
     /// Returns whether the replica has a directory.
