@@ -22,6 +22,7 @@ mod zookeeper;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -116,6 +117,16 @@ impl Server {
     /// # Errors
     /// Fails if a directory, the quorum or a listener is unavailable.
     pub async fn start(config: BrokerConfig) -> Result<Server, StartError> {
+        Server::start_boxed(config).await
+    }
+
+    /// An `async fn` is compiled in the crate that polls it, with every task that it spawns. The box keeps them in this one.
+    #[inline(never)]
+    fn start_boxed(config: BrokerConfig) -> Pin<Box<dyn Future<Output = Result<Server, StartError>>>> {
+        Box::pin(Server::start_all(config))
+    }
+
+    async fn start_all(config: BrokerConfig) -> Result<Server, StartError> {
         let config = Arc::new(config);
         let quorum_settings = storage::read_identity(&config)?;
         let certificates = Certificates::open(&config)?;
@@ -211,7 +222,16 @@ impl Server {
 
     /// Performs a controlled shutdown: moves leadership away, closes client connections, then closes the logs and marks
     /// the shutdown as clean.
-    pub async fn stop(mut self) {
+    pub async fn stop(self) {
+        self.stop_boxed().await;
+    }
+
+    #[inline(never)]
+    fn stop_boxed(self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(self.stop_all())
+    }
+
+    async fn stop_all(mut self) {
         info!("shutting down");
         self.health.stopping();
         if let Some(lifecycle) = &self.lifecycle
