@@ -371,14 +371,20 @@ impl Broker {
                         tracing::warn!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election; other replicas will discard records that this one lacks");
                     }
                     let is_ambiguous = self.replicas.dirs().copies_of(&name).nth(1).is_some();
+                    let is_first = update.old.offset() < Offset::ZERO;
+                    let is_partial_copy = is_first && self.has_only_unfinished_move(&name, &state);
                     self.replicas.place(Placement { name, topic_id, assignment, directory, is_given_up, config });
                     if is_ambiguous
                         && directory.is_some_and(|id| self.replicas.dirs().all_online() && id != DirectoryId::LOST)
                     {
                         self.directories.submit((topic_id, partition), DirectoryId::LOST);
                     }
-                    let is_first = update.old.offset() < Offset::ZERO;
-                    if is_first && self.is_on_older_disk(&state) {
+                    if is_partial_copy {
+                        lost.push((
+                            (topic_id, partition),
+                            "only the future log of an unfinished move remains, and it may lack the latest records",
+                        ));
+                    } else if is_first && self.is_on_older_disk(&state) {
                         lost.push((
                             (topic_id, partition),
                             "the log directory is a copy from before the broker's last run",
@@ -415,15 +421,15 @@ impl Broker {
         for (partition, config) in lower_min_isr {
             partition.configure(config);
         }
-        if let Some(tiering) = self.replicas.tiering() {
-            tiering.on_placed(self, update);
-        }
         for ((topic_id, index), cause) in lost {
             if let Ok(replica) = self.replicas.by_id(topic_id, index) {
                 replica
                     .report_unknown_loss(cause)
                     .unwrap_or_else(|error| self.replicas.handle_log_error(&replica, &error));
             }
+        }
+        if let Some(tiering) = self.replicas.tiering() {
+            tiering.on_placed(self, update);
         }
         // Include topics that had no replica here, because groups coordinated here may have consumed them.
         let deleted = update.changes.deleted_topics(&update.old, &update.new);

@@ -185,6 +185,8 @@ pub struct Partition {
     condition: AtomicCondition,
     /// Whether its directory has the topic id.
     has_topic_id: AtomicBool,
+    /// Whether it has no log on disk, but may have one in tiered storage. A record would then get an offset that is in use.
+    awaits_remote_metadata: AtomicBool,
     /// Held while the log is opened, so that only one caller opens it.
     opening: Mutex<()>,
     /// Held for the whole of a sync. The kernel reports a failed write only once, so with two concurrent syncs one
@@ -245,6 +247,7 @@ impl Partition {
             home: ArcSwap::new(home),
             condition: AtomicCondition::new(condition),
             has_topic_id: AtomicBool::new(false),
+            awaits_remote_metadata: AtomicBool::new(false),
             opening: Mutex::new(()),
             syncing: Mutex::new(()),
             gathered: Condvar::new(),

@@ -270,6 +270,7 @@ impl Replicas {
             }
             LogPresence::New
         };
+        let is_just_created = assignment.leader_epoch.0 == 0 && self.has_started.load(Ordering::Acquire);
         let state = PartitionState::new(self.broker_id, assignment, Offset::ZERO);
         let (home, background) = (Arc::clone(&self.dir_contexts[dir.path()]), Arc::clone(&self.background));
         let partition = Partition::new(name, topic_id, presence, state, config, home, background);
@@ -279,6 +280,7 @@ impl Replicas {
         }
         if self.is_tiered(topic_id) {
             self.set_partition_tiered(&partition, true);
+            partition.set_awaits_remote_metadata(!is_on_disk && !is_just_created && self.tiering().is_some());
         }
         if lost_end > Offset::ZERO
             && let Err(error) = partition.begin_behind(lost_end)

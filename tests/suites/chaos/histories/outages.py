@@ -11,9 +11,10 @@ import signal
 import time
 from pathlib import Path
 
-from disks import Disk
-from nodes import Node
-from shell import run, wait_until
+from tests.harness.isolated.disks import Disk
+from tests.harness.isolated.nodes import Node
+from tests.harness.isolated.shell import run
+from tests.harness.waits import holds_within as wait_until
 
 from . import online, wire
 from .checks import check_leader, stored_values
@@ -347,7 +348,9 @@ def interrupt_move(world: World) -> None:
     else:
         _take_down(world, node)
     stopped = [other for other in world.nodes if not other.expected_up]
-    saved = copied() & {record.value for record in partition.required}
+    # The cleaner may run on a copy that has become the log.
+    kept = partition.latest().values() if partition.is_compacted else partition.required
+    saved = copied() & {record.value for record in kept if record.value is not None}
     if not saved or disks_with(node, partition) != [source]:
         fate = "intact"
     else:

@@ -2,7 +2,7 @@
 
 use super::Broker;
 use crate::runtime::log_dirs::LogDir;
-use logbus_model::{TopicPartition, Uuid};
+use logbus_model::{Offset, TopicPartition, Uuid};
 use logbus_state::metadata::{DirectoryId, MetadataImage, PartitionImage};
 use logbus_state::reconcile::waits_for_other_replica;
 use logbus_state::replication::ReplicaKey;
@@ -39,6 +39,16 @@ impl Broker {
     pub(super) fn is_on_older_disk(&self, state: &PartitionImage) -> bool {
         let dir = state.directory_of(self.id).and_then(|id| self.replicas.dirs().by_id(id));
         state.replicas.len() == 1 && dir.is_some_and(LogDir::has_missed_a_run)
+    }
+
+    /// Returns whether the only replica of a partition is about to continue from a future log that had not caught up. The
+    /// controller learns of the new directory shortly before that, and the high watermark is checkpointed there only at the swap.
+    pub(super) fn has_only_unfinished_move(&self, name: &TopicPartition, state: &PartitionImage) -> bool {
+        let dirs = self.replicas.dirs();
+        let is_unfinished = |dir: &LogDir| dir.future(name).is_some() && dir.checkpointed(name).1 == Offset::ZERO;
+        state.replicas.len() == 1
+            && state.directory_of(self.id).and_then(|id| dirs.by_id(id)).is_some_and(is_unfinished)
+            && dirs.copies_of(name).next().is_none()
     }
 
     /// Returns whether the controller has a replica of this broker in a lost directory.

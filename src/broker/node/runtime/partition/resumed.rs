@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
 use tracing::warn;
 
@@ -9,12 +10,39 @@ use super::{Inner, Partition};
 use logbus_log::LogError;
 use logbus_log::files::write_atomically;
 use logbus_log::tiered::RemotePart;
-use logbus_model::{Offset, TimestampMs};
+use logbus_model::{ErrorCode, Offset, TimestampMs};
+use logbus_state::produce::ProduceRefusal;
 
 /// Has the offset at which the log was restarted, until the remote part reaches it.
 const RESUMED_FILE: &str = "logbus-resumed-at";
 
 impl Partition {
+    /// Sets whether producers must wait until the broker knows the partition's remote segments.
+    pub(crate) fn set_awaits_remote_metadata(&self, awaits: bool) {
+        self.awaits_remote_metadata.store(awaits, Ordering::Release);
+    }
+
+    #[inline]
+    pub(super) fn check_remote_metadata(&self) -> Result<(), ProduceRefusal> {
+        if self.awaits_remote_metadata.load(Ordering::Acquire) { self.refuse_without_remote_metadata() } else { Ok(()) }
+    }
+
+    #[cold]
+    fn refuse_without_remote_metadata(&self) -> Result<(), ProduceRefusal> {
+        let inner = self.inner.lock();
+        if inner.log.is_tiered() && inner.state.is_leader() && inner.log.end_offset() == Offset::ZERO {
+            let message =
+                "The leader has no local records, and is loading __remote_log_metadata to find the next offset.";
+            return Err(ProduceRefusal::new(ErrorCode::LeaderNotAvailable, message));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the log has a record of a loss, or records that were set aside.
+    pub(crate) fn has_set_aside(&self) -> bool {
+        self.inner.lock().log.made().is_some_and(logbus_log::Log::has_set_aside)
+    }
+
     fn resumed_file(&self) -> PathBuf {
         self.log_dir().join(self.name.to_string()).join(RESUMED_FILE)
     }

@@ -18,7 +18,7 @@ use logbus_log::{AbortedTxn, LogError};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_segment_objects::{IndexKind, Indexes, ObjectError};
 use logbus_state::metadata::MetadataUpdate;
-use logbus_tiering::{Event, Gap, LocalLog, RemoteLog, RemotePartition, RemoteSegment, SegmentState};
+use logbus_tiering::{Event, Gap, LocalLog, METADATA_TOPIC, RemoteLog, RemotePartition, RemoteSegment, SegmentState};
 use logbus_wire::batch::{BatchBuilder, BatchError, BatchHeader, BuilderOptions, compute_crc};
 
 /// Returns this broker's replicas of tiered topics that an update changes.
@@ -63,7 +63,19 @@ impl Tiering {
     }
 
     /// Restarts a leader's log after its remote part, if it is empty because its disk was lost.
+    /// Producers wait until this has seen the remote segments.
     pub(super) fn resume_if_empty(&self, broker: &Broker, partition: &Partition) -> Result<(), LogError> {
+        let is_known = self.metadata.read().log(partition.key()).is_some();
+        if is_known {
+            self.resume_after_remote(broker, partition)?;
+        }
+        if is_known || broker.metadata.image().topic(METADATA_TOPIC).is_none() {
+            partition.set_awaits_remote_metadata(false);
+        }
+        Ok(())
+    }
+
+    fn resume_after_remote(&self, broker: &Broker, partition: &Partition) -> Result<(), LogError> {
         let Some(end) = partition.end_without_history() else { return Ok(()) };
         let offsets = self.metadata.read().log(partition.key()).map(RemoteLog::resume_offsets);
         // The last of these offsets is unused, and a log that ends just before it lacks nothing.
@@ -72,6 +84,10 @@ impl Tiering {
         if partition.resume_after_remote(end, offsets.clone())? {
             broker.replicas.note_log_starts([partition]);
             error!(partition = %partition.name(), log_start = %partition.log_start(), "the local records were lost; continuing the log at offset {}, after its records in tiered storage", offsets.end);
+            if !partition.has_set_aside() {
+                partition
+                    .report_unknown_loss("the leader has no local log, although tiered storage has older records")?;
+            }
         }
         Ok(())
     }
