@@ -38,7 +38,7 @@ check: lint ## Run the linters and unit tests incrementally, for use while you w
 test test-release: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
 
 # Installing mostly waits for the network, so it runs beside the build. The tests wait a lot too, so the linters run
-# beside them and get the CPU time that they leave. The three suites that follow the Rust tests run side by side.
+# beside them and get the CPU time that they leave.
 test: ## Run the quick tier, which every change must pass; installs what it needs
 	@rm -f $(LOGBUS_TEST_SKIP_LOG)
 	$(MAKE) --no-print-directory -j2 setup-quick test-build
@@ -79,7 +79,8 @@ setup-quick: ## Install only the tools of the quick tier
 test-build: ## Build the tests and target/quick/logbus
 	MAKEFLAGS= MFLAGS= cargo test --profile quick --no-run
 
-test-suites: after-rust-test-console after-rust-versions-smoke after-rust-parity-stored
+# The parity cases need little CPU time. Chromium and Kafka need too much to start before the Rust tests have ended.
+test-suites: parity-stored after-rust-test-console after-rust-versions-smoke
 
 test-rust: ## Run the quick tier's Rust tests
 	cargo test --profile quick
