@@ -3,10 +3,10 @@
 from .paths import CACHE, ROOT
 
 SOURCES = ROOT / "tests/harness/clients/schemas"
-INSTALLED = CACHE / "schemas"
+BUILT = CACHE / "schemas"
 SCHEMAS = SOURCES / "flights"
 CLIENTS = {
-    "confluent": ["env", f"PYTHONPATH={INSTALLED}/generated", f"{INSTALLED}/venv/bin/python", f"{SOURCES}/confluent.py"],
-    "franz": [f"{INSTALLED}/franz"],
-    "kafkajs": ["env", f"NODE_PATH={INSTALLED}/node_modules", "node", f"{SOURCES}/node/kafkajs.js"],
+    "confluent": ["env", f"PYTHONPATH={BUILT}/generated", f"{BUILT}/venv/bin/python", f"{SOURCES}/confluent.py"],
+    "franz": [f"{BUILT}/franz"],
+    "kafkajs": ["env", f"NODE_PATH={BUILT}/node_modules", "node", f"{SOURCES}/node/kafkajs.js"],
 }

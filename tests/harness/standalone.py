@@ -63,12 +63,16 @@ class StandaloneBroker(Standalone):
         with wire.connect(self.address, timeout=5) as connection:
             if not wire.metadata(connection, []).brokers:
                 raise ConnectionError(f"{self.name} lists no broker")
+        if self.admin_address:
+            wire.connect(self.admin_address, timeout=5).close()
 
 
 class AdminDaemon(Standalone):
     """`logbus admin` for the cluster at `bootstrap`. It serves HTTP at `address`."""
 
-    def __init__(self, logbus: str | Path, home: str | Path, bootstrap: str, *options: str, name: str = "admin") -> None:
+    def __init__(
+        self, logbus: str | Path, home: str | Path, bootstrap: str, *options: str, name: str = "admin"
+    ) -> None:
         super().__init__(name, home)
         self.command = [str(logbus), "admin", "-b", bootstrap, "--listen", self.address]
         self.command += ["--data-dir", str(self.data_dir), *options]

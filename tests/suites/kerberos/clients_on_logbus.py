@@ -9,18 +9,10 @@ import threading
 import time
 from contextlib import suppress
 
-from tests.harness import free_port
+from tests.harness import ROOT, free_port
 from tests.harness.programs import java_program
 from tests.suites.kerberos.kerberized import BROKER, MODULE, WAIT_SECONDS, Site, assert_contains, log, site, wait_until
-from tests.suites.kerberos.realm import (
-    LONGER_THAN_TWO_TICKETS,
-    NAME,
-    ROOT,
-    SKEW_SECONDS,
-    TICKET_SECONDS,
-    Realm,
-    with_clock,
-)
+from tests.suites.kerberos.realm import LONGER_THAN_TWO_TICKETS, NAME, SKEW_SECONDS, TICKET_SECONDS, Realm, with_clock
 
 SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
 RULES_CONFIG = "sasl.kerberos.principal.to.local.rules"

@@ -13,8 +13,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.harness import Cluster, Node
-from tests.suites.migration.operator_tools import ROOT, CheckFailedError, Operator, expect, expect_in, log
+from tests.harness import ROOT, Cluster, Node
+from tests.suites.migration.operator_tools import CheckFailedError, Operator, expect, expect_in, log
 
 RELEASE = "4.4.0"
 SNAPSHOT_INTERVAL = "metadata.log.max.snapshot.interval.ms"

@@ -12,8 +12,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.harness import Cluster, Node
-from tests.suites.migration.operator_tools import ROOT, CheckFailedError, Operator, expect, expect_in, log
+from tests.harness import ROOT, Cluster, Node
+from tests.suites.migration.operator_tools import CheckFailedError, Operator, expect, expect_in, log
 
 CONTROLLER_ID = 3000
 MIGRATION = "zookeeper.metadata.migration.enable"

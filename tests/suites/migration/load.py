@@ -117,9 +117,7 @@ class Load:
         self.stop_producing.set()
         for producer in self.producers:
             producer.join()
-        holds_within(
-            lambda: all(len(read) >= len(self.acknowledged) for read in self.read.values()), WAIT_SECONDS
-        )
+        holds_within(lambda: all(len(read) >= len(self.acknowledged) for read in self.read.values()), WAIT_SECONDS)
         self.stop_consuming.set()
         for consumer in self.consumers:
             consumer.join(WAIT_SECONDS)

@@ -17,9 +17,9 @@ from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from tests.harness import Cluster, StandaloneBroker
+from tests.harness import ROOT, Cluster, StandaloneBroker
 from tests.suites.migration.load import GROUPS, TOPICS, Load
-from tests.suites.migration.operator_tools import ROOT, WAIT_SECONDS, CheckFailedError, Operator, expect, expect_in, log
+from tests.suites.migration.operator_tools import WAIT_SECONDS, CheckFailedError, Operator, expect, expect_in, log
 
 TOPIC = "open-transactions"
 REMOVED_CONFIG = "message.downconversion.enable"

@@ -18,8 +18,8 @@ from pathlib import Path
 
 from confluent_kafka import KafkaException
 
-from tests.harness import Cluster, LaunchError, LogbusCluster, WaitError, free_port
-from tests.suites.migration.operator_tools import ROOT, CheckFailedError, expect, expect_in, log
+from tests.harness import ROOT, Cluster, LaunchError, LogbusCluster, WaitError, free_port
+from tests.suites.migration.operator_tools import CheckFailedError, expect, expect_in, log
 from tests.suites.mirror.cutover_clients import (
     CODECS,
     LIVE_GROUPS,

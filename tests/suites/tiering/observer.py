@@ -98,7 +98,7 @@ class Observer:
     def settle(self, reached: Callable[[], object], sample: Callable[[], object] = lambda: None) -> None:
         # A broker that never gets there shows up as a difference in what is recorded next.
         with suppress(Failed):
-            wait_until(self._stage, reached, SETTLE_TIMEOUT_S)
+            wait_until(self._stage, reached, seconds=SETTLE_TIMEOUT_S)
         previous, deadline = None, time.monotonic() + SETTLE_TIMEOUT_S
         while (current := (sample(), len(self.events()), self.stored())) != previous:
             if time.monotonic() > deadline:
