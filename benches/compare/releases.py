@@ -1,10 +1,10 @@
-"""Compares two logbus binaries in alternating runs, in less than four minutes.
+"""Compares two logbus binaries in alternating runs, in less than four minutes on an idle machine.
 
     benches/run releases OLD NEW
     benches/run releases OLD NEW --rows consume,dump-log --seconds 30    narrower intervals
     benches/run releases OLD NEW --rows consume,dump-log --instructions  for a busy machine
 
-broker       Instructions per request of `logbus broker` itself, under callgrind. It needs valgrind.
+broker       Instructions per request of `logbus broker` itself, under callgrind: the lowest of six runs.
 topics-list  The time of `logbus topics list`, from start to exit.
 daemon       The CPU time of `logbus admin`, with an open console and a scrape every second. Both run at once.
 the others   Records per CPU second of a command. A run on a few records is subtracted, to leave the startup out.
@@ -97,9 +97,10 @@ def broker_instructions(binaries: list[str]) -> list[Result]:
             side.create("produced")
             side.create("fetched")
             side.tool("bench", "produce", "fetched", "-n", 12_000, "-s", 100, "--batch-records", 100)
-            request_costs(side)
             sides.append(side)
-        return alternate(sides, request_costs, 0)
+        results = alternate(sides, request_costs, 0)
+    # The broker's periodic tasks add to some of the runs, and nothing subtracts.
+    return [Result(figures={figure: [min(counts)] for figure, counts in each.figures.items()}) for each in results]
 
 
 def tool_rates(binaries: list[str], tool: Tool, few: Orders, many: Orders, seconds: float) -> list[Result]:
@@ -113,8 +114,8 @@ def tool_rates(binaries: list[str], tool: Tool, few: Orders, many: Orders, secon
 
 def tool_instructions(binaries: list[str], tool: Tool, few: Orders, many: Orders) -> list[Result]:
     def count(binary: str, orders: Orders) -> int:
-        output = Path(orders.broker.directory, "callgrind.out")
-        tool.cost([*callgrind.command(output), binary], orders)
+        output = Path(orders.broker.directory, "counts")
+        tool.cost([*callgrind.whole_process(output), binary], orders)
         return callgrind.total(output)
 
     counts = [(count(binary, many) - count(binary, few)) / (many.records - few.records) for binary in binaries]

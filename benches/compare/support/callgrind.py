@@ -15,10 +15,15 @@ def command(output: str | Path, *options: str) -> list[str]:
     return ["valgrind", "--quiet", "--tool=callgrind", f"--callgrind-out-file={output}", *options]
 
 
+def whole_process(output: str | Path) -> list[str]:
+    """Like `command`, but with cachegrind, which is faster and only has a total at the exit."""
+    return ["valgrind", "--quiet", "--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={output}"]
+
+
 def total(output: str | Path) -> int:
     found = re.search(r"^(?:totals|summary): (\d+)", Path(output).read_text(errors="replace"), re.MULTILINE)
     if not found:
-        raise RuntimeError(f"callgrind wrote no total to {output}")
+        raise RuntimeError(f"valgrind wrote no total to {output}")
     return int(found[1])
 
 
