@@ -130,7 +130,7 @@ impl Origin<'_> {
         });
         let (before, after) = command.split_at(separator.map_or(command.len(), |(at, _)| at));
         let options = match command.starts_with("logbus connect ") {
-            true => logbus_connect::health::without_brokers(self.command_options),
+            true => logbus_findings::connectors::health::without_brokers(self.command_options),
             false => self.command_options,
         };
         format!("{before}{options}{after}")

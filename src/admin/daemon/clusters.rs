@@ -117,7 +117,7 @@ impl ClusterConfig {
 
     /// Returns `command_options` for the commands that do not talk to brokers, and so have no `-b`.
     pub(crate) fn options_without_brokers(&self) -> &str {
-        logbus_connect::health::without_brokers(&self.command_options)
+        logbus_findings::connectors::health::without_brokers(&self.command_options)
     }
 
     /// Returns the options that select a Connect cluster in a suggested command.

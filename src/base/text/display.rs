@@ -4,8 +4,8 @@ use jiff::Timestamp;
 
 use logbus_model::format;
 pub use logbus_model::format::{duration, millis};
-use logbus_ops::times::format_expanded_year;
-pub use logbus_ops::times::{parse_duration, parse_time, rfc3339};
+use crate::times::format_expanded_year;
+pub use crate::times::{parse_duration, parse_time, rfc3339};
 
 /// The placeholder for a missing value.
 pub const EMPTY: &str = "-";

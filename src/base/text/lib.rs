@@ -1,6 +1,8 @@
-//! Text for people: tables, numbers, sizes and times, and escaping for a terminal.
+//! Text for people: tables, CSV, numbers, sizes and times, and escaping for a terminal.
 
+pub mod csv;
 pub mod display;
 pub mod style;
 pub mod table;
 pub mod terminal;
+pub mod times;

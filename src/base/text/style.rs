@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::display;
-use logbus_ops::topics::log_size::LogSize;
 
 /// How a table's values are formatted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,11 +34,11 @@ impl Style {
         if self.is_exact() { bytes.to_string() } else { display::size(bytes) }
     }
 
-    /// Formats the size of a log in both tiers. For a person, `~` marks an estimate.
+    /// Formats a size that may be unknown or an estimate. For a person, `~` marks an estimate.
     #[doc(hidden)]
-    pub fn log_size(self, size: LogSize) -> String {
-        let mark = if size.is_estimate() && !self.is_exact() { "~" } else { "" };
-        display::or_empty(size.bytes(), |bytes| format!("{mark}{}", self.size(bytes)))
+    pub fn estimated_size(self, bytes: Option<i64>, is_estimate: bool) -> String {
+        let mark = if is_estimate && !self.is_exact() { "~" } else { "" };
+        display::or_empty(bytes, |bytes| format!("{mark}{}", self.size(bytes)))
     }
 
     /// Formats a duration.

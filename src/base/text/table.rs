@@ -6,7 +6,7 @@ use comfy_table::{Cell, CellAlignment, Table as Grid, presets};
 
 use super::display::EMPTY;
 use super::terminal;
-use logbus_ops::csv::{self, Quotes};
+use crate::csv::{self, Quotes};
 
 /// The alignment of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use jiff::{Timestamp, ZonedDateTime, civil};
 
-pub use crate::compat::times::*;
-
 /// Parses a duration such as `5ms`, `1h30m` or `7d`. A bare number means seconds.
 ///
 /// # Errors

@@ -12,9 +12,8 @@ use crate::command::Optional as _;
 use crate::{
     Action, ActionError, Context, Failure, Report, Resources, Result, Risk, Role, Undo, with_connection_options,
 };
-use logbus_connect::{
-    ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id, health,
-};
+use logbus_connect::{ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id};
+use logbus_findings::connectors::health;
 use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_text::{display, table::Table};

@@ -2,7 +2,7 @@
 //!
 //! [`ConnectClient`] sends the requests, and masks secrets in everything that it returns, so no frontend can show one by
 //! mistake. Stack traces can quote records, so it returns them only from the methods that say so. [`ConnectClusters`] has
-//! a client for each Connect cluster. [`health`] describes failed connectors in the words that all frontends use.
+//! a client for each Connect cluster.
 
 mod client;
 mod clusters;
@@ -10,7 +10,6 @@ mod compat;
 mod config;
 mod connector;
 mod error;
-pub mod health;
 mod offsets;
 mod plugins;
 mod secrets;

@@ -1,7 +1,9 @@
 //! Findings about Kafka Connect.
 
+pub mod health;
+
 use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_connect::{ConnectorRef, State, health};
+use logbus_connect::{ConnectorRef, State};
 
 /// Returns the finding for a connector that is not doing its work.
 pub fn finding(connector: ConnectorRef<'_>) -> Option<Finding> {

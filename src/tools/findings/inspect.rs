@@ -74,13 +74,13 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
             match result {
                 Ok(connectors) => all.extend(connectors.iter().map(|each| each.in_cluster(client.cluster()))),
                 Err(error) => {
-                    outages.push(logbus_connect::health::Outage::of(client, error));
+                    outages.push(crate::connectors::health::Outage::of(client, error));
                     connect_errors.push(error.clone());
                 }
             }
         }
         findings.extend(all.iter().copied().filter_map(connectors::finding));
-        checks.push(logbus_connect::health::check(all, &outages));
+        checks.push(crate::connectors::health::check(all, &outages));
     }
     checks.sort_rows_by_key(|check| check.level);
     findings.extend(groups.iter().filter_map(GroupVerdict::finding).chain(forecasts));

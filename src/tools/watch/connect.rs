@@ -10,7 +10,7 @@ use super::format;
 use super::poller::now_ms;
 use super::samples::Since;
 use super::snapshot::ClusterSnapshot;
-use logbus_connect::health::{self, Outage};
+use logbus_findings::connectors::health::{self, Outage};
 use logbus_connect::{ConnectClient, Connector, ConnectorRef, State};
 use logbus_findings::Finding;
 use logbus_grants::{Grants, Resource};

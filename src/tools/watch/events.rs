@@ -20,7 +20,7 @@ use super::inventory::Inventory;
 use super::parts::Part;
 use super::samples::TopicSample;
 use super::snapshot::ClusterSnapshot;
-use logbus_connect::health::Outage;
+use logbus_findings::connectors::health::Outage;
 
 /// Maximum number of events kept.
 const MAX_EVENTS: usize = 200;

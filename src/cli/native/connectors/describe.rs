@@ -7,7 +7,8 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::{cell, for_out};
-use logbus_connect::{Connector, ConnectorRef, State, health};
+use logbus_connect::{Connector, ConnectorRef, State};
+use logbus_findings::connectors::health;
 use logbus_records::MASK_CONFIG;
 
 /// Show a connector's tasks and config, with secrets hidden

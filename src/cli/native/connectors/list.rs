@@ -7,7 +7,8 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::cell;
-use logbus_connect::{ConnectorRef, State, health};
+use logbus_connect::{ConnectorRef, State};
+use logbus_findings::connectors::health;
 
 /// List connectors with their state, and the cause of each failure
 #[derive(Debug, clap::Args)]

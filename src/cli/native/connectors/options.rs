@@ -11,7 +11,8 @@ use crate::error::CliError;
 use crate::route::RouteOptions;
 use crate::{display, follow_up, progress};
 use logbus_actions::Context;
-use logbus_connect::{ConnectClient, ConnectClusters, health};
+use logbus_connect::{ConnectClient, ConnectClusters};
+use logbus_findings::connectors::health;
 use logbus_model::{SuggestedCommand, shell_word};
 use logbus_records::Mask;
 

@@ -14,9 +14,8 @@ use crate::{note, progress};
 use logbus_actions::connectors::{CreateConnector, UpdateConnector};
 use logbus_actions::{Context, Preview, Report, preview};
 use logbus_client::{Cluster, Guard, Properties};
-use logbus_connect::{
-    CLASS_KEY, Config, ConnectClient, ConnectClusters, ConnectError, Definition, MASK, NAME_KEY, health,
-};
+use logbus_connect::{CLASS_KEY, Config, ConnectClient, ConnectClusters, ConnectError, Definition, MASK, NAME_KEY};
+use logbus_findings::connectors::health;
 use logbus_mirror::{ConnectorConfig, Connectors, Endpoint, MirrorMaker, Plan};
 
 const HEADING: &str = "MirrorMaker 2";

@@ -252,7 +252,7 @@ fn partitions(all: &[TopicView], wide: bool, style: Style) -> Table {
             display::ids(&out),
             display::or_empty(extent.start, |n| style.grouped(n)),
             display::or_empty(extent.end, |n| style.grouped(n)),
-            style.log_size(extent.size),
+            style.estimated_size(extent.size.bytes(), extent.size.is_estimate()),
             display::or_empty((p.leader_epoch >= 0).then_some(p.leader_epoch), |e| e.to_string()),
         ];
         if wide {

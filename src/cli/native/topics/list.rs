@@ -67,7 +67,7 @@ fn table(listed: &[SizedTopic], is_complete: bool, wide: bool, style: Style) -> 
             topic.name.clone(),
             topic.partitions.to_string(),
             topic.replication_factor.to_string(),
-            style.log_size(sized.size()),
+            style.estimated_size(sized.size().bytes(), sized.size().is_estimate()),
             display::or_empty(topic.detail.records, |n| style.count(n)),
             display::or_empty(topic.detail.last_record_ms, |ms| style.ago(ms, now)),
             state(topic, is_complete),

@@ -7,10 +7,8 @@ use super::{client, suggest};
 use crate::command::Optional as _;
 use crate::runner::check_grants;
 use crate::{Action, ActionError, Context, Report, Resources, Result};
-use logbus_connect::{
-    Change, Config, ConnectClient, ConnectError, Creation, Definition, NAME_KEY, Update, as_placeholder, connector_id,
-    health,
-};
+use logbus_connect::{Change, Config, ConnectClient, ConnectError, Creation, Definition, NAME_KEY, Update, as_placeholder, connector_id};
+use logbus_findings::connectors::health;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_text::table::Table;
 

@@ -4,9 +4,7 @@ use logbus_model::{SortRows as _, SuggestedCommand};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 use serde::Serialize;
 
-use crate::client::ConnectClient;
-use crate::connector::{ConnectorRef, State};
-use crate::error::ConnectError;
+use logbus_connect::{ConnectClient, ConnectError, ConnectorRef, State};
 
 /// The name of the health check.
 pub const CHECK: &str = CheckId::Connectors.title();
@@ -127,7 +125,7 @@ pub fn check<'a>(connectors: impl IntoIterator<Item = ConnectorRef<'a>>, outages
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Connector, Task};
+    use logbus_connect::{Connector, Task};
 
     fn connector(state: State, tasks: &[State]) -> Connector {
         let tasks = (0..).zip(tasks).map(|(id, state)| Task { id, state: *state, ..Task::default() }).collect();

@@ -12,7 +12,8 @@ use crate::actions::editors::EditorAction;
 use crate::clusters::{Caller, ClusterContext};
 use crate::{ApiResult, Problem};
 use logbus_actions::ActionError;
-use logbus_connect::{ConnectError, ConnectorRef, Plugin, PluginKey, health};
+use logbus_connect::{ConnectError, ConnectorRef, Plugin, PluginKey};
+use logbus_findings::connectors::health;
 use logbus_model::acl::Operation;
 use logbus_records::Mask;
 

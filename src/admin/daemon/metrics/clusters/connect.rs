@@ -5,7 +5,8 @@ use super::Source::Cluster;
 use super::view::View;
 use super::{Family, checks, gauge};
 use crate::metrics::prometheus::{Samples, flag};
-use logbus_connect::{Connector, State, health};
+use logbus_connect::{Connector, State};
+use logbus_findings::connectors::health;
 
 pub(super) const FAMILIES: &[Family] = &[
     gauge("logbus_connect_up", "1 if Kafka Connect responds to the daemon's polls, otherwise 0.", Cluster(up)),
