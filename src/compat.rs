@@ -1,10 +1,50 @@
-//! Deprecated paths of earlier releases that lead from one crate into another that it does not depend on.
+//! Released paths that lead from one crate into another that it does not depend on. The modules of `transfer` and
+//! `load_generator` list their released items, so that a new public item there does not enter the library.
 
 #![allow(missing_docs, deprecated)]
 
 /// Operations on any Kafka cluster.
 pub mod ops {
     pub use logbus_ops::*;
+
+    /// Backs up topics, and restores them on any cluster.
+    pub mod backup {
+        pub use logbus_transfer::backup::{Backup, BackupError, CreateOptions, CreateReport, Destination, Manifest, OnProgress, Partition, PruneReport, PrunedTopic, Restore, RestoreOptions, RestoreReport, RestoredTopic, Run, Topic, TopicReport, create};
+    }
+
+    /// Throughput and latency benchmarks.
+    pub mod bench {
+        pub use logbus_load_generator::{ConnectionsBench, ConnectionsReport, ConsumeBench, ConsumeReport, FloorBench, FloorDirection, FloorReport, Growth, LatencyBench, LatencyReport, NullBroker, PartitionsBench, PartitionsReport, Percentiles, ProduceBench, ProduceReport, Progress, ResourceUsage, connections, consume, floor, latency, partitions, produce};
+
+        #[deprecated(note = "use `FloorDirection`")]
+        pub type FloorWay = FloorDirection;
+
+        #[deprecated(note = "use `ResourceUsage`")]
+        pub type Spent = ResourceUsage;
+    }
+
+    /// Reads a topic page by page.
+    pub mod browse {
+        pub use logbus_transfer::browse::{Cursor, Field, Limits, MAX_PARTITIONS, Page, PageRecord, Position, Start, View, page};
+    }
+
+    /// Copies records to another topic in the same or another cluster.
+    pub mod copy {
+        pub use logbus_transfer::copy::{Copied, CopyProgress, Counts, Filter, Job, Options, Outcome, Partitioning, Prepared, Remarks, Report, Resume, Route, TopicPair, Translation, Until, match_topics, prepare_destinations, run, translate_offsets};
+
+        #[deprecated(note = "use `CopyProgress`")]
+        pub type Seen = CopyProgress;
+    }
+
+    /// Fetches batches as the broker stores them.
+    pub mod fetch {
+        pub use logbus_transfer::fetch::{Batch, Chunk, Fetcher, batch_error};
+    }
+
+    /// Reads a limited number of records.
+    pub mod read {
+        pub use logbus_transfer::read::{Bounds, Read, ReadRecord, parse_start, read};
+    }
 
     #[deprecated(note = "use `machine::links`")]
     pub mod links {

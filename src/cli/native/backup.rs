@@ -16,7 +16,7 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 use super::progress::PercentBar;
-use logbus_ops::backup::{Backup, BackupError, Location};
+use logbus_transfer::backup::{Backup, BackupError, Location};
 use logbus_ops::topic_patterns::TopicSelection;
 
 /// The `backup` subcommands.

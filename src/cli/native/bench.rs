@@ -21,7 +21,7 @@ use super::error::{CliError, Exit};
 use crate::style::Style;
 use logbus_cli_common::terminal::supports_progress_bar;
 use logbus_client::Cluster;
-use logbus_ops::bench::{Percentiles, Progress, ResourceUsage};
+use logbus_load_generator::{Percentiles, Progress, ResourceUsage};
 use logbus_wire::compression::{Codec, Compression};
 
 /// Subcommands of `logbus bench`.

@@ -23,8 +23,8 @@ use super::error::{CliError, Exit};
 use super::{display, note};
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, plural};
-use logbus_ops::bounded::Omission;
-use logbus_ops::read::parse_start;
+use logbus_transfer::bounded::Omission;
+use logbus_transfer::read::parse_start;
 use logbus_records::{Decoder, Query};
 
 /// Maximum duration of a poll.

@@ -21,7 +21,7 @@ use super::consume::stop_on_interrupt;
 use super::error::{CliError, Exit};
 use super::{display, note};
 use logbus_mirror::{Plan, copy_once};
-use logbus_ops::copy::{Job, Partitioning, Resume, Route, Until};
+use logbus_transfer::copy::{Job, Partitioning, Resume, Route, Until};
 
 /// Copy records to another topic or cluster
 #[derive(Debug, clap::Args)]

@@ -15,7 +15,7 @@ use crate::columns::{ColumnSet, Source};
 use crate::scan::{Scan, open_batch};
 use crate::table::{Input, TopicTable};
 use crate::{Result, Value};
-use logbus_ops::fetch::{Batch, Chunk, batch_error};
+use logbus_transfer::fetch::{Batch, Chunk, batch_error};
 use logbus_wire::batch::{BatchHeader, Record, RecordsIter};
 
 /// A position in the records of a table.

@@ -17,7 +17,7 @@ use crate::spill::SpillMeter;
 use crate::{Result, SqlError, WarningSink};
 use logbus_client::{At, Cluster};
 use logbus_model::{format, plural};
-use logbus_ops::bounded::{Omission, TRANSACTION_WAIT};
+use logbus_transfer::bounded::{Omission, TRANSACTION_WAIT};
 use logbus_records::Decoder;
 use logbus_registry::RegistryClient;
 

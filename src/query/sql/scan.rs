@@ -11,8 +11,8 @@ use crate::snapshot::Snapshot;
 use crate::{Result, SqlError};
 use logbus_client::At;
 use logbus_model::format;
-use logbus_ops::bounded::{Reader, hides_committed_records};
-use logbus_ops::fetch::{Batch, Chunk, batch_error};
+use logbus_transfer::bounded::{Reader, hides_committed_records};
+use logbus_transfer::fetch::{Batch, Chunk, batch_error};
 use logbus_wire::batch::{BatchError, BatchHeader, HEADER_LEN, RecordsIter, decompressed};
 use logbus_wire::compression::{Codec, CompressionError, DEFAULT_DECOMPRESSED_LIMIT};
 

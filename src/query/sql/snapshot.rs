@@ -9,7 +9,7 @@ use crate::table_ref::ClusterTable;
 use crate::{Result, SqlError};
 use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics, is_unreadable_log, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs, Uuid};
-use logbus_ops::bounded::{Extents, Leaders, Outage};
+use logbus_transfer::bounded::{Extents, Leaders, Outage};
 
 /// The offset of each partition, or the reason why it is unknown.
 pub type Offsets = BTreeMap<i32, Result<i64, ErrorCode>>;

@@ -17,7 +17,7 @@ use crate::table_ref::{Tumble, View};
 use crate::tokens::quote_name;
 use crate::{Result, SqlError, TopicSchema, registry_outage};
 use logbus_client::At;
-use logbus_ops::fetch::Chunk;
+use logbus_transfer::fetch::Chunk;
 use logbus_records::Part;
 
 /// A topic as a table.

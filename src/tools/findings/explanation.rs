@@ -7,7 +7,7 @@ use serde::Serialize;
 use logbus_client::{Cluster, StartAt};
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::OpsError;
-use logbus_ops::browse::{self, Field, Limits, Position, Start, View};
+use logbus_transfer::browse::{self, Field, Limits, Position, Start, View};
 use logbus_ops::groups::{self, DescribedGroup};
 use logbus_ops::lag::diagnosis::{self, Finding};
 use logbus_ops::lag::rebalances::Rebalance;

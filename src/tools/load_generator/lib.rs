@@ -6,6 +6,7 @@
 //! Two baselines are included: a broker that responds immediately and stores nothing ([`null_broker`]), and the cost of
 //! moving a gigabyte in and out with the kernel alone ([`floor`]).
 
+mod compat;
 mod connections;
 mod consume;
 mod floor;
@@ -33,8 +34,6 @@ use serde::Serialize;
 
 use logbus_client::{ClientError, Result};
 use logbus_model::ErrorCode;
-
-pub use crate::compat::bench::*;
 
 /// A progress counter for a running benchmark.
 #[derive(Debug, Default)]

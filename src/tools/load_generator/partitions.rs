@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::Progress;
 use super::meter::{Growth, Meter};
-use crate::topics::{NewTopic, create, delete};
-use crate::{Refusal, Result};
+use logbus_ops::topics::{NewTopic, create, delete};
+use logbus_ops::{Refusal, Result};
 use logbus_client::{Backoff, ClientError, Cluster, Topics};
 
 /// Options for the idle partitions benchmark.
@@ -76,7 +76,7 @@ fn requests(mut topics: &[NewTopic]) -> Vec<&[NewTopic]> {
 /// counts partitions.
 ///
 /// # Errors
-/// Returns [`crate::OpsError`] on the first error response.
+/// Returns [`logbus_ops::OpsError`] on the first error response.
 pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &Progress) -> Result<PartitionsReport> {
     let before = bench.broker_pid.map(Meter::start).transpose()?.map(|meter| meter.resident()).transpose()?;
     let count = bench.topics.clamp(1, bench.partitions.max(1));

@@ -20,7 +20,7 @@ pub use standby::{GroupCounts, Health, Notice, Status, TopicStatus, follow};
 pub use verify::{TopicCounts, Verification, verify};
 
 use logbus_ops::OpsError;
-use logbus_ops::transfer::TransferError;
+use logbus_transfer::transfer::TransferError;
 
 type Result<T, E = TransferError> = std::result::Result<T, E>;
 

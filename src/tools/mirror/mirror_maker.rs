@@ -8,7 +8,7 @@ use std::time::Duration;
 use logbus_client::Properties;
 use logbus_model::plural;
 use logbus_ops::OpsError;
-use logbus_ops::copy;
+use logbus_transfer::copy;
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::Rename;
 

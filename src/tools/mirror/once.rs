@@ -4,8 +4,8 @@ mod left_behind;
 
 use std::sync::atomic::AtomicBool;
 
-use logbus_ops::copy::{self, CopyProgress, Outcome, Translation};
-use logbus_ops::transfer::TransferError;
+use logbus_transfer::copy::{self, CopyProgress, Outcome, Translation};
+use logbus_transfer::transfer::TransferError;
 
 use crate::{Plan, Preflight, Result};
 

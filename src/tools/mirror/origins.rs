@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use logbus_client::{At, ClientError, Cluster, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_ops::groups::translated::{STANDBY_GROUP, SourceOffsets};
-use logbus_ops::transfer::TopicIdentity;
+use logbus_transfer::transfer::TopicIdentity;
 
 use crate::{Plan, Result, blocked};
 

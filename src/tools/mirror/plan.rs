@@ -3,7 +3,7 @@
 use logbus_client::Topics;
 use logbus_model::plural;
 use logbus_ops::OpsError;
-use logbus_ops::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
+use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
 use logbus_ops::topic_patterns::is_pattern;
 
 use crate::origins::Origins;

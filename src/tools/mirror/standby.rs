@@ -24,8 +24,8 @@ use tokio::task::{JoinSet, LocalSet};
 
 pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
 use crate::{Finished, Plan, Preflight, Result};
-use logbus_ops::copy::{Copied, Outcome, TopicPair};
-use logbus_ops::transfer::TransferError;
+use logbus_transfer::copy::{Copied, Outcome, TopicPair};
+use logbus_transfer::transfer::TransferError;
 
 /// Maximum number of topics whose records are in memory at once.
 const MAX_ROUNDS: usize = 6;

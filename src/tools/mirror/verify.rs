@@ -15,11 +15,11 @@ use crate::{Plan, Result};
 use logbus_client::{At, Cluster, Isolation};
 use logbus_model::{format, plural};
 use logbus_ops::OpsError;
-use logbus_ops::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
-use logbus_ops::copy::{self, Filter, Partitioning, TopicPair};
+use logbus_transfer::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
+use logbus_transfer::copy::{self, Filter, Partitioning, TopicPair};
 use logbus_ops::groups::translated::SourceOffsets;
-use logbus_ops::transfer::preflight::{self, SourceConfigs};
-use logbus_ops::transfer::{Fingerprint, SchemaTransfer, TransferError};
+use logbus_transfer::transfer::preflight::{self, SourceConfigs};
+use logbus_transfer::transfer::{Fingerprint, SchemaTransfer, TransferError};
 
 /// The result of a verification.
 #[derive(Debug, Default, Serialize)]

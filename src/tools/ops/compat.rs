@@ -44,23 +44,12 @@ pub(crate) mod root {
     }
 }
 
-pub(crate) mod bench {
-    #[deprecated(note = "use `FloorDirection`")]
-    pub type FloorWay = crate::bench::FloorDirection;
-
-    #[deprecated(note = "use `ResourceUsage`")]
-    pub type Spent = crate::bench::ResourceUsage;
-}
 
 pub(crate) mod brokers {
     #[deprecated(note = "use `LogDirSpace`")]
     pub type LogDir = crate::brokers::LogDirSpace;
 }
 
-pub(crate) mod copy {
-    #[deprecated(note = "use `CopyProgress`")]
-    pub type Seen = crate::copy::CopyProgress;
-}
 
 pub(crate) mod csv {
     #[deprecated(note = "use `escape_formula`")]
@@ -322,19 +311,7 @@ impl crate::OpsError {
     }
 }
 
-impl crate::bench::Growth {
-    #[deprecated(note = "use `bytes_per_item`")]
-    pub fn each(&self, count: u64) -> f64 {
-        self.bytes_per_item(count)
-    }
-}
 
-impl crate::copy::Filter {
-    #[deprecated(note = "use `matches`")]
-    pub fn takes(&self, record: &logbus_wire::batch::Record<'_>) -> bool {
-        self.matches(record)
-    }
-}
 
 impl crate::evidence::Evidence {
     #[deprecated(note = "use `is_complete`")]

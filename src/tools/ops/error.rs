@@ -37,12 +37,14 @@ pub enum OpsError {
 
 impl OpsError {
     /// Creates an [`OpsError::Blocked`] without details.
-    pub(crate) fn blocked(message: impl Into<String>, hint: impl Into<String>) -> OpsError {
+    #[doc(hidden)]
+    pub fn blocked(message: impl Into<String>, hint: impl Into<String>) -> OpsError {
         OpsError::Blocked { message: message.into(), details: Vec::new(), hint: hint.into() }
     }
 
     /// Creates the error for a task that panicked.
-    pub(crate) fn task_failed(error: &tokio::task::JoinError) -> OpsError {
+    #[doc(hidden)]
+    pub fn task_failed(error: &tokio::task::JoinError) -> OpsError {
         OpsError::blocked(format!("internal error: {error}"), "this is a bug in logbus; please report it")
     }
 

@@ -5,26 +5,19 @@
 
 pub mod acls;
 pub mod authorization;
-pub mod backup;
 pub mod batching;
-pub mod bench;
-#[doc(hidden)]
-pub mod bounded;
 pub mod brokers;
-pub mod browse;
 pub mod causes;
 pub mod cluster;
 mod compat;
 pub mod configs;
 mod coordinators;
-pub mod copy;
 pub mod csv;
 pub mod doctor;
 pub mod elections;
 pub mod error;
 pub mod evidence;
 pub mod features;
-pub mod fetch;
 pub mod groups;
 pub mod health;
 pub mod in_sync;
@@ -37,7 +30,6 @@ pub mod migration;
 pub mod offsets;
 pub mod quorum;
 pub mod quotas;
-pub mod read;
 pub mod reassign;
 pub mod records;
 pub mod replica_verification;
@@ -52,8 +44,6 @@ pub mod tokens;
 pub mod topic_patterns;
 pub mod topics;
 pub mod transactions;
-#[doc(hidden)]
-pub mod transfer;
 pub mod undo;
 pub mod wait;
 pub mod workflows;

@@ -22,19 +22,14 @@ mod writer;
 
 use std::io;
 
-pub use create::{CreateOptions, CreateReport, Destination, TopicReport, create};
-// For the command line. Not part of the library's stable API.
+pub use create::{CreateOptions, CreateReport, Destination, TopicReport, create, create_at};
 pub use manifest::{Manifest, Partition, Run, Topic};
 pub use reader::Backup;
 pub use restore::{Restore, RestoreOptions, RestoreReport, RestoredTopic};
-#[doc(hidden)]
-pub use {
-    create::create_at,
-    place::Location,
-    prune::{PruneOptions, PruneReport, PrunedTopic, prune},
-};
+pub use place::Location;
+pub use prune::{PruneOptions, PruneReport, PrunedTopic, prune};
 
-use crate::OpsError;
+use logbus_ops::OpsError;
 pub use crate::transfer::TransferError as BackupError;
 
 /// Receives the amount of work that is done, and the total. The total is 0 if it is unknown.

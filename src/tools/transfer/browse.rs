@@ -25,7 +25,7 @@ use self::merge::Merge;
 use self::requests::Reply;
 use self::scan::{MAX_FETCH_BYTES, Scan};
 use crate::bounded::{Extent, Outage};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::{ClientError, Cluster, StartAt, Topic};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::fetch::FetchResponse;

@@ -17,24 +17,11 @@ mod tail;
 mod topics;
 mod translate;
 
-#[doc(hidden)]
 pub use copier::{Copier, Flow, Remarks};
 pub use filter::Filter;
-#[doc(hidden)]
-pub use job::Options;
-pub use job::{CopyProgress, Counts, Job, Report, Until};
+pub use job::{CopyProgress, Counts, Job, Options, Report, Until};
 pub use route::{Partitioning, Route};
-pub use run::run;
-#[doc(hidden)]
-pub use run::{Outcome, run_with};
-pub use state::Resume;
-#[doc(hidden)]
-pub use state::check_progress;
-#[doc(hidden)]
-pub use topics::{Prepared, TopicPair, create_destinations, describe_pairs, pairs_in};
-pub use topics::{match_topics, prepare_destinations};
-#[doc(hidden)]
-pub use translate::{Copied, translate_copied};
-pub use translate::{Translation, translate_offsets};
-
-pub use crate::compat::copy::*;
+pub use run::{Outcome, run, run_with};
+pub use state::{Resume, check_progress};
+pub use topics::{Prepared, TopicPair, create_destinations, describe_pairs, match_topics, pairs_in, prepare_destinations};
+pub use translate::{Copied, Translation, translate_copied, translate_offsets};

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 pub use self::batches::Batch;
 pub(crate) use self::batches::append_record;
 use crate::transfer::Position;
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, READ_HINT, lookup_error};
 use logbus_model::ErrorCode;
 use logbus_wire::batch::{BatchError, BatchHeader, Record};

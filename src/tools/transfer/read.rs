@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::{OpsError, Result, times};
+use logbus_ops::{OpsError, Result, times};
 use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format};
 
@@ -65,7 +65,7 @@ pub struct Read {
 /// Reads existing records, without waiting for new ones.
 ///
 /// # Errors
-/// [`crate::OpsError`] if the partition does not exist, its leader is unreachable, or the offset is out of range.
+/// [`logbus_ops::OpsError`] if the partition does not exist, its leader is unreachable, or the offset is out of range.
 pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
     read_records(cluster, at, from, bounds, false).await
 }
@@ -74,7 +74,6 @@ pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> 
 ///
 /// # Errors
 /// As for [`read`], and if the first record is larger than that.
-#[doc(hidden)]
 pub async fn read_within(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
     read_records(cluster, at, from, bounds, true).await
 }

@@ -22,7 +22,7 @@ pub use self::schemas::{IdConflict, SchemaTransfer};
 pub(crate) use self::schemas::{looks_framed, without_schema_ids};
 pub(crate) use self::writer::{Ack, ProducerState, QueueId, Writer, WriterOptions};
 
-use crate::OpsError;
+use logbus_ops::OpsError;
 use logbus_client::ClientError;
 use logbus_registry::RegistryError;
 

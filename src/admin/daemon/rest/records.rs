@@ -18,7 +18,7 @@ use crate::error::{ApiResult, Problem};
 use logbus_client::StartAt;
 use logbus_model::{ErrorCode, TimestampMs, base64_encode};
 use logbus_ops::OpsError;
-use logbus_ops::read::{self, Bounds, ReadRecord};
+use logbus_transfer::read::{self, Bounds, ReadRecord};
 use logbus_ops::times::rfc3339;
 use logbus_records::{Decoder, Encoding, Part, Source, header_number};
 use logbus_registry::SchemaId;

@@ -18,7 +18,7 @@ use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
 use logbus_model::plural;
-use logbus_ops::backup::{self, CreateOptions, CreateReport, Destination, Location};
+use logbus_transfer::backup::{self, CreateOptions, CreateReport, Destination, Location};
 
 /// Back up topics with their configs, group offsets, ACLs and schemas
 #[derive(Debug, clap::Args)]

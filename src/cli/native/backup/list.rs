@@ -9,7 +9,7 @@ use crate::output::{Output, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::plural;
-use logbus_ops::backup::{Manifest, Run};
+use logbus_transfer::backup::{Manifest, Run};
 
 /// Show the contents of a backup
 #[derive(Debug, clap::Args)]

@@ -13,7 +13,7 @@ use crate::progress::PercentBar;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, plural};
-use logbus_ops::backup::{self, PruneOptions, PruneReport};
+use logbus_transfer::backup::{self, PruneOptions, PruneReport};
 use logbus_ops::topic_patterns::TopicSelection;
 
 /// Remove old records from a backup; shows the plan unless --execute is given

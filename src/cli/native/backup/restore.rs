@@ -15,7 +15,7 @@ use crate::table::Table;
 use crate::{display, note};
 use logbus_client::Topics;
 use logbus_model::plural;
-use logbus_ops::backup::{Restore, RestoreOptions, RestoreReport};
+use logbus_transfer::backup::{Restore, RestoreOptions, RestoreReport};
 use logbus_ops::groups::translated::TranslationState;
 use logbus_ops::topic_patterns::Rename;
 

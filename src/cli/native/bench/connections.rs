@@ -8,7 +8,8 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_ops::bench::{self, ConnectionsBench};
+use logbus_load_generator as bench;
+use logbus_load_generator::ConnectionsBench;
 
 /// Measure the broker's memory and CPU usage with idle connections
 #[derive(Debug, clap::Args)]

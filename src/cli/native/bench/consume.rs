@@ -6,7 +6,8 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_ops::bench::{self, ConsumeBench};
+use logbus_load_generator as bench;
+use logbus_load_generator::ConsumeBench;
 
 /// Measure consume throughput
 #[derive(Debug, clap::Args)]

@@ -7,7 +7,8 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_ops::bench::{self, FloorBench};
+use logbus_load_generator as bench;
+use logbus_load_generator::FloorBench;
 
 /// Measure the kernel's own cost of receiving, storing and sending data
 #[derive(Debug, clap::Args)]

@@ -8,7 +8,8 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_ops::bench::{self, LatencyBench};
+use logbus_load_generator as bench;
+use logbus_load_generator::LatencyBench;
 
 /// Measure acknowledgment and end-to-end latency at a fixed rate
 #[derive(Debug, clap::Args)]

@@ -2,7 +2,7 @@
 
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
-use logbus_ops::bench::NullBroker;
+use logbus_load_generator::NullBroker;
 
 /// Run a broker that responds immediately and stores nothing, to benchmark clients
 #[derive(Debug, clap::Args)]

@@ -9,7 +9,8 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_ops::bench::{self, Growth, PartitionsBench};
+use logbus_load_generator as bench;
+use logbus_load_generator::{Growth, PartitionsBench};
 
 /// Measure the broker's memory and CPU usage with idle partitions
 #[derive(Debug, clap::Args)]

@@ -11,7 +11,8 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_ops::bench::{self, ProduceBench};
+use logbus_load_generator as bench;
+use logbus_load_generator::ProduceBench;
 use logbus_wire::compression::Compression;
 
 /// Measure produce throughput

@@ -8,7 +8,7 @@ use crate::error::{CliError, Exit};
 use crate::note;
 use logbus_client::{At, ClientError, Cluster, Consumer, Isolation, OffsetAt, PartitionRecords, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
-use logbus_ops::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_WAIT, hides_committed_records};
+use logbus_transfer::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_WAIT, hides_committed_records};
 
 /// The ends of a read.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::display;
 use logbus_cli_common::terminal::supports_progress_bar;
-use logbus_ops::copy::CopyProgress;
+use logbus_transfer::copy::CopyProgress;
 
 /// A progress bar that is drawn only on a terminal.
 pub(super) struct Bar(Option<ProgressBar>);

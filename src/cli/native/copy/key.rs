@@ -3,7 +3,7 @@
 use crate::error::CliError;
 use logbus_client::Properties;
 use logbus_java_regex::JavaRegex;
-use logbus_ops::copy::Filter;
+use logbus_transfer::copy::Filter;
 use logbus_records::{Format, FormatRules, Part};
 
 /// Returns the filter with its key in the named format, or else in the one that the properties have for the topic.

@@ -7,7 +7,7 @@ use crate::connect::block_on;
 use crate::consume::stop_on_interrupt;
 use crate::error::{CliError, Exit};
 use logbus_model::{SuggestedCommand, plural};
-use logbus_ops::copy::{self, Job, Partitioning, Report, Resume, Route};
+use logbus_transfer::copy::{self, Job, Partitioning, Report, Resume, Route};
 
 /// Headers in which common frameworks store the original topic of a dead-letter record.
 const ORIGIN_HEADERS: [&str; 4] =

@@ -13,8 +13,8 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_mirror::{Finished, Plan, Preflight};
 use logbus_model::plural;
-use logbus_ops::bounded::Omission;
-use logbus_ops::copy::{Job, Outcome, Report, Resume, Translation, Until};
+use logbus_transfer::bounded::Omission;
+use logbus_transfer::copy::{Job, Outcome, Report, Resume, Translation, Until};
 
 /// The structured output for one topic.
 #[derive(Serialize)]

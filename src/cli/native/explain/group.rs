@@ -15,7 +15,7 @@ use crate::table::Table;
 use logbus_actions::with_connection_options;
 use logbus_cli_common::terminal::cell;
 use logbus_findings::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
-use logbus_ops::browse::View;
+use logbus_transfer::browse::View;
 
 const LINE_WIDTH: usize = 80;
 

@@ -12,7 +12,7 @@ use crate::database::{Database, Prepared};
 use crate::table::{Input, TopicTable};
 use crate::{Result, Value};
 use logbus_model::TimestampMs;
-use logbus_ops::fetch::Chunk;
+use logbus_transfer::fetch::Chunk;
 use logbus_ops::times::rfc3339;
 
 /// The time by which an event time may be ahead of the clock without a warning: an hour.

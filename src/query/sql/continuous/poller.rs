@@ -9,7 +9,7 @@ use crate::snapshot::{Offsets, list_offsets, require_topic, unavailable_reason};
 use crate::table::TopicTable;
 use crate::{Result, SqlError};
 use logbus_client::{Isolation, OffsetAt};
-use logbus_ops::fetch::{Chunk, Fetcher};
+use logbus_transfer::fetch::{Chunk, Fetcher};
 
 /// Time between checks for new partitions.
 const METADATA_INTERVAL: Duration = Duration::from_secs(5);

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use logbus_client::{At, Isolation, Topics};
 use logbus_model::{format, plural};
-use logbus_ops::bounded::{Extents, Leaders};
-use logbus_ops::copy::{Copied, TopicPair, Translation};
+use logbus_transfer::bounded::{Extents, Leaders};
+use logbus_transfer::copy::{Copied, TopicPair, Translation};
 use logbus_ops::groups::translated::SourceOffsets;
-use logbus_ops::transfer::Translated;
+use logbus_transfer::transfer::Translated;
 
 use crate::{Plan, Result};
 

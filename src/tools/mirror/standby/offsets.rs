@@ -13,9 +13,9 @@ use super::{GroupCounts, Health, Notice, Standby};
 use crate::Result;
 use logbus_client::{At, Isolation, OffsetAt};
 use logbus_model::{SuggestedCommand, TimestampMs};
-use logbus_ops::copy::Copied;
+use logbus_transfer::copy::Copied;
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
-use logbus_ops::transfer::Translated;
+use logbus_transfer::transfer::Translated;
 
 const MAX_CONCURRENT_COMMITS: usize = 16;
 /// Minimum time between two searches in a partition, each of which may read much of it.

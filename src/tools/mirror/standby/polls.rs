@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Notice, Standby, Topic};
 use logbus_client::{At, ClientError, Isolation, OffsetAt};
 use logbus_model::{TimestampMs, format};
-use logbus_ops::bounded::{Omission, Outage};
+use logbus_transfer::bounded::{Omission, Outage};
 
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);

@@ -10,8 +10,8 @@ use super::polls::{after_silence, publish_lag};
 use super::{Health, Notice, Standby};
 use crate::Result;
 use logbus_ops::OpsError;
-use logbus_ops::copy::{Copier, Flow, Job, Outcome};
-use logbus_ops::transfer::TransferError;
+use logbus_transfer::copy::{Copier, Flow, Job, Outcome};
+use logbus_transfer::transfer::TransferError;
 
 /// Time after which a topic gives way to the others, and publishes its progress.
 const ROUND: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use logbus_model::{format, plural};
-use logbus_ops::copy::Counts;
+use logbus_transfer::copy::Counts;
 
 /// The condition of a topic's copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

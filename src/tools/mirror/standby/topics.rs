@@ -12,9 +12,9 @@ use crate::{Preflight, Result};
 use logbus_client::{Metadata, Topics};
 use logbus_model::{Uuid, format, plural};
 use logbus_ops::configs::{self, Change, Resource};
-use logbus_ops::copy::{self, TopicPair};
-use logbus_ops::transfer::TransferError;
-use logbus_ops::transfer::preflight::{self, Configs, SourceConfigs};
+use logbus_transfer::copy::{self, TopicPair};
+use logbus_transfer::transfer::TransferError;
+use logbus_transfer::transfer::preflight::{self, Configs, SourceConfigs};
 
 /// A topic's ID and the leader epoch of each partition. While they stay the same, so does its log.
 type Shape = Option<(Uuid, Vec<i32>)>;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::entries::Entry;
 use logbus_model::{format, plural};
-use logbus_ops::transfer::Fingerprint;
+use logbus_transfer::transfer::Fingerprint;
 
 /// Counts the records that remain from each of some offsets, which tells where a group stands in either log.
 #[derive(Clone, Debug, Default)]

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use logbus_client::{At, Cluster};
-use logbus_ops::bounded::Reader;
-use logbus_ops::copy::Filter;
-use logbus_ops::fetch::batch_error;
-use logbus_ops::transfer::{Fingerprint, SchemaTransfer, fingerprint};
+use logbus_transfer::bounded::Reader;
+use logbus_transfer::copy::Filter;
+use logbus_transfer::fetch::batch_error;
+use logbus_transfer::transfer::{Fingerprint, SchemaTransfer, fingerprint};
 use logbus_wire::batch::{Headers, Record};
 
 use crate::Result;

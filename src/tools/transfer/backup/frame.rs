@@ -8,7 +8,7 @@ use crc_fast::{CrcAlgorithm, Digest};
 use super::manifest::{DataFile, FORMAT, unsupported_format};
 use super::{damaged, io_error};
 use crate::fetch::Batch;
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::At;
 use logbus_wire::batch::batches;
 

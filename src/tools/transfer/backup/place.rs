@@ -20,7 +20,7 @@ use bytes::Bytes;
 
 use super::damaged;
 use super::manifest::Manifest;
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 pub(super) use bucket::{BucketPlace, bucket_error};
 use logbus_bucket::{Bucket, BucketOptions, BucketUrl, Version};
 

@@ -17,8 +17,8 @@ use super::place::{Location, Place};
 use super::reader::DataReader;
 use super::session::Session;
 use super::{Backup, OnProgress};
-use crate::topic_patterns::TopicSelection;
-use crate::{OpsError, Result};
+use logbus_ops::topic_patterns::TopicSelection;
+use logbus_ops::{OpsError, Result};
 use logbus_client::At;
 
 /// Options for [`prune`].

@@ -9,7 +9,7 @@ use super::frame::{Frame, FrameReader, Records};
 use super::manifest::{DataFile, FileEntry, Manifest};
 use super::place::{self, Location, Place};
 use super::{OnProgress, damaged, io_error};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 
 /// An opened backup.
 #[derive(Debug)]

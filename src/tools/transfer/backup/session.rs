@@ -14,7 +14,7 @@ use super::frame::{self, Records};
 use super::io_error;
 use super::manifest::{FileEntry, Manifest, is_data_file, numbered_name};
 use super::place::{self, LOCK, Listing, Location, MANIFEST, NewFile, Place, Stored};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_bucket::Version;
 use logbus_model::TimestampMs;
 

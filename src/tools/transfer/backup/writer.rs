@@ -11,7 +11,7 @@ use super::frame::{self, Records};
 use super::io_error;
 use super::manifest::{FileEntry, Manifest};
 use super::session::{OpenFile, Session};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 
 /// Size at which a new data file starts.
 const MAX_FILE_BYTES: u64 = 1 << 30;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::Result;
+use logbus_ops::Result;
 use crate::fetch::{Chunk, Fetcher};
 use logbus_client::{At, Cluster};
 

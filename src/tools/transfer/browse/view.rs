@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Start;
 use crate::read::parse_start;
-use crate::times::parse_time;
+use logbus_ops::times::parse_time;
 use logbus_client::StartAt;
 use logbus_records::{Decoder, Query, Search};
 use logbus_wire::batch::Record;

@@ -22,7 +22,7 @@ use super::route::{Partitioning, Route};
 use super::state::Checkpoint;
 use super::tail::Tail;
 use super::translate::Copied;
-use crate::OpsError;
+use logbus_ops::OpsError;
 use crate::bounded::Omission;
 use crate::fetch::{self, Batch, Chunk};
 use crate::transfer::{OffsetMap, Position, SourceReader, TransferError, Writer};

@@ -9,7 +9,7 @@ use super::job::{CopyProgress, Job, Options, Report, Until};
 use super::translate::Copied;
 use crate::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::transfer::TransferError;
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Isolation};
 use logbus_wire::compression::Codec;
 

@@ -10,7 +10,7 @@ use super::job::Job;
 use super::progress::CompletedOffsets;
 use super::route::Route;
 use crate::transfer::{OffsetMap, Position, TopicIdentity};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Cluster, CommittedOffset};
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::{ErrorCode, Uuid};

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Result;
+use logbus_ops::Result;
 use crate::fetch::{self, Fetcher, batch_error};
 use crate::transfer::{Fingerprint, fingerprint};
 use logbus_client::{At, Cluster, OffsetAt};

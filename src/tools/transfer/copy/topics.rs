@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use super::job::Job;
 use super::route::Partitioning;
-use crate::tiering::protection;
-use crate::topic_patterns::{Rename, TopicSelection, rename_all};
-use crate::topics::{self, DescribedTopic, NewPartitions, NewTopic, log_size};
+use logbus_ops::tiering::protection;
+use logbus_ops::topic_patterns::{Rename, TopicSelection, rename_all};
+use logbus_ops::topics::{self, DescribedTopic, NewPartitions, NewTopic, log_size};
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
-use crate::{OpsError, Result, fetch};
+use logbus_ops::{OpsError, Result};
+use crate::fetch;
 use logbus_client::{At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
 use logbus_model::{ErrorCode, TimestampMs, plural};
 

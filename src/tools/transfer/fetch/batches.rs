@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::batch_error;
-use crate::Result;
+use logbus_ops::Result;
 use crate::transfer::Position;
 use logbus_client::At;
 use logbus_wire::batch::{

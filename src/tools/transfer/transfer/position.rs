@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{OpsError, Result, fetch};
+use logbus_ops::{OpsError, Result};
+use crate::fetch;
 use logbus_client::{At, Backoff, ClientError, Cluster, Metadata, OffsetAt, Topic, Topics};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::offset_for_leader_epoch::{

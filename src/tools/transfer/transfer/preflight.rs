@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::topics::{DescribedTopic, NewTopic};
-use crate::{OpsError, Refusal, Result};
+use logbus_ops::topics::{DescribedTopic, NewTopic};
+use logbus_ops::{OpsError, Refusal, Result};
 use logbus_client::{Cluster, Target};
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};

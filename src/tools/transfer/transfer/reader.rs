@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::position::{Position, describe_truncations, find_truncations};
 use crate::bounded::Reader;
 use crate::fetch::Chunk;
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Cluster, Topics};
 
 /// Time for which a topic ID is trusted. Fetch requests name their topics, so they do not notice a new one.

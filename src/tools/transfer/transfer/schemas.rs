@@ -13,7 +13,7 @@ use bytes::Bytes;
 use tokio::sync::Mutex;
 
 use super::TransferError;
-use crate::OpsError;
+use logbus_ops::OpsError;
 use crate::fetch::{Batch, batch_error};
 use logbus_client::At;
 use logbus_model::plural;

@@ -16,7 +16,7 @@ use self::packer::Packer;
 pub(crate) use self::queue::ProducerState;
 use self::queue::Queue;
 use crate::fetch::{Batch, batch_error};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::{At, ClientError, Cluster, Target};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, format};
 use logbus_wire::batch::{BatchError, Record};

@@ -17,7 +17,7 @@ use logbus_actions::with_connection_options;
 use logbus_findings::explanation::{self, LATER_RECORD, Observed, StuckPartition};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::OpsError;
-use logbus_ops::browse::View;
+use logbus_transfer::browse::View;
 use logbus_ops::evidence::Evidence;
 
 /// Time for which the group's offsets are watched, as in the command.

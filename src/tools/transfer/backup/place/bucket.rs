@@ -16,7 +16,7 @@ use super::super::io_error;
 use super::blocking::{self, wait};
 use super::lease::Lease;
 use super::{Listing, MANIFEST, NewFile, Place};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_bucket::{Bucket, BucketError, BucketErrorKind, Upload, Version};
 
 const MAX_MANIFEST_BYTES: u64 = 1 << 30;

@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use super::super::io_error;
 use super::{LOCK, Listing, MANIFEST, NewFile, Place, in_use};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_bucket::Version;
 use logbus_log::files::write_atomically;
 

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::blocking::wait;
 use super::bucket::{CLEANUP_TIMEOUT, bucket_error};
 use super::{LOCK, in_use};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_bucket::{Bucket, BucketError, BucketErrorKind, Version};
 
 /// Time without a renewal after which the holder counts as dead.

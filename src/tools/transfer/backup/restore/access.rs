@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::super::manifest::{Manifest, StoredAcl};
 use super::RestoreOptions;
-use crate::acls::{self, Acl, Filter, Pattern, PatternType, ResourceType};
-use crate::cluster::Side;
-use crate::{OpsError, Result};
+use logbus_ops::acls::{self, Acl, Filter, Pattern, PatternType, ResourceType};
+use logbus_ops::cluster::Side;
+use logbus_ops::{OpsError, Result};
 use logbus_client::Cluster;
 use logbus_model::plural;
 
@@ -93,7 +93,7 @@ pub(super) async fn create(cluster: &Cluster, missing: &[Acl]) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acls::{Entry, Operation, Permission};
+    use logbus_ops::acls::{Entry, Operation, Permission};
 
     fn acl(name: &str, pattern: PatternType) -> Acl {
         let (principal, host) = ("User:ann".to_owned(), "*".to_owned());

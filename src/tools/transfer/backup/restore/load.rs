@@ -12,7 +12,7 @@ use super::super::{Backup, OnProgress};
 use super::target::TargetTopic;
 use crate::fetch::{Batch, batch_error};
 use crate::transfer::{Ack, QueueId, Writer, WriterOptions};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Cluster};
 
 /// A partition that lacks records.

@@ -6,11 +6,12 @@ use super::super::manifest::{Manifest, Topic};
 use super::configs::{self, LOADING_MARKER};
 use super::survey::Survey;
 use super::{RestoreOptions, RestoredTopic};
-use crate::configs::{Change, Resource};
-use crate::topics::{self, DescribedTopic, NewTopic};
+use logbus_ops::configs::{Change, Resource};
+use logbus_ops::topics::{self, DescribedTopic, NewTopic};
 use crate::transfer::preflight::{self, Configs, Contents, Hints, max_message_bytes};
 use crate::transfer::{ProducerState, fingerprint};
-use crate::{OpsError, Result, fetch};
+use logbus_ops::{OpsError, Result};
+use crate::fetch;
 use logbus_client::{At, Cluster, OffsetAt};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format, plural};
 
@@ -209,7 +210,7 @@ impl TargetTopic {
             let defaults = preflight::defaults(cluster, name, i16::try_from(topic.replication_factor()).ok()).await?;
             let wanted = configs::after_loading(stored, options, &defaults);
             target.final_changes = changes(&topic.portable_overrides(), &wanted);
-            crate::configs::alter(cluster, &Resource::topic(name), &target.final_changes, true).await?;
+            logbus_ops::configs::alter(cluster, &Resource::topic(name), &target.final_changes, true).await?;
             target.effective.extend(defaults.into_iter().chain(wanted));
         }
         Ok(target)
@@ -257,7 +258,7 @@ impl TargetTopic {
         if self.final_changes.is_empty() {
             return Ok(());
         }
-        crate::configs::alter(cluster, &Resource::topic(&self.name), &self.final_changes, false).await
+        logbus_ops::configs::alter(cluster, &Resource::topic(&self.name), &self.final_changes, false).await
     }
 
     pub(super) fn report(&self, from: &str, stored: &Topic) -> RestoredTopic {

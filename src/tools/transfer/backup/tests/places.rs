@@ -15,7 +15,7 @@ use crate::backup::frame::Records;
 use crate::backup::place::{BucketPlace, Listing, NewFile, Place};
 use crate::backup::session::Session;
 use crate::backup::{Backup, Location, Manifest, PruneOptions, PruneReport, Run, Topic, prune};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_bucket::{Bucket, BucketOptions, Version};
 
 static RUNNING: AtomicBool = AtomicBool::new(false);

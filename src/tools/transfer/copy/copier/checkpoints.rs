@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use super::{Copier, Result};
 use crate::copy::state::{self, Checkpoint};
 use crate::transfer::{Position, TopicIdentity, describe_truncations, find_truncations};
-use crate::{OpsError, fetch};
+use logbus_ops::OpsError;
+use crate::fetch;
 use logbus_client::{At, OffsetAt};
 
 /// Maximum number of offsets of a partition to process between checkpoints. This bounds the range that recovery must

@@ -1,12 +1,13 @@
 //! The topics that a copy writes to, and what they have acknowledged.
 
 use super::{Copier, Result};
-use crate::configs::{self, Resource};
+use logbus_ops::configs::{self, Resource};
 use crate::copy::job::{Job, Options};
-use crate::tiering::protection;
+use logbus_ops::tiering::protection;
 use crate::transfer::preflight::{self, Configs};
 use crate::transfer::{Ack, Position, QueueId, Writer, WriterOptions};
-use crate::{OpsError, fetch};
+use logbus_ops::OpsError;
+use crate::fetch;
 use logbus_client::{At, ClientError, Cluster, OffsetAt};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 
@@ -31,7 +32,7 @@ pub(super) fn new_writer(job: &Job, options: &Options) -> Writer {
 }
 
 /// Returns the effective configs of a topic, or none if the principal may not read them.
-pub(in crate::copy) async fn readable_configs(cluster: &Cluster, topic: &str) -> crate::Result<Configs> {
+pub(in crate::copy) async fn readable_configs(cluster: &Cluster, topic: &str) -> logbus_ops::Result<Configs> {
     let described = match configs::describe(cluster, &[Resource::topic(topic)], false).await {
         Err(error) if error.is_retriable() => return Err(error),
         described => described.unwrap_or_default(),

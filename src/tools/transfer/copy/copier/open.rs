@@ -13,7 +13,8 @@ use crate::copy::tail::Tail;
 use crate::copy::{Partitioning, Resume, Route};
 use crate::transfer::preflight::may_have_removed_tombstones;
 use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
-use crate::{OpsError, fetch};
+use logbus_ops::OpsError;
+use crate::fetch;
 use logbus_client::{At, Cluster, ErrorKind, Isolation, OffsetAt, StartAt, Topic, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 

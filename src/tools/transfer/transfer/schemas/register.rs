@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::{SchemaTransfer, State};
-use crate::OpsError;
+use logbus_ops::OpsError;
 use crate::transfer::TransferError;
 use logbus_registry::backup::{Backup, Version};
 use logbus_registry::{Definition, RegisterOptions, Registered, RegistryClient, RegistryError, Setting};

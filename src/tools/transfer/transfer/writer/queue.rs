@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::packer::split;
 use crate::fetch::{Batch, batch_error};
-use crate::{OpsError, Result};
+use logbus_ops::{OpsError, Result};
 use logbus_client::{At, ClientError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence};
 use logbus_wire::batch::{Attributes, BatchHeader, HEADER_LEN, TimestampType, compute_crc};
