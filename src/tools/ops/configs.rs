@@ -5,6 +5,8 @@ mod layers;
 #[doc(hidden)]
 pub mod no_effect;
 mod retention;
+pub(crate) mod software;
+pub(crate) mod throttle_rates;
 mod topic_values;
 
 use std::collections::BTreeMap;

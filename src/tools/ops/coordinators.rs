@@ -5,11 +5,8 @@
 
 use std::fmt;
 
-use tokio::task::JoinSet;
-
-use crate::health::{Check, CheckId, Level, Unit};
 use logbus_client::{Capability, ClientError, Cluster, Target};
-use logbus_model::{ErrorCode, SortRows as _};
+use logbus_model::ErrorCode;
 use logbus_wire::messages::list_groups::ListGroupsRequest;
 use logbus_wire::messages::list_transactions::ListTransactionsRequest;
 
@@ -21,7 +18,7 @@ const DEAD: &str = "Dead";
 pub(crate) struct Unready {
     /// `group`, `share` or `transaction`.
     coordinator: &'static str,
-    error: ErrorCode,
+    pub(crate) error: ErrorCode,
 }
 
 impl fmt::Display for Unready {
@@ -53,28 +50,3 @@ pub(crate) async fn unready(cluster: &Cluster, broker: i32) -> Result<Vec<Unread
     Ok(refused.map(|(coordinator, code)| Unready { coordinator, error: ErrorCode::from_code(code) }).collect())
 }
 
-/// Returns a failed health check if a coordinator of these brokers is not available. Other checks report the brokers
-/// that do not respond.
-pub(crate) async fn health_check(cluster: &Cluster, brokers: impl Iterator<Item = i32>) -> Option<Check> {
-    let mut requests = JoinSet::new();
-    for broker in brokers {
-        let cluster = cluster.clone();
-        requests.spawn(async move { (broker, unready(&cluster, broker).await.unwrap_or_default()) });
-    }
-    let responses = requests.join_all().await.into_iter();
-    let mut failed: Vec<(i32, Unready)> =
-        responses.flat_map(|(broker, found)| found.into_iter().map(move |unready| (broker, unready))).collect();
-    failed.retain(|(_, unready)| unready.error == ErrorCode::CoordinatorNotAvailable);
-    failed.sort_rows_by_key(|(broker, _)| *broker);
-    let (broker, first) = failed.first()?;
-    let more = if failed.len() > 1 { format!(", and {} more", failed.len() - 1) } else { String::new() };
-    Some(Check {
-        check: CheckId::Coordinators.title(),
-        level: Level::Fail,
-        value: Some(failed.len() as f64),
-        limit: 0.0,
-        unit: Unit::Count,
-        detail: format!("broker {broker}: {first}{more}"),
-        next: None,
-    })
-}

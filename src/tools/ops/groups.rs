@@ -9,6 +9,7 @@ mod list;
 mod offset_rows;
 mod offsets;
 pub mod origin;
+pub(crate) mod position;
 pub mod reset;
 pub mod saved;
 pub mod share;
@@ -17,6 +18,7 @@ pub mod streams_reset;
 pub mod translated;
 mod unavailable;
 pub mod undo_file;
+pub(crate) mod undoable;
 
 pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};
 pub use deliveries::{Deliveries, ReportedDeliveries};

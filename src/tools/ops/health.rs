@@ -7,6 +7,7 @@
 pub mod certificates;
 mod checks;
 mod consumers;
+mod coordinators;
 mod facts;
 mod id;
 mod lags;
@@ -172,7 +173,7 @@ pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> 
     }
     if facts.evidence.has_controller() || facts.under_min_isr.is_some() {
         let responding = facts.live.iter().copied().filter(|id| facts.evidence.silent().all(|silent| silent != *id));
-        checks.extend(crate::coordinators::health_check(cluster, responding).await);
+        checks.extend(coordinators::check(cluster, responding).await);
         checks.extend(tombstones::waiting(cluster, &facts, limits).await);
     }
     partial_view::qualify(&mut checks, &facts, visibility, cluster.supports(Capability::FencedBrokers).await?);

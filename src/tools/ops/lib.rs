@@ -24,6 +24,8 @@ pub mod in_sync;
 pub mod isr;
 pub mod lag;
 pub mod log_dirs;
+#[doc(hidden)]
+pub mod log_size;
 pub mod manifest;
 pub mod metrics;
 pub mod migration;
@@ -32,6 +34,7 @@ pub mod quorum;
 pub mod quotas;
 pub mod reassign;
 pub mod records;
+mod remote_metadata;
 pub mod replica_verification;
 pub mod report;
 pub mod restart;

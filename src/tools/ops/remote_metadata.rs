@@ -1,5 +1,6 @@
 //! Reads `__remote_log_metadata`: only the partitions that are needed, and each record once.
 
+pub(crate) mod coverage;
 mod replay;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,12 +1,10 @@
 //! The sizes and the uploads of tiered topics (KIP-405), on any cluster.
 //!
-//! No request reports remote segments, so `metadata` replays `__remote_log_metadata`. `coverage` turns the segments
-//! into sizes, and `uploads` decides whether uploads are behind. Both are pure. A [`Poller`] sends the requests, and
+//! No request reports remote segments, so `remote_metadata` replays `__remote_log_metadata` and turns the segments
+//! into sizes. `uploads`, which is pure, decides whether uploads are behind. A [`Poller`] sends the requests, and
 //! `gaps` finds remote offsets without a segment. [`protection`] refuses changes that would damage the metadata.
 
-pub(crate) mod coverage;
 mod gaps;
-pub(crate) mod metadata;
 mod poller;
 pub mod protection;
 mod topics;

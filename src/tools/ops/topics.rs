@@ -5,11 +5,11 @@ pub mod busy;
 mod change;
 mod describe;
 mod list;
-#[doc(hidden)]
-pub mod log_size;
 mod rate;
 pub mod skew;
 
+#[doc(hidden)]
+pub use crate::log_size;
 pub use change::{CreatedTopic, NewPartitions, NewTopic, create, create_checking_min_isr, create_partitions, delete};
 pub use describe::{DescribedPartition, DescribedTopic, PartitionProblem, Problem, describe, problems};
 pub use list::{ListedTopic, TopicDetail, list, sizes};

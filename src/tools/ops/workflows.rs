@@ -1,5 +1,4 @@
-//! Changes that take several steps. The CLI, `top` and the REST API all call these, so they make the same checks in
-//! the same order.
+//! Changes that take several steps. The actions call these, so every frontend makes the same checks in the same order.
 
 pub mod drain;
 pub mod offset_reset;

@@ -14,7 +14,7 @@ pub use super::retention::Cause;
 use super::retention::{Retention, records_over_limit};
 use super::{Change, ConfigEntry, Resource, ResourceType, Source, describe, no_effect};
 use crate::Result;
-use crate::topics::log_size::{self, PartitionLog};
+use crate::log_size::{self, PartitionLog};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topic, Topics};
 use logbus_model::{TimestampMs, format};
 
@@ -270,7 +270,7 @@ impl Configs {
 
 /// Whether a broker config is known not to be a secret, although brokers list it only when it is set.
 fn is_public(key: &str) -> bool {
-    use crate::reassign::throttle::{FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
+    use super::throttle_rates::{FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
     [LEADER_RATE, FOLLOWER_RATE, LOG_DIRS_RATE].contains(&key)
 }
 

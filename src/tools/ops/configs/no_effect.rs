@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::impact::Proposal;
 use super::{Change, ResourceType};
-use crate::migration::{Software, broker_software};
+use super::software::{Software, broker_software};
 use logbus_client::{Cluster, Topics};
 use logbus_config::{Scope, effect, table, validate_broker_config};
 

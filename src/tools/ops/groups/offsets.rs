@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::{DescribedGroup, share};
 use crate::Result;
-use crate::lag::GroupPosition;
+use super::position::GroupPosition;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_model::ErrorCode;
 

@@ -8,8 +8,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::{describe_one, list, saved, share};
-use crate::workflows::offset_reset;
+use super::{describe_one, list, saved, share, undoable};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Committed, CommittedOffset};
 use logbus_model::{ErrorCode, plural};
@@ -320,7 +319,7 @@ impl GroupTranslation {
         });
         let offsets = saved::SavedOffsets::new(&self.group, offsets.collect());
         if saves_undo && changes().any(|each| each.previous.is_some()) {
-            self.undo_file = Some(offset_reset::restore(cluster, &offsets, None).await.map_err(|e| e.cause)?.undo_file);
+            self.undo_file = Some(undoable::restore(cluster, &offsets, None).await.map_err(|e| e.cause)?.undo_file);
         } else {
             saved::restore(cluster, &offsets).await?;
         }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::status::{broker_software, controller_software, software_at};
+use crate::configs::software::broker_software;
+use super::status::{controller_software, software_at};
 use super::{Node, Software, Status};
 use crate::Result;
 use crate::cluster::{self, Side};

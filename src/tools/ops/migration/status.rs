@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::Software;
 use crate::cluster::{self, Side};
-use crate::configs::{self, Resource};
+use crate::configs::software::broker_software;
 use crate::evidence::Evidence;
 use crate::quorum::{self, Quorum};
 use crate::{OpsError, Result, coordinators};
@@ -17,8 +17,6 @@ use logbus_wire::api::ApiKey;
 
 /// A voter counts as alive if it fetched within this many milliseconds of the leader's latest timestamp.
 const MAX_VOTER_FETCH_AGE_MS: i64 = 5_000;
-/// A config that every logbus broker has. Kafka describes a config that it does not know as sensitive.
-const LOGBUS_CONFIG: &str = "logbus.admin.listener";
 
 /// The nodes of a cluster, by node id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -138,14 +136,6 @@ fn out_of_sync(metadata: &Metadata, id: i32) -> Option<String> {
     (count > 0).then(|| format!("{} out of sync", plural(count, "replica")))
 }
 
-pub(crate) async fn broker_software(cluster: &Cluster, id: i32) -> Result<Software, String> {
-    let failed = |cause: &dyn std::fmt::Display| format!("cannot describe its configs: {cause}");
-    let described = configs::describe(cluster, &[Resource::broker(Some(id))], false).await.map_err(|e| failed(&e))?;
-    let described = described.into_iter().next().ok_or_else(|| failed(&"the response is empty"))?;
-    let entries = described.result.map_err(|refusal| failed(&refusal.text()))?;
-    let is_logbus = entries.iter().any(|entry| entry.name == LOGBUS_CONFIG && !entry.sensitive);
-    Ok(if is_logbus { Software::Logbus } else { Software::Kafka })
-}
 
 pub(super) async fn controller_software(
     quorum: &Quorum,

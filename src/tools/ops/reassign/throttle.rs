@@ -11,14 +11,10 @@ use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 
+pub use crate::configs::throttle_rates::{FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
+
 pub use crate::compat::reassign_throttle::*;
 
-/// Broker config: bytes per second sent by throttled leader replicas.
-pub const LEADER_RATE: &str = "leader.replication.throttled.rate";
-/// Broker config: bytes per second fetched by throttled follower replicas.
-pub const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
-/// Broker config: bytes per second for moves between log directories.
-pub const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 /// Topic config: the replicas that are throttled as leaders.
 pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 /// Topic config: the replicas that are throttled as followers.

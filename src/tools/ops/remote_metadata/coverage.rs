@@ -4,7 +4,7 @@ use logbus_model::{LeaderEpoch, Offset};
 use logbus_tiering::{History, RemoteLog};
 
 /// A history that accepts every copy, because clients cannot list a leader's epochs.
-pub(super) const ANY_HISTORY: History<'static> =
+pub(crate) const ANY_HISTORY: History<'static> =
     History { epochs: &[(LeaderEpoch(i32::MAX), Offset(i64::MAX))], end: Offset(i64::MAX) };
 
 /// The part of a log that finished copies provide.
@@ -41,7 +41,7 @@ pub(crate) fn coverage(log: &RemoteLog, start: i64, local_start: i64) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tiering::metadata::tests::{KEY, copy};
+    use crate::remote_metadata::tests::{KEY, copy};
     use logbus_tiering::Catalog;
 
     /// Returns the bytes of copies that have 10 bytes per record.

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::log_dirs::Directories;
 use crate::topics::DescribedTopic;
-use crate::topics::log_size::{self, Logs, ReplicaSizes};
+use crate::log_size::{self, Logs, ReplicaSizes};
 use crate::{Result, groups, topics};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};

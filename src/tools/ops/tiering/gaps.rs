@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use super::coverage::ANY_HISTORY;
+use crate::remote_metadata::coverage::ANY_HISTORY;
 use super::poller::offsets;
 use crate::Result;
-use crate::topics::log_size::fetch_at;
+use crate::log_size::fetch_at;
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::{ErrorCode, Offset};
 use logbus_tiering::RemoteLog;
@@ -84,7 +84,7 @@ async fn probe(cluster: &Cluster, suspected: &BTreeMap<At, Gap>) -> BTreeSet<At>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tiering::metadata::tests::{KEY, copy};
+    use crate::remote_metadata::tests::{KEY, copy};
     use logbus_tiering::Catalog;
 
     fn find(copies: &[(i64, i64, bool)], start: i64, local_start: i64) -> Option<(i64, i64)> {

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::coverage::coverage;
+use crate::remote_metadata::coverage::coverage;
 use super::gaps::{self, Gap};
-use super::metadata::Read;
+use crate::remote_metadata::Read;
 use super::uploads::{Observed, Recorded, Sample};
 use super::{Discovery, METADATA_TOPIC, PartitionTiers, TierSize, TieredTopic, Tiers, Uploads, discover};
 use crate::Result;
 use crate::in_sync::{self, MinIsrRule};
-use crate::topics::log_size::{self, Logs, PartitionLog, RemoteCache};
+use crate::log_size::{self, Logs, PartitionLog, RemoteCache};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Peeked, Topics};
 use logbus_model::TimestampMs;
 
@@ -119,7 +119,7 @@ impl Poller {
         log: &PartitionLog,
         last_tiered: Option<i64>,
         leader: Option<i32>,
-        key: std::result::Result<super::metadata::Key, String>,
+        key: std::result::Result<crate::remote_metadata::Key, String>,
     ) -> (PartitionTiers, Option<Sample>) {
         let (Some(start), Some(local_start), Some(end)) = (log.start, log.local_start, log.end) else {
             return (PartitionTiers::default(), None);

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::TieredTopic;
-use super::metadata::Attempts;
+use crate::remote_metadata::Attempts;
 use logbus_tiering::Limits;
 
 /// One failure is no incident: a leader change interrupts an upload.

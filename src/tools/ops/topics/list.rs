@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::log_size::{self, LogSize, RemoteTier};
+use crate::log_size::{self, LogSize, RemoteTier};
 use crate::{Result, in_sync, log_dirs};
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Topics};
 

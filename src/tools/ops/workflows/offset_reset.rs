@@ -3,12 +3,13 @@
 //! The order is fixed: check that the group has no members, write the undo file, then commit. A rejected change must
 //! not leave an undo file, because that file would hide the one from the last real change.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::groups::reset::{self, ResetPlan, ResetTo, Scope};
-use crate::groups::saved::{self, SavedOffsets};
+use crate::groups::undoable::outcome;
+pub use crate::groups::undoable::{OffsetsChanged, OffsetsError, restore};
 use crate::groups::{execute_evicting, share, undo_file};
-use crate::{OpsError, Result};
+use crate::Result;
 use logbus_client::{At, Cluster};
 
 /// How a reset treats a group that has members.
@@ -20,30 +21,8 @@ pub enum ActiveMembers {
     Evict,
 }
 
-/// A completed change of offsets.
-#[derive(Debug)]
-pub struct OffsetsChanged {
-    /// The file that holds the previous offsets.
-    pub undo_file: PathBuf,
-    /// The ids of the members that were removed.
-    pub evicted: Vec<String>,
-}
 
-/// A failed change of offsets.
-#[derive(Debug, thiserror::Error)]
-#[error("{cause}")]
-pub struct OffsetsError {
-    /// The error of the step that failed.
-    pub cause: OpsError,
-    /// The undo file, if some partitions may have changed.
-    pub undo_file: Option<PathBuf>,
-}
 
-impl From<OpsError> for OffsetsError {
-    fn from(cause: OpsError) -> OffsetsError {
-        OffsetsError { cause, undo_file: None }
-    }
-}
 
 /// Computes the new offsets without changing anything. Waits out leader elections until the client's API timeout.
 ///
@@ -77,30 +56,4 @@ pub async fn apply(
     outcome(cluster, evicted, undo_file).await
 }
 
-/// Commits saved offsets. Like [`apply`], it writes an undo file first.
-///
-/// # Errors
-/// See [`OffsetsError`].
-pub async fn restore(
-    cluster: &Cluster,
-    saved: &SavedOffsets,
-    undo_file: Option<&Path>,
-) -> Result<OffsetsChanged, OffsetsError> {
-    reset::check_inactive(cluster, &saved.group).await?;
-    let partitions: Vec<At> = saved.offsets.iter().map(|offset| (offset.topic.clone(), offset.partition)).collect();
-    let undo_file = undo_file::write(cluster, &saved.group, &partitions, undo_file).await?;
-    outcome(cluster, saved::restore(cluster, saved).await.map(|()| Vec::new()), undo_file).await
-}
 
-async fn outcome(
-    cluster: &Cluster,
-    evicted: Result<Vec<String>>,
-    undo_file: PathBuf,
-) -> Result<OffsetsChanged, OffsetsError> {
-    match evicted {
-        Ok(evicted) => Ok(OffsetsChanged { undo_file, evicted }),
-        Err(cause) => {
-            Err(OffsetsError { undo_file: undo_file::keep_if_changed(cluster, undo_file, &cause).await, cause })
-        }
-    }
-}
