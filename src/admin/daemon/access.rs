@@ -12,20 +12,16 @@ mod identity;
 mod kafka_login;
 mod oidc;
 mod password_file;
-mod permissions;
+pub(crate) mod permissions;
 mod policy;
 mod revocation;
 mod sessions;
 pub(crate) mod sign_in;
 
-use std::sync::Arc;
-
-use axum::RequestPartsExt as _;
-use axum::extract::{ConnectInfo, MatchedPath, RawPathParams, Request, State};
+use axum::extract::ConnectInfo;
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 
 pub use audit::{AuditEvent, AuditFile, AuditSink, ClientChange, EventKind, Outcome};
@@ -46,10 +42,8 @@ pub(crate) use sessions::Sessions;
 
 use self::audit::Audit;
 use self::sessions::Proof;
-use crate::{ApiResult, ConnectionInfo, Daemon, Problem, clusters, schemas};
+use crate::{ApiResult, ConnectionInfo, Daemon, Problem};
 use logbus_client::BoxFuture;
-use logbus_grants::Privilege;
-use logbus_registry_server::Access;
 
 /// The header that the console sends with every request. Another site cannot make a browser send it.
 const REQUESTED_WITH: &str = "x-requested-with";
@@ -104,66 +98,15 @@ pub enum SignInMethod {
 }
 
 /// The caller of a request.
-struct Identified {
-    identity: Identity,
+pub(crate) struct Identified {
+    pub(crate) identity: Identity,
     /// Whether the session cookie identified the caller.
-    has_session: bool,
+    pub(crate) has_session: bool,
 }
 
-/// Authenticates, authorizes and audits a request, and attaches its [`Identity`].
-pub(crate) async fn guard(State(daemon): State<Daemon>, request: Request, next: Next) -> Response {
-    if permissions::is_public(request.method(), request.uri().path()) {
-        return next.run(request).await;
-    }
-    let (mut parts, body) = request.into_parts();
-    let registry_access = schemas::routes::access(&daemon, &parts.method, parts.uri.path());
-    // The registry takes lookups and compatibility checks as POST requests.
-    let is_change =
-        !parts.method.is_safe() && registry_access != Some(Access::Read) && !is_query_request(&parts.extensions);
-    let route = parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str);
-    let permission = registry_access.map_or_else(|| permissions::required(&parts.method, route), Permission::from);
-    let is_audited = is_change || permission.privilege == Privilege::ReadRecords;
-    let Identified { identity, has_session } = match identify(&daemon, &parts).await {
-        Ok(identified) => identified,
-        Err(problem) => {
-            if is_audited {
-                Audit::of_request(&daemon, &parts, None).deny(&problem);
-            }
-            return reject(&daemon, &parts.headers, problem);
-        }
-    };
-    let csrf = if has_session && !parts.method.is_safe() { check_requested_with(&parts.headers) } else { Ok(()) };
-    let cluster = match registry_access {
-        Some(_) => schemas::routes::serving_cluster(&daemon).cloned(),
-        None => clusters::select_visible(&daemon, &identity, &mut parts.extensions),
-    };
-    let grants = cluster.map_or_else(|| identity.all_grants(), |cluster| identity.grants_in(&cluster.config.name));
-    let path = parts.extract::<RawPathParams>().await.ok();
-    if let Err(problem) = csrf.and_then(|()| permission.check(&grants, identity.user.as_deref(), path.as_ref())) {
-        Audit::of_request(&daemon, &parts, Some(&identity)).deny(&problem);
-        return problem.into_response();
-    }
-    let audit = is_audited.then(|| Audit::of_request(&daemon, &parts, Some(&identity)));
-    let is_anonymous = identity.user.as_deref() == Some(ANONYMOUS) && !daemon.requires_credentials();
-    let revocation = Revocation::new(&daemon, &parts, &identity);
-    parts.extensions.insert(revocation.clone());
-    parts.extensions.insert(permission);
-    parts.extensions.insert(Arc::new(identity));
-    let request = Request::from_parts(parts, body);
-    let mut response = match audit {
-        Some(audit) if is_change => audit.run(request, next).await,
-        Some(audit) => audit.read(request, next).await,
-        None => next.run(request).await,
-    };
-    if is_anonymous {
-        // Lists omit what the ACLs hide, so clients need to know whose view they have.
-        response.headers_mut().insert("logbus-principal", HeaderValue::from_static(ANONYMOUS));
-    }
-    revocation.limit(response)
-}
 
 /// Identifies a caller by the `Authorization` header, or else by the session cookie.
-async fn identify(daemon: &Daemon, request: &Parts) -> ApiResult<Identified> {
+pub(crate) async fn identify(daemon: &Daemon, request: &Parts) -> ApiResult<Identified> {
     let from_header = Credentials::from_headers(&request.headers);
     let session = daemon.sessions().find(&request.headers).filter(|_| from_header.is_none());
     let Some(session) = session else {
@@ -207,7 +150,7 @@ async fn authenticate(daemon: &Daemon, request: &Parts, credentials: Option<&Cre
 }
 
 /// Protects a change that a cookie authenticates against cross-site request forgery.
-fn check_requested_with(headers: &HeaderMap) -> ApiResult<()> {
+pub(crate) fn check_requested_with(headers: &HeaderMap) -> ApiResult<()> {
     if headers.get(REQUESTED_WITH).is_some_and(|value| value == "logbus") {
         return Ok(());
     }
@@ -230,7 +173,7 @@ fn methods(daemon: &Daemon) -> Vec<SignInMethod> {
 }
 
 /// Builds the response to a failed authentication, with a challenge for each method (RFC 7235).
-fn reject(daemon: &Daemon, request: &HeaderMap, problem: Problem) -> Response {
+pub(crate) fn reject(daemon: &Daemon, request: &HeaderMap, problem: Problem) -> Response {
     let mut response = problem.into_response();
     if response.status() == StatusCode::UNAUTHORIZED {
         for method in methods(daemon) {

@@ -6,7 +6,6 @@ mod input;
 mod maintenance;
 pub(crate) mod render;
 pub(crate) mod request;
-pub(crate) mod undo_files;
 mod users;
 
 pub use action::{AclBinding, Action, ConfigResource, ConnectorOperation, Header, NewRecord, ResetTarget, Scalar};

@@ -1,10 +1,9 @@
 //! The last 24 hours of a cluster: lag, rates, disk usage and events. This module and `series` are pure; `recorder`
 //! feeds them, and `file` keeps them across restarts.
 
-mod file;
-pub(crate) mod recorder;
-mod sample;
-mod series;
+pub(crate) mod file;
+pub(crate) mod sample;
+pub(crate) mod series;
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -3,7 +3,6 @@
 pub(crate) mod action_paths;
 pub(crate) mod allowed_hosts;
 mod connections;
-pub(crate) mod idempotency;
 pub(crate) mod listen;
 pub(crate) mod middleware;
 pub(crate) mod public_url;

@@ -14,8 +14,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use parking_lot::Mutex;
 
-use super::REPLAYED;
-use super::server::BodyStatus;
+use crate::http::REPLAYED;
+use crate::http::server::BodyStatus;
 use crate::access::{ANONYMOUS, Identity, is_query_request};
 use crate::clusters::SelectedEntry;
 use crate::{ConnectionInfo, Problem};

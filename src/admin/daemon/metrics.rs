@@ -3,13 +3,12 @@
 pub mod broker_names;
 mod clusters;
 pub mod exporters;
-pub(crate) mod group_lag;
+mod group_lag;
 mod gzip;
 mod kminion;
-pub(crate) mod probe;
 mod process;
 mod prometheus;
 pub(crate) mod scrape;
 
-pub use probe::ProbeConfig;
+pub use crate::clusters::probe::ProbeConfig;
 pub use prometheus::{Kind, Metric, MetricsSource, Page};

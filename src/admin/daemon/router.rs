@@ -8,10 +8,10 @@ use axum::http::StatusCode;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{MethodRouter, any, get};
 
-use crate::http::idempotency::{self, IdempotencyCache};
+use crate::idempotency::{self, IdempotencyCache};
 use crate::http::{BODY_LIMIT, action_paths, allowed_hosts, middleware, public_url};
 use crate::rest::{self, health, openapi};
-use crate::{Daemon, Problem, access, clusters, console, metrics, schemas};
+use crate::{Daemon, Problem, access, clusters, console, guard, metrics, schemas};
 
 /// Builds the router. A request passes through the layers from last to first.
 pub(crate) fn build(daemon: &Daemon) -> Router {
@@ -58,7 +58,7 @@ fn registry(daemon: &Daemon) -> MethodRouter {
 /// Adds the layers that every request must pass.
 fn guarded(routes: Router<Daemon>, daemon: &Daemon) -> Router {
     routes
-        .layer(from_fn_with_state(daemon.clone(), access::guard))
+        .layer(from_fn_with_state(daemon.clone(), guard::guard))
         .layer(from_fn_with_state(daemon.clone(), allowed_hosts::check))
         .layer(from_fn(middleware::add_request_id))
         .layer(from_fn(middleware::add_security_headers))

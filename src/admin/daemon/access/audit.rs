@@ -21,12 +21,9 @@ pub(crate) use reads::RecentReads;
 
 use self::details::Details;
 use super::{Identity, permissions};
-use crate::clusters::SelectedEntry;
 use crate::http::REPLAYED;
 use crate::http::middleware::REQUEST_ID;
-use crate::schemas::routes as registry;
 use crate::{ConnectionInfo, Daemon, Problem};
-use logbus_registry_server::changed_subject;
 
 /// Maximum number of denials per minute for callers who did not authenticate. Anyone could fill the disk with them.
 const MAX_ANONYMOUS_DENIALS: u32 = 600;
@@ -76,7 +73,7 @@ impl DenialLimiter {
 }
 
 /// An event in progress. It is recorded on drop, so that neither a panic nor a shutdown loses it.
-pub(super) struct Audit {
+pub(crate) struct Audit {
     daemon: Daemon,
     event: AuditEvent,
     details: Details,
@@ -86,8 +83,9 @@ pub(super) struct Audit {
 }
 
 impl Audit {
-    /// Starts the event of a change or a read.
-    pub(super) fn of_request(daemon: &Daemon, request: &Parts, identity: Option<&Identity>) -> Audit {
+    /// Starts the event of a change or a read. `subject` is the Schema Registry subject that the request changes.
+    pub(crate) fn of_request(
+daemon: &Daemon, request: &Parts, identity: Option<&Identity>, cluster: Option<String>, subject: Option<&str>) -> Audit {
         let is_read = request.method.is_safe() || permissions::is_query_request(&request.extensions);
         let kind = if is_read { EventKind::Read } else { EventKind::Change };
         // The query string of a read can have a search text, which is record content.
@@ -97,13 +95,8 @@ impl Audit {
         let line = format!("{} {}", request.method, target.replace("/~", ":"));
         let mut audit =
             Audit::of_session(daemon, request, kind, &line, identity.and_then(|caller| caller.user.clone()));
-        audit.event.cluster = request.extensions.get::<SelectedEntry>().map(|entry| entry.name.clone());
-        if registry::access(daemon, &request.method, request.uri.path()).is_some() {
-            audit.event.cluster = registry::serving_cluster(daemon).map(|cluster| cluster.config.name.clone());
-            // A broker has no rate limit for changes, so callers who failed to authenticate must not cause any.
-            let subject = identity.and_then(|_| changed_subject(request.method.as_str(), request.uri.path()));
-            audit.event.client_change = subject.map(|subject| ClientChange::Subject(truncated(&subject)));
-        }
+        audit.event.cluster = cluster;
+        audit.event.client_change = subject.map(|subject| ClientChange::Subject(truncated(subject)));
         audit.event.request = Some(truncated(&line));
         audit
     }
@@ -130,14 +123,14 @@ impl Audit {
         self.event.outcome = Outcome::Done;
     }
 
-    pub(super) fn deny(mut self, problem: &Problem) {
+    pub(crate) fn deny(mut self, problem: &Problem) {
         self.event.outcome = if problem.status().is_server_error() { Outcome::Failed } else { Outcome::Denied };
         self.event.status = Some(problem.status().as_u16());
         self.event.reason = Some(truncated(&problem.clone().into_message()));
     }
 
     /// Runs a record read or a query, and records its outcome. Unlike a change, it ends if the client disconnects.
-    pub(super) async fn read(mut self, request: Request, next: Next) -> Response {
+    pub(crate) async fn read(mut self, request: Request, next: Next) -> Response {
         self.is_deduplicated = request.method().is_safe();
         let response = next.run(request).await;
         self.finish(&response);
@@ -145,7 +138,7 @@ impl Audit {
     }
 
     /// Runs a change and records its outcome.
-    pub(super) async fn run(mut self, mut request: Request, next: Next) -> Response {
+    pub(crate) async fn run(mut self, mut request: Request, next: Next) -> Response {
         if request.extensions().get::<MatchedPath>().is_some_and(|route| !permissions::carries_records(route.as_str()))
         {
             request = request.map(|body| self.details.watch(body));

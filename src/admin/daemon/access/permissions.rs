@@ -36,7 +36,7 @@ enum Reach {
 
 /// Returns whether a request needs no authentication: static content that reveals nothing about a cluster, health
 /// probes, and signing in and out.
-pub(super) fn is_public(method: &Method, path: &str) -> bool {
+pub(crate) fn is_public(method: &Method, path: &str) -> bool {
     match path {
         "/" | "/healthz" | "/readyz" | "/openapi.json" => true,
         "/api/session" | "/api/oidc/login" | "/api/oidc/callback" => true,
@@ -45,7 +45,7 @@ pub(super) fn is_public(method: &Method, path: &str) -> bool {
 }
 
 /// Returns the permission for a request, given the route that it matched. Without a rule, it needs the whole cluster.
-pub(super) fn required(method: &Method, route: Option<&str>) -> Permission {
+pub(crate) fn required(method: &Method, route: Option<&str>) -> Permission {
     let method = if method == Method::HEAD { &Method::GET } else { method };
     let privilege = if method == Method::GET { Privilege::See } else { Privilege::Change(Role::Admin) };
     // A path without a route gets 404, which reveals nothing.
@@ -103,7 +103,7 @@ impl From<Access> for Permission {
 
 impl Permission {
     /// Checks the grants that a caller has in the cluster of the request.
-    pub(super) fn check(self, grants: &Grants, user: Option<&str>, path: Option<&RawPathParams>) -> ApiResult<()> {
+    pub(crate) fn check(self, grants: &Grants, user: Option<&str>, path: Option<&RawPathParams>) -> ApiResult<()> {
         // The first parameter is the cluster.
         let name = path.and_then(|parameters| parameters.iter().nth(1)).map(|(_, value)| value);
         let resource = match (self.reach, name) {

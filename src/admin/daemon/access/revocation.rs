@@ -22,7 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Revocation(Arc<(Daemon, Parts, Identity)>);
 
 impl Revocation {
-    pub(super) fn new(daemon: &Daemon, request: &Parts, identity: &Identity) -> Revocation {
+    pub(crate) fn new(daemon: &Daemon, request: &Parts, identity: &Identity) -> Revocation {
         Revocation(Arc::new((daemon.clone(), request.clone(), identity.clone())))
     }
 
@@ -44,7 +44,7 @@ impl Revocation {
     }
 
     /// Makes a streamed response end with the access of its caller.
-    pub(super) fn limit(self, response: Response) -> Response {
+    pub(crate) fn limit(self, response: Response) -> Response {
         let is_stream = response.headers().get("content-type").is_some_and(|kind| kind == "text/event-stream");
         if !is_stream || response.body().size_hint().exact().is_some() {
             return response;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::undo_files::{Subject, UndoFiles};
+use crate::clusters::undo_files::{Subject, UndoFiles};
 use super::{AclBinding, Action, ConfigResource, ConnectorOperation, NewRecord, ResetTarget, Scalar};
 use crate::clusters::CONNECT_TIMEOUT;
 use logbus_actions::acls::{AclChange, ChangeAcls, parse_principal};

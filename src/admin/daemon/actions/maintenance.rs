@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::input::{chosen, reassign};
 use super::render::capitalize;
 use super::request::Request;
-use super::undo_files::{Subject, UndoFiles};
+use crate::clusters::undo_files::{Subject, UndoFiles};
 use super::users::{self, Password};
 use super::{Action, Scalar};
 use crate::access::Role;
@@ -122,7 +122,7 @@ impl Maintenance {
     /// Returns a sentence about what the equivalent command needs beyond its arguments.
     pub(super) fn command_note(&self) -> Option<String> {
         match self {
-            Maintenance::RestoreAssignment { .. } => Some(super::undo_files::command_note()),
+            Maintenance::RestoreAssignment { .. } => Some(crate::clusters::undo_files::command_note()),
             Maintenance::SetPassword { .. } => Some("the command reads the password from stdin".to_owned()),
             _ => None,
         }

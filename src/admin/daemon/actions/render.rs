@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::request::{Request, Run, RunResponse};
-use super::undo_files::{self, ON_DAEMON_HOST};
+use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use super::{Action, ActionContext, Column, NewRecord, Preview, Table, editors, users};
 use crate::ApiResult;
 use crate::clusters::ClusterContext;

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::action::check_names;
 use super::editors::EditorAction;
 use super::maintenance::Maintenance;
-use super::undo_files::UndoFiles;
+use crate::clusters::undo_files::UndoFiles;
 use super::{Action, ActionContext, Outcome, Plan, input};
 use crate::ApiResult;
 use crate::access::Role;

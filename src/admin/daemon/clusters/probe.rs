@@ -53,33 +53,33 @@ pub(crate) struct Probe {
 
 /// The results of a probe.
 #[derive(Default)]
-pub(super) struct State {
+pub(crate) struct State {
     /// The partition through which each broker is probed.
-    pub(super) targets: BTreeMap<i32, Route>,
-    pub(super) counts: BTreeMap<Target, Counts>,
+    pub(crate) targets: BTreeMap<i32, Route>,
+    pub(crate) counts: BTreeMap<Target, Counts>,
     /// The reason why the topic could not be checked, created or extended.
-    pub(super) topic_error: Option<String>,
+    pub(crate) topic_error: Option<String>,
     /// The reason why the last record to a broker failed or was lost.
-    pub(super) broker_errors: BTreeMap<i32, String>,
+    pub(crate) broker_errors: BTreeMap<i32, String>,
 }
 
 /// A partition, and the broker that a record for it was sent to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Target {
-    pub(super) broker: i32,
-    pub(super) partition: i32,
+pub(crate) struct Target {
+    pub(crate) broker: i32,
+    pub(crate) partition: i32,
 }
 
 /// The records for one target.
 #[derive(Default)]
-pub(super) struct Counts {
-    pub(super) sent: u64,
-    pub(super) in_flight: u64,
-    pub(super) failed: u64,
-    pub(super) consumed: u64,
-    pub(super) lost: u64,
-    pub(super) produce: Durations,
-    pub(super) end_to_end: Durations,
+pub(crate) struct Counts {
+    pub(crate) sent: u64,
+    pub(crate) in_flight: u64,
+    pub(crate) failed: u64,
+    pub(crate) consumed: u64,
+    pub(crate) lost: u64,
+    pub(crate) produce: Durations,
+    pub(crate) end_to_end: Durations,
 }
 
 impl Probe {
@@ -116,7 +116,7 @@ impl Probe {
     }
 
     /// Calls `read` if the probe is enabled.
-    pub(super) fn read(&self, read: impl FnOnce(&State)) {
+    pub(crate) fn read(&self, read: impl FnOnce(&State)) {
         if let Some(state) = &*self.state.lock() {
             read(state);
         }

@@ -9,10 +9,10 @@ use logbus_actions::ActionError;
 use logbus_model::{ErrorCode, Uuid};
 
 /// The place of the files that a message names. The reader would otherwise look for them on their own machine.
-pub(super) const ON_DAEMON_HOST: &str = "on the admin daemon's host";
+pub(crate) const ON_DAEMON_HOST: &str = "on the admin daemon's host";
 
 /// Returns the sentence that accompanies a command with an undo file.
-pub(super) fn command_note() -> String {
+pub(crate) fn command_note() -> String {
     format!("the command's undo file is {ON_DAEMON_HOST}")
 }
 
@@ -21,7 +21,7 @@ const MAX_IDS: usize = 1_000;
 
 /// The resource that an undo file restores.
 #[derive(PartialEq, Eq)]
-pub(super) enum Subject {
+pub(crate) enum Subject {
     Group(String),
     Topic(String),
     Broker(i32),
@@ -33,7 +33,7 @@ pub(crate) struct UndoFiles(Mutex<VecDeque<(String, Subject, PathBuf)>>);
 
 impl UndoFiles {
     /// Returns a new ID for a file.
-    pub(super) fn register(&self, subject: Subject, file: PathBuf) -> String {
+    pub(crate) fn register(&self, subject: Subject, file: PathBuf) -> String {
         let (id, mut files) = (Uuid::random().to_string(), self.0.lock());
         if files.len() == MAX_IDS {
             files.pop_front();
@@ -43,7 +43,7 @@ impl UndoFiles {
     }
 
     /// Returns the file with this ID, if it restores `subject`.
-    pub(super) fn find(&self, id: &str, subject: &Subject) -> Result<PathBuf, ActionError> {
+    pub(crate) fn find(&self, id: &str, subject: &Subject) -> Result<PathBuf, ActionError> {
         let files = self.0.lock();
         let found = files.iter().find(|(known, of, _)| known == id && of == subject);
         found.map(|(.., file)| file.clone()).ok_or_else(|| {

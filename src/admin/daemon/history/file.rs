@@ -25,11 +25,11 @@ const MAX_TRACK_LEN: usize = 1_000;
 
 /// The content of a history file.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Saved {
+pub(crate) struct Saved {
     /// The cluster that the history belongs to.
-    pub(super) cluster_id: Option<String>,
-    pub(super) commit_waits_ms: BTreeMap<String, Vec<i64>>,
-    pub(super) history: History,
+    pub(crate) cluster_id: Option<String>,
+    pub(crate) commit_waits_ms: BTreeMap<String, Vec<i64>>,
+    pub(crate) history: History,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -51,7 +51,7 @@ struct SeriesHeader {
 }
 
 /// Encodes a history as the content of its file.
-pub(super) fn encode(
+pub(crate) fn encode(
     history: &History,
     cluster_id: Option<String>,
     commit_waits_ms: BTreeMap<String, Vec<i64>>,
@@ -123,7 +123,7 @@ fn read_track<const STEP_MS: i64, const LEN: usize>(
 }
 
 /// Reads a history file. A missing file is an empty history.
-pub(super) fn read(path: &Path) -> io::Result<Saved> {
+pub(crate) fn read(path: &Path) -> io::Result<Saved> {
     match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Saved::default()),
         file => decode(file?),
@@ -131,7 +131,7 @@ pub(super) fn read(path: &Path) -> io::Result<Saved> {
 }
 
 /// Replaces a history file atomically. Only its owner may read it, because it names every topic and group.
-pub(super) fn write(path: &Path, content: &[u8]) -> io::Result<()> {
+pub(crate) fn write(path: &Path, content: &[u8]) -> io::Result<()> {
     replace_file(path, content, FileClass::Private)
 }
 

@@ -7,7 +7,7 @@ use logbus_watch::parts::Part;
 use logbus_watch::rows::{self, GroupRow, Sum};
 
 /// Returns the current values, the most important first.
-pub(super) fn values(snapshot: &ClusterSnapshot, groups: &[GroupRow]) -> Sample {
+pub(crate) fn values(snapshot: &ClusterSnapshot, groups: &[GroupRow]) -> Sample {
     let topics = rows::topics(snapshot);
     let totals = rows::totals(snapshot, &topics, groups);
     let fresh = |part, value: Option<u64>| value.filter(|_| snapshot.is_fresh(part)).map(|value| value as f64);

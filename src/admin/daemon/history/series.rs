@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use serde::Serialize;
 
 /// The step of the recent values, which is also the sampling interval.
-pub(super) const FINE_STEP_MS: i64 = 15_000;
+pub(crate) const FINE_STEP_MS: i64 = 15_000;
 const COARSE_STEP_MS: i64 = 300_000;
 const FINE_LEN: usize = 240;
 const COARSE_LEN: usize = 288;

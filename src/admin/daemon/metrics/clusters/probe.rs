@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Source::Cluster;
 use super::view::View;
 use super::{Family, Source, family, gauge};
-use crate::metrics::probe::{Counts, Target};
+use crate::clusters::probe::{Counts, Target};
 use crate::metrics::prometheus::{Kind, Metric, Samples, flag};
 use logbus_model::durations::{Durations, DurationsSnapshot};
 

@@ -1,7 +1,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::*;
-use crate::metrics::probe::Probe;
+use crate::clusters::probe::Probe;
 use logbus_connect::{Connector, State, Task};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::parts::{Brokers, Groups, Node, PartData, PollResult};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::clusters::ManagedCluster;
 use crate::clusters::health::HealthReport;
 use crate::clusters::monitor::Monitor;
-use crate::metrics::probe::Probe;
+use crate::clusters::probe::Probe;
 use logbus_alerts::Alerter;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::partition::Trust;
