@@ -1,4 +1,4 @@
-//! The options and the config section for alerts. `docs/admin/alerts.md` describes them.
+//! The config section for alerts. `docs/admin/alerts.md` describes it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::config::List;
+use super::file::List;
 use super::secret::Secret;
-use crate::display::parse_duration;
-use crate::error::CliError;
+use logbus_text::display::parse_duration;
+use logbus_actions::ActionError;
 use logbus_admin::ClusterConfig;
 use logbus_alerts::{self as alerts, FindingPattern, Format, Receiver, Route};
 use logbus_client::glob_matches;
@@ -21,29 +21,12 @@ const DEFAULT_DELAY: Duration = Duration::from_secs(120);
 const MAX_DELAY: Duration = Duration::from_secs(86_400);
 const MAX_NAME_LEN: usize = 64;
 
-#[derive(clap::Args)]
-pub(super) struct AlertArgs {
-    /// Post a message to this URL when a failure starts and when it ends
-    #[arg(long, value_name = "URL", help_heading = "Alerts")]
-    alert_webhook: Option<String>,
-    /// Like --alert-webhook, with the URL in a file, which keeps it out of the process list
-    #[arg(long, value_name = "FILE", conflicts_with = "alert_webhook", help_heading = "Alerts")]
-    alert_webhook_file: Option<PathBuf>,
-    /// How long a failure must last before it is sent [default: 2m]
-    #[arg(long, value_name = "DURATION", help_heading = "Alerts")]
-    alert_delay: Option<String>,
-}
 
-/// Leaves out the URL, which is a secret.
-impl std::fmt::Debug for AlertArgs {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("AlertArgs").field("alert_delay", &self.alert_delay).finish_non_exhaustive()
-    }
-}
 
+/// The section `alerts`.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct AlertSection {
+pub struct AlertSection {
     delay: Option<String>,
     receivers: Vec<ReceiverSection>,
 }
@@ -75,7 +58,7 @@ enum SeverityName {
 
 impl AlertSection {
     /// Resolves relative paths against the config file's directory.
-    pub(super) fn resolve_paths(&mut self, directory: &Path) {
+    pub(crate) fn resolve_paths(&mut self, directory: &Path) {
         for receiver in &mut self.receivers {
             receiver.ca_file.iter_mut().for_each(|path| *path = directory.join(&*path));
             for secret in receiver.headers.values_mut().chain([&mut receiver.url]) {
@@ -85,31 +68,25 @@ impl AlertSection {
             }
         }
     }
-}
 
-impl AlertArgs {
-    /// Combines the options with the config file, and gives each cluster its receivers. The state file is placed beside
-    /// the cluster's history.
-    pub(super) fn apply(self, file: AlertSection, clusters: &mut [ClusterConfig]) -> Result<(), CliError> {
+    /// Gives each cluster its receivers, with the webhook and the delay of the command line. The state file is placed
+    /// beside the cluster's history.
+    pub fn apply(self, webhook: Option<logbus_client::Secret>, chosen_delay: Option<String>, clusters: &mut [ClusterConfig]) -> Result<(), ActionError> {
         let mut receivers = Vec::new();
-        let url = self
-            .alert_webhook
-            .map(logbus_client::Secret::Text)
-            .or(self.alert_webhook_file.map(logbus_client::Secret::File));
-        if let Some(url) = url {
+        if let Some(url) = webhook {
             let (name, format, route) = ("webhook".to_owned(), Format::Webhook, Route::default());
             let receiver = Receiver { name, format, url, headers: Vec::new(), ca_file: None, route };
-            receiver.validate().map_err(|why| CliError::usage(format!("invalid alert webhook: {why}")))?;
+            receiver.validate().map_err(|why| ActionError::usage(format!("invalid alert webhook: {why}")))?;
             receivers.push(Arc::new(receiver));
         }
-        for (index, section) in file.receivers.into_iter().enumerate() {
+        for (index, section) in self.receivers.into_iter().enumerate() {
             check_name(&section.name, index, &receivers)?;
             let subject = format!("alert receiver {}", section.name);
             receivers.push(Arc::new(receiver(section, clusters).map_err(|error| error.about(&subject))?));
         }
-        let delay = self.alert_delay.or(file.delay).as_deref().map(delay).transpose()?;
+        let delay = chosen_delay.or(self.delay).as_deref().map(delay).transpose()?;
         if delay.is_some() && receivers.is_empty() {
-            return Err(CliError::usage("an alert delay is set, but alerts have no receiver")
+            return Err(ActionError::usage("an alert delay is set, but alerts have no receiver")
                 .with_hint("add --alert-webhook, or alerts.receivers in the config file"));
         }
         for cluster in clusters {
@@ -139,31 +116,31 @@ impl AlertArgs {
     }
 }
 
-fn delay(text: &str) -> Result<Duration, CliError> {
-    let invalid = |why: &str| CliError::usage(format!("invalid --alert-delay or alerts.delay: {why}"));
+fn delay(text: &str) -> Result<Duration, ActionError> {
+    let invalid = |why: &str| ActionError::usage(format!("invalid --alert-delay or alerts.delay: {why}"));
     let delay = parse_duration(text).map_err(|why| invalid(&why))?;
     if delay > MAX_DELAY { Err(invalid("must be at most 1d")) } else { Ok(delay) }
 }
 
-fn check_name(name: &str, index: usize, earlier: &[Arc<Receiver>]) -> Result<(), CliError> {
+fn check_name(name: &str, index: usize, earlier: &[Arc<Receiver>]) -> Result<(), ActionError> {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if name.is_empty() || name.len() > MAX_NAME_LEN || !name.chars().all(is_valid) {
         // The name is not quoted, because it may be a URL in the wrong place.
-        return Err(CliError::usage(format!("the name of alert receiver {} is invalid", index + 1))
+        return Err(ActionError::usage(format!("the name of alert receiver {} is invalid", index + 1))
             .with_hint(format!("use up to {MAX_NAME_LEN} letters, digits, `.`, `_` and `-`")));
     }
     if earlier.iter().any(|receiver| receiver.name == name) {
-        return Err(CliError::usage(format!("two alert receivers are named {name}"))
+        return Err(ActionError::usage(format!("two alert receivers are named {name}"))
             .with_hint("rename one; the receiver of --alert-webhook is named webhook"));
     }
     Ok(())
 }
 
-fn receiver(section: ReceiverSection, known: &[ClusterConfig]) -> Result<Receiver, CliError> {
+fn receiver(section: ReceiverSection, known: &[ClusterConfig]) -> Result<Receiver, ActionError> {
     let clusters = patterns("clusters", section.clusters)?;
     if let Some(glob) = clusters.iter().find(|glob| !known.iter().any(|cluster| glob_matches(glob, &cluster.name))) {
         let names: Vec<&str> = known.iter().map(|cluster| cluster.name.as_str()).collect();
-        return Err(CliError::usage(format!("`{glob}` matches no cluster"))
+        return Err(ActionError::usage(format!("`{glob}` matches no cluster"))
             .with_hint(format!("the clusters are {}", names.join(", "))));
     }
     let ignore = section.ignore.map(|list| list.0).unwrap_or_default();
@@ -178,33 +155,33 @@ fn receiver(section: ReceiverSection, known: &[ClusterConfig]) -> Result<Receive
             .iter()
             .map(|text| FindingPattern::parse(text))
             .collect::<Result<_, _>>()
-            .map_err(CliError::usage)?,
+            .map_err(ActionError::usage)?,
     };
     let headers = section.headers.into_iter().map(|(name, value)| Ok((name, secret(value, "headers")?)));
     let receiver = Receiver {
         name: section.name,
         format: section.format,
         url: secret(section.url, "url")?,
-        headers: headers.collect::<Result<_, CliError>>()?,
+        headers: headers.collect::<Result<_, ActionError>>()?,
         ca_file: section.ca_file,
         route,
     };
-    receiver.validate().map_err(CliError::usage)?;
+    receiver.validate().map_err(ActionError::usage)?;
     Ok(receiver)
 }
 
 /// Returns the globs of a key. An empty list could mean everything or nothing, so it is an error.
-fn patterns(key: &str, list: Option<List>) -> Result<Vec<String>, CliError> {
+fn patterns(key: &str, list: Option<List>) -> Result<Vec<String>, ActionError> {
     match list {
         Some(List(globs)) if globs.is_empty() || globs.iter().any(String::is_empty) => {
-            Err(CliError::usage(format!("{key} is empty, or has an empty pattern"))
+            Err(ActionError::usage(format!("{key} is empty, or has an empty pattern"))
                 .with_hint("omit the key to match all"))
         }
         list => Ok(list.map(|list| list.0).unwrap_or_default()),
     }
 }
 
-fn secret(secret: Secret, key: &str) -> Result<logbus_client::Secret, CliError> {
+fn secret(secret: Secret, key: &str) -> Result<logbus_client::Secret, ActionError> {
     match secret {
         Secret::File(path) => Ok(logbus_client::Secret::File(path)),
         other => other.read(key).map(logbus_client::Secret::Text),

@@ -1,80 +1,34 @@
 //! Builds the daemon's authenticator, and refuses to expose a daemon that has none.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Listen;
-use super::config::{AccessSection, KafkaSection, OidcSection};
-use super::grants::{self, Entry, GrantSection, RoleName};
-use crate::display::parse_duration;
-use crate::error::CliError;
+use super::listen::Listen;
+use super::file::{AccessSection, OidcSection};
+use super::grants;
+use logbus_text::display::parse_duration;
+use logbus_actions::ActionError;
 use logbus_admin::access::{
     AccessPolicy, Authenticator, ClusterGrant, GrantTable, KafkaLogin, Oidc, OidcConfig, PasswordFile, Role,
 };
 use logbus_admin::{ClusterConfig, PublicUrl};
 
-/// The options for authentication and roles.
-#[derive(Debug, clap::Args)]
-pub(super) struct AccessArgs {
-    /// Authenticate users with this htpasswd file of bcrypt hashes, which is reloaded when it changes
-    #[arg(long, value_name = "FILE", help_heading = "Access")]
-    password_file: Option<PathBuf>,
-    /// Authenticate users with their own Kafka user name and password, so that ACLs also apply
-    #[arg(long, help_heading = "Access")]
-    kafka_login: bool,
-    /// Role of authenticated users that the config file does not list [default: viewer]
-    #[arg(long, value_name = "ROLE", help_heading = "Access")]
-    default_role: Option<RoleName>,
-    /// Let those users read records
-    #[arg(long, help_heading = "Access")]
-    default_read_records: bool,
-    /// Give this role to everyone who can reach the daemon, without authentication
-    #[arg(long, value_name = "ROLE", help_heading = "Access")]
-    anonymous_role: Option<RoleName>,
-    /// Let anonymous users read records
-    #[arg(long, requires = "anonymous_role", help_heading = "Access")]
-    anonymous_read_records: bool,
-    /// Serve /metrics without authentication
-    #[arg(long, help_heading = "Access")]
-    public_metrics: bool,
-}
-
-impl AccessArgs {
-    /// Returns the section of the config file with these options applied.
-    pub(super) fn apply_to(self, file: AccessSection) -> AccessSection {
-        let merge = |entry: Option<Entry>, role: Option<RoleName>, read_records: bool| {
-            let mut entry =
-                entry.or_else(|| (role.is_some() || read_records).then(|| Entry(vec![GrantSection::default()])))?;
-            for grant in &mut entry.0 {
-                (grant.role, grant.read_records) = (role.unwrap_or(grant.role), read_records || grant.read_records);
-            }
-            Some(entry)
-        };
-        AccessSection {
-            password_file: self.password_file.or(file.password_file),
-            kafka: file.kafka.or(self.kafka_login.then(KafkaSection::default)),
-            default: merge(file.default, self.default_role, self.default_read_records),
-            anonymous: merge(file.anonymous, self.anonymous_role, self.anonymous_read_records),
-            public_metrics: self.public_metrics || file.public_metrics,
-            ..file
-        }
-    }
-}
-
 /// Who can reach the daemon, and how.
-pub(super) struct Exposure<'a> {
-    pub(super) listen: &'a Listen,
-    pub(super) has_tls: bool,
-    pub(super) public_url: &'a PublicUrl,
+pub struct Exposure<'a> {
+    /// The more exposed of the daemon's addresses.
+    pub listen: &'a Listen,
+    /// Whether the daemon serves HTTPS.
+    pub has_tls: bool,
+    /// The URL under which users reach it.
+    pub public_url: &'a PublicUrl,
 }
 
 /// Returns the authenticator, or `None` for a daemon on loopback that gives everyone full access.
-pub(super) fn authenticator(
+pub fn authenticator(
     access: AccessSection,
     clusters: &[ClusterConfig],
     exposure: &Exposure<'_>,
-) -> Result<Option<Arc<dyn Authenticator>>, CliError> {
+) -> Result<Option<Arc<dyn Authenticator>>, ActionError> {
     let names: Vec<&str> = clusters.iter().map(|cluster| cluster.name.as_str()).collect();
     let (grants, has_method) = (grants::table(&access, Some(&names))?, access.has_method());
     grants::check_connect_clusters(&grants, clusters)?;
@@ -86,9 +40,9 @@ pub(super) fn authenticator(
     let oidc = access.oidc.map(oidc_config).transpose()?.map(|config| Oidc::new(config, grants.clone()));
     let password_file = access.password_file.as_deref().map(PasswordFile::open);
     let policy = AccessPolicy {
-        password_file: password_file.transpose().map_err(CliError::failed)?,
-        kafka: kafka.transpose().map_err(CliError::usage)?,
-        oidc: oidc.transpose().map_err(CliError::usage)?,
+        password_file: password_file.transpose().map_err(ActionError::failed)?,
+        kafka: kafka.transpose().map_err(ActionError::usage)?,
+        oidc: oidc.transpose().map_err(ActionError::usage)?,
         has_public_metrics: access.public_metrics,
         grants,
     };
@@ -97,19 +51,19 @@ pub(super) fn authenticator(
 }
 
 /// Rejects settings that would have no effect, or would undermine another.
-fn check_combination(access: &AccessSection, grants: &GrantTable, has_method: bool) -> Result<(), CliError> {
+fn check_combination(access: &AccessSection, grants: &GrantTable, has_method: bool) -> Result<(), ActionError> {
     let has_roles = access.default.is_some() || !access.users.is_empty();
     let forbids_anonymous = access.anonymous.is_some() && grants.anonymous.is_empty();
     if (has_roles || forbids_anonymous) && !has_method {
-        return Err(CliError::usage("roles are configured, but users have no way to authenticate")
+        return Err(ActionError::usage("roles are configured, but users have no way to authenticate")
             .with_hint("add --password-file FILE or --kafka-login, or access.oidc in the config file"));
     }
     if !access.groups.is_empty() && access.oidc.is_none() {
-        return Err(CliError::usage("access.groups has no effect, because only an identity provider reports groups")
+        return Err(ActionError::usage("access.groups has no effect, because only an identity provider reports groups")
             .with_hint("add access.oidc, or list the members in access.users"));
     }
     if access.kafka.is_some() && !grants.anonymous.is_empty() {
-        return Err(CliError::usage(
+        return Err(ActionError::usage(
             "anonymous access would bypass the ACLs of users who sign in with Kafka credentials",
         )
         .with_hint("remove the anonymous role; for Prometheus, use --public-metrics or --password-file"));
@@ -117,10 +71,10 @@ fn check_combination(access: &AccessSection, grants: &GrantTable, has_method: bo
     Ok(())
 }
 
-fn oidc_config(section: OidcSection) -> Result<OidcConfig, CliError> {
+fn oidc_config(section: OidcSection) -> Result<OidcConfig, ActionError> {
     let audience = section.audience.unwrap_or_else(|| section.client_id.clone());
     if [&section.client_id, &audience].iter().any(|text| text.trim().is_empty()) {
-        return Err(CliError::usage("access.oidc.client_id and access.oidc.audience must not be empty"));
+        return Err(ActionError::usage("access.oidc.client_id and access.oidc.audience must not be empty"));
     }
     Ok(OidcConfig {
         issuer: section.issuer,
@@ -134,23 +88,24 @@ fn oidc_config(section: OidcSection) -> Result<OidcConfig, CliError> {
     })
 }
 
-pub(super) fn session_lifetime(access: &AccessSection) -> Result<Option<Duration>, CliError> {
+/// Parses `access.session_lifetime`.
+pub fn session_lifetime(access: &AccessSection) -> Result<Option<Duration>, ActionError> {
     let parse = |text: &str| match parse_duration(text)? {
         lifetime if lifetime < Duration::from_secs(1) => Err("it must be at least 1s".to_owned()),
         lifetime => Ok(lifetime),
     };
     let lifetime = access.session_lifetime.as_deref().map(parse).transpose();
-    lifetime.map_err(|error| CliError::usage(format!("access.session_lifetime: {error}")))
+    lifetime.map_err(|error| ActionError::usage(format!("access.session_lifetime: {error}")))
 }
 
 impl Exposure<'_> {
     /// Checks that a daemon without any access control may start.
-    fn check_open(&self) -> Result<(), CliError> {
+    fn check_open(&self) -> Result<(), ActionError> {
         let hint = "add --password-file FILE or --kafka-login, or access.oidc in the config file; to let everyone in, \
                     add --anonymous-role viewer (docs/admin/access.md)";
         if !self.listen.is_loopback() {
             let address = &self.listen.text;
-            return Err(CliError::usage(format!(
+            return Err(ActionError::usage(format!(
                 "listening on {address} would give other machines full access without authentication"
             ))
             .with_hint(hint));

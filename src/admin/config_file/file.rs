@@ -1,4 +1,4 @@
-//! The config file of `logbus admin`. `docs/admin/access.md` describes its keys.
+//! The keys of the file, and how it is read.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,123 +13,180 @@ use serde::{Deserialize, Deserializer};
 use super::alerts::AlertSection;
 use super::grants::Entry;
 use super::secret::Secret;
-use crate::error::CliError;
+use logbus_actions::ActionError;
 use logbus_client::text_file::decoded;
 use logbus_ops::manifest::describe_yaml_error;
 
 const MAX_BYTES: u64 = 1 << 20;
 
+/// The whole file.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Config {
-    pub(super) listen: Option<String>,
-    pub(super) schema_registry_listen: Option<String>,
-    pub(super) external_url: Option<String>,
-    pub(super) path_prefix: Option<String>,
+pub struct Config {
+    /// The address of the daemon.
+    pub listen: Option<String>,
+    /// A second address, which serves only the Schema Registry.
+    pub schema_registry_listen: Option<String>,
+    /// The daemon's URL behind a reverse proxy.
+    pub external_url: Option<String>,
+    /// The path below which everything is served.
+    pub path_prefix: Option<String>,
+    /// Further host names that requests may use.
     #[serde(deserialize_with = "list")]
-    pub(super) allowed_hosts: Vec<String>,
+    pub allowed_hosts: Vec<String>,
+    /// The keys for HTTPS.
     #[serde(deserialize_with = "present")]
-    pub(super) tls: Option<TlsSection>,
-    pub(super) data_dir: Option<PathBuf>,
-    pub(super) audit_file: Option<PathBuf>,
+    pub tls: Option<TlsSection>,
+    /// The directory for the history and the alerts.
+    pub data_dir: Option<PathBuf>,
+    /// The file for audit events.
+    pub audit_file: Option<PathBuf>,
+    /// The exporters whose metric names are also served.
     #[serde(deserialize_with = "optional_list")]
-    pub(super) exporters: Option<Vec<String>>,
-    pub(super) clusters: Vec<ClusterSection>,
-    pub(super) access: AccessSection,
-    pub(super) alerts: AlertSection,
-    pub(super) queries: QuerySection,
+    pub exporters: Option<Vec<String>>,
+    /// The clusters to serve.
+    pub clusters: Vec<ClusterSection>,
+    /// Authentication and roles.
+    pub access: AccessSection,
+    /// The receivers of alerts.
+    pub alerts: AlertSection,
+    /// The limits of SQL queries.
+    pub queries: QuerySection,
 }
 
+/// The section `queries`.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct QuerySection {
-    pub(super) enabled: Option<bool>,
-    pub(super) timeout: Option<String>,
-    pub(super) max_scan: Option<String>,
-    pub(super) max_memory: Option<String>,
-    pub(super) max_disk: Option<String>,
-    pub(super) max_running: Option<u16>,
+pub struct QuerySection {
+    /// Whether queries are allowed.
+    pub enabled: Option<bool>,
+    /// The maximum duration of a query.
+    pub timeout: Option<String>,
+    /// The maximum size of the records that a query reads.
+    pub max_scan: Option<String>,
+    /// The maximum memory of a query.
+    pub max_memory: Option<String>,
+    /// The maximum size of a query's temporary files.
+    pub max_disk: Option<String>,
+    /// The maximum number of concurrent queries.
+    pub max_running: Option<u16>,
 }
 
+/// The section `tls`.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct TlsSection {
-    pub(super) certificate: Option<PathBuf>,
-    pub(super) key: Option<PathBuf>,
-    pub(super) keystore: Option<PathBuf>,
-    pub(super) password: Option<Secret>,
+pub struct TlsSection {
+    /// A PEM certificate chain.
+    pub certificate: Option<PathBuf>,
+    /// Its PEM private key.
+    pub key: Option<PathBuf>,
+    /// A keystore, instead of PEM files.
+    pub keystore: Option<PathBuf>,
+    /// The password of the key or the keystore.
+    pub password: Option<Secret>,
 }
 
+/// An entry of `clusters`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ClusterSection {
-    pub(super) name: String,
-    pub(super) profile: Option<String>,
-    pub(super) bootstrap_servers: Option<List>,
-    pub(super) command_config: Option<PathBuf>,
+pub struct ClusterSection {
+    /// The cluster's name in the daemon.
+    pub name: String,
+    /// A connection profile.
+    pub profile: Option<String>,
+    /// The bootstrap servers.
+    pub bootstrap_servers: Option<List>,
+    /// A file with client properties.
+    pub command_config: Option<PathBuf>,
+    /// Further client properties.
     #[serde(default)]
-    pub(super) properties: BTreeMap<String, Secret>,
-    pub(super) connect_url: Option<String>,
+    pub properties: BTreeMap<String, Secret>,
+    /// The URL of Kafka Connect.
+    pub connect_url: Option<String>,
     /// The URLs of further Connect clusters, by name.
     #[serde(default)]
-    pub(super) connect_clusters: BTreeMap<String, List>,
-    pub(super) schema_registry: Option<String>,
+    pub connect_clusters: BTreeMap<String, List>,
+    /// The URL of a Schema Registry.
+    pub schema_registry: Option<String>,
+    /// Whether the daemon serves the built-in Schema Registry.
     #[serde(default)]
-    pub(super) serve_schema_registry: bool,
+    pub serve_schema_registry: bool,
+    /// Whether the daemon measures latency with records of its own.
     #[serde(default)]
-    pub(super) probe: bool,
+    pub probe: bool,
 }
 
+/// The section `access`.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct AccessSection {
+pub struct AccessSection {
+    /// An htpasswd file.
     #[serde(deserialize_with = "present")]
-    pub(super) password_file: Option<PathBuf>,
+    pub password_file: Option<PathBuf>,
+    /// An OpenID Connect provider.
     #[serde(deserialize_with = "present")]
-    pub(super) oidc: Option<OidcSection>,
+    pub oidc: Option<OidcSection>,
+    /// Authentication with the users' Kafka credentials.
     #[serde(deserialize_with = "present")]
-    pub(super) kafka: Option<KafkaSection>,
-    pub(super) anonymous: Option<Entry>,
-    pub(super) default: Option<Entry>,
-    pub(super) users: BTreeMap<String, Entry>,
-    pub(super) groups: BTreeMap<String, Entry>,
-    pub(super) public_metrics: bool,
-    pub(super) session_lifetime: Option<String>,
+    pub kafka: Option<KafkaSection>,
+    /// The grants of callers without credentials.
+    pub anonymous: Option<Entry>,
+    /// The grants of users that no other entry covers.
+    pub default: Option<Entry>,
+    /// The grants by user name.
+    pub users: BTreeMap<String, Entry>,
+    /// The grants by the provider's group name.
+    pub groups: BTreeMap<String, Entry>,
+    /// Whether `/metrics` needs no credentials.
+    pub public_metrics: bool,
+    /// The duration of a console session.
+    pub session_lifetime: Option<String>,
 }
 
+/// The section `access.oidc`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OidcSection {
-    pub(super) issuer: String,
-    pub(super) client_id: String,
-    pub(super) client_secret: Option<Secret>,
+pub struct OidcSection {
+    /// The provider's URL.
+    pub issuer: String,
+    /// The daemon's client ID.
+    pub client_id: String,
+    /// The daemon's client secret.
+    pub client_secret: Option<Secret>,
+    /// The scopes to request.
     #[serde(default, deserialize_with = "optional_list")]
-    pub(super) scopes: Option<Vec<String>>,
-    pub(super) audience: Option<String>,
-    pub(super) user_claim: Option<String>,
-    pub(super) groups_claim: Option<String>,
-    pub(super) ca_file: Option<PathBuf>,
+    pub scopes: Option<Vec<String>>,
+    /// The audience that tokens must have.
+    pub audience: Option<String>,
+    /// The claim with the user's name.
+    pub user_claim: Option<String>,
+    /// The claim with the user's groups.
+    pub groups_claim: Option<String>,
+    /// The CAs of the provider's certificate.
+    pub ca_file: Option<PathBuf>,
 }
 
+/// The section `access.kafka`.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct KafkaSection {
-    pub(super) mechanism: Option<String>,
+pub struct KafkaSection {
+    /// The SASL mechanism.
+    pub mechanism: Option<String>,
 }
 
 impl AccessSection {
     /// Returns whether users have a way to authenticate.
-    pub(super) const fn has_method(&self) -> bool {
+    pub const fn has_method(&self) -> bool {
         self.password_file.is_some() || self.kafka.is_some() || self.oidc.is_some()
     }
 }
 
 impl Config {
     /// Reads a config file, and resolves its relative paths against its directory.
-    pub(super) fn load(path: &Path) -> Result<Config, CliError> {
-        let read_error = |e| CliError::file("read", path, &e);
+    pub fn load(path: &Path) -> Result<Config, ActionError> {
+        let read_error = |e| ActionError::file("read", path, &e);
         let invalid = |cause: String| {
-            CliError::usage(format!("{}: {cause}", path.display())).with_hint("docs/admin/access.md describes the file")
+            ActionError::usage(format!("{}: {cause}", path.display())).with_hint("docs/admin/access.md describes the file")
         };
         let mut bytes = Vec::new();
         File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)).map_err(read_error)?;
@@ -206,13 +263,13 @@ fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> R
 }
 
 /// A YAML list, or one text with commas as on the command line.
-pub(super) struct List(pub(super) Vec<String>);
+pub struct List(pub Vec<String>);
 
 fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     List::deserialize(deserializer).map(|list| list.0)
 }
 
-pub(super) fn optional_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
+pub(crate) fn optional_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
     list(deserializer).map(Some)
 }
 

@@ -6,20 +6,20 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::config::{AccessSection, optional_list};
-use crate::error::CliError;
+use super::file::{AccessSection, optional_list};
+use logbus_actions::ActionError;
 use logbus_admin::ClusterConfig;
 use logbus_admin::access::{ClusterGrant, GrantTable};
 use logbus_grants::{Grant, Patterns, Role, glob_matches};
 
 /// One grant, or a list of grants.
-pub(super) struct Entry(pub(super) Vec<GrantSection>);
+pub struct Entry(pub(crate) Vec<GrantSection>);
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct GrantSection {
-    pub(super) role: RoleName,
-    pub(super) read_records: bool,
+pub(crate) struct GrantSection {
+    pub(crate) role: RoleName,
+    pub(crate) read_records: bool,
     produce: Option<bool>,
     /// Whether the entry has no value at all.
     #[serde(skip)]
@@ -36,9 +36,11 @@ pub(super) struct GrantSection {
     connectors: Option<Vec<String>>,
 }
 
+/// A role, or `none` for no access.
 #[derive(Clone, Copy, Debug, Default, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum RoleName {
+#[expect(missing_docs, reason = "the help would show the comments of the variants")]
+pub enum RoleName {
     None,
     #[default]
     Viewer,
@@ -47,16 +49,16 @@ pub(super) enum RoleName {
 }
 
 /// Returns the grants of all callers. `clusters` has the names of the daemon's clusters, if they are known.
-pub(super) fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result<GrantTable, CliError> {
+pub fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result<GrantTable, ActionError> {
     let grants = |key: &str, entry: &Entry| {
         let convert = |section: &GrantSection| section.grant(clusters).transpose();
-        let grants: Result<Vec<_>, CliError> = entry.0.iter().filter_map(convert).collect();
+        let grants: Result<Vec<_>, ActionError> = entry.0.iter().filter_map(convert).collect();
         grants.map_err(|error| error.about(&format!("access.{key}")))
     };
     let listed = |kind: &str, (name, entry): (&String, &Entry)| {
         let found = grants(&format!("{kind}.{name}"), entry)?;
         if found.is_empty() || found.len() < entry.0.len() {
-            return Err(CliError::usage(format!("the role of {name} is `none`, but an entry can only grant access"))
+            return Err(ActionError::usage(format!("the role of {name} is `none`, but an entry can only grant access"))
                 .with_hint("remove the entry, and set the role of access.default to none"));
         }
         Ok((name.clone(), found))
@@ -69,7 +71,7 @@ pub(super) fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result
     };
     let mut entries = access.users.iter().chain(&access.groups).filter(|_| is_scoped(&table));
     if let Some((name, _)) = entries.find(|(_, entry)| entry.0.iter().any(|grant| grant.is_blank)) {
-        return Err(CliError::usage(format!("the entry of {name} is empty, which would show every cluster"))
+        return Err(ActionError::usage(format!("the entry of {name} is empty, which would show every cluster"))
             .with_hint("remove it, or write `{role: viewer}`"));
     }
     // Where something is hidden from a listed user, an unlisted one must not see it all.
@@ -80,7 +82,7 @@ pub(super) fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result
 }
 
 /// Rejects a connector pattern that names a Connect cluster which none of its clusters has.
-pub(super) fn check_connect_clusters(table: &GrantTable, clusters: &[ClusterConfig]) -> Result<(), CliError> {
+pub(crate) fn check_connect_clusters(table: &GrantTable, clusters: &[ClusterConfig]) -> Result<(), ActionError> {
     let names = |cluster: &ClusterConfig| {
         let all = cluster.connect_clusters().ok().flatten();
         Vec::from_iter(
@@ -92,7 +94,7 @@ pub(super) fn check_connect_clusters(table: &GrantTable, clusters: &[ClusterConf
         let in_reach = || known.iter().filter(|(name, _)| scoped.applies_to(name)).flat_map(|(_, names)| names);
         for pattern in scoped.grant.resources.iter().flat_map(|patterns| &patterns.connectors) {
             if pattern.split_once('/').is_some_and(|(first, _)| !in_reach().any(|name| glob_matches(first, name))) {
-                return Err(CliError::usage(format!("access: no Connect cluster matches `{pattern}`"))
+                return Err(ActionError::usage(format!("access: no Connect cluster matches `{pattern}`"))
                     .with_hint("check its name; with only one Connect cluster, leave out the part up to the slash"));
             }
         }
@@ -101,18 +103,18 @@ pub(super) fn check_connect_clusters(table: &GrantTable, clusters: &[ClusterConf
 }
 
 /// Returns whether any grant names clusters or resources.
-pub(super) fn is_scoped(table: &GrantTable) -> bool {
+pub(crate) fn is_scoped(table: &GrantTable) -> bool {
     table.entries().flatten().any(ClusterGrant::is_scoped)
 }
 
 impl GrantSection {
-    fn grant(&self, clusters: Option<&[&str]>) -> Result<Option<ClusterGrant>, CliError> {
+    fn grant(&self, clusters: Option<&[&str]>) -> Result<Option<ClusterGrant>, ActionError> {
         self.check_patterns(clusters)?;
         let GrantSection { topics, groups, subjects, connectors, .. } = self;
         let names_resources = [topics, groups, subjects, connectors].iter().any(|patterns| patterns.is_some());
         let role = match self.role {
             RoleName::None if names_resources || self.clusters.is_some() => {
-                return Err(CliError::usage("the role `none` cannot hide clusters or resources")
+                return Err(ActionError::usage("the role `none` cannot hide clusters or resources")
                     .with_hint("list what may be used instead, because grants only add up"));
             }
             RoleName::None => return Ok(None),
@@ -137,22 +139,22 @@ impl GrantSection {
     }
 
     /// Rejects patterns that can match nothing, which are most likely typos or regular expressions.
-    fn check_patterns(&self, clusters: Option<&[&str]>) -> Result<(), CliError> {
+    fn check_patterns(&self, clusters: Option<&[&str]>) -> Result<(), ActionError> {
         let glob_hint = "a pattern is a name, in which * matches any text and ? matches one character";
         let lists = [&self.clusters, &self.topics, &self.groups, &self.subjects, &self.connectors];
         if lists.into_iter().flatten().flatten().any(String::is_empty) {
-            return Err(CliError::usage("a pattern is empty").with_hint(glob_hint));
+            return Err(ActionError::usage("a pattern is empty").with_hint(glob_hint));
         }
         let is_legal = |c: char| c.is_ascii_alphanumeric() || "._-*?".contains(c);
         if let Some(pattern) = self.topics.iter().flatten().find(|pattern| !pattern.chars().all(is_legal)) {
-            return Err(CliError::usage(format!("no topic can match `{pattern}`")).with_hint(glob_hint));
+            return Err(ActionError::usage(format!("no topic can match `{pattern}`")).with_hint(glob_hint));
         }
         if self.clusters.as_ref().is_some_and(Vec::is_empty) {
-            return Err(CliError::usage("the list of clusters is empty").with_hint("omit it to cover all clusters"));
+            return Err(ActionError::usage("the list of clusters is empty").with_hint("omit it to cover all clusters"));
         }
         let Some(names) = clusters else { return Ok(()) };
         match self.clusters.iter().flatten().find(|pattern| !names.iter().any(|name| glob_matches(pattern, name))) {
-            Some(pattern) => Err(CliError::usage(format!("no cluster matches `{pattern}`"))
+            Some(pattern) => Err(ActionError::usage(format!("no cluster matches `{pattern}`"))
                 .with_hint(format!("the clusters are {}", names.join(", ")))),
             None => Ok(()),
         }
@@ -189,3 +191,16 @@ impl<'de> Visitor<'de> for EntryVisitor {
         grants.map(Entry).ok_or_else(|| Error::custom("an item in the list of grants is empty"))
     }
 }
+
+impl Entry {
+    /// Returns an entry of the file with the options of the command line applied to each of its grants.
+    pub fn with_options(entry: Option<Entry>, role: Option<RoleName>, read_records: bool) -> Option<Entry> {
+        let mut entry =
+            entry.or_else(|| (role.is_some() || read_records).then(|| Entry(vec![GrantSection::default()])))?;
+        for grant in &mut entry.0 {
+            (grant.role, grant.read_records) = (role.unwrap_or(grant.role), read_records || grant.read_records);
+        }
+        Some(entry)
+    }
+}
+

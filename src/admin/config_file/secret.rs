@@ -7,30 +7,33 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::error::CliError;
+use logbus_actions::ActionError;
 use logbus_client::read_text;
 
 /// `TEXT`, `{file: PATH}` or `{env: NAME}`.
 #[derive(Clone)]
-pub(super) enum Secret {
+pub enum Secret {
+    /// The value itself.
     Text(String),
     /// A number or a boolean. YAML does not keep its spelling: `0x10` is 16.
     Unquoted(String),
+    /// A file that holds the value.
     File(PathBuf),
+    /// An environment variable that holds the value.
     Env(String),
 }
 
 impl Secret {
     /// Returns the value of the secret setting `name`.
-    pub(super) fn read(self, name: &str) -> Result<String, CliError> {
+    pub fn read(self, name: &str) -> Result<String, ActionError> {
         if let Secret::Unquoted(_) = self {
-            return Err(CliError::usage(format!("{name} is a number or a boolean")).with_hint("put it in quotes"));
+            return Err(ActionError::usage(format!("{name} is a number or a boolean")).with_hint("put it in quotes"));
         }
         self.read_any(name)
     }
 
     /// Checks the secret setting `name`, and returns it in a form that follows changes of its file.
-    pub(super) fn follow(self, name: &str) -> Result<logbus_client::Secret, CliError> {
+    pub fn follow(self, name: &str) -> Result<logbus_client::Secret, ActionError> {
         let value = self.clone().read(name)?;
         Ok(if let Secret::File(path) = self {
             logbus_client::Secret::File(path)
@@ -40,23 +43,23 @@ impl Secret {
     }
 
     /// Returns the value of the setting `name`, which may be a number.
-    pub(super) fn read_any(self, name: &str) -> Result<String, CliError> {
+    pub fn read_any(self, name: &str) -> Result<String, ActionError> {
         let (value, source) = match self {
             Secret::Text(text) | Secret::Unquoted(text) => return Ok(text),
             Secret::File(path) => {
-                let text = read_text(&path).map_err(|e| CliError::file("read", &path, &e).about(name))?;
+                let text = read_text(&path).map_err(|e| ActionError::file("read", &path, &e).about(name))?;
                 (text.trim_end().to_owned(), format!("the file {} is empty", path.display()))
             }
             // A template may have put the secret itself in place of the name.
             Secret::Env(variable) if !variable.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c)) => {
-                return Err(CliError::usage(format!("{name}: `env` must be the name of a variable, not its value")));
+                return Err(ActionError::usage(format!("{name}: `env` must be the name of a variable, not its value")));
             }
             Secret::Env(variable) => (
                 std::env::var(&variable).unwrap_or_default(),
                 format!("the environment variable {variable} is not set, or is empty"),
             ),
         };
-        if value.is_empty() { Err(CliError::usage(format!("{name}: {source}"))) } else { Ok(value) }
+        if value.is_empty() { Err(ActionError::usage(format!("{name}: {source}"))) } else { Ok(value) }
     }
 }
 

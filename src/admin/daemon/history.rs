@@ -63,7 +63,7 @@ impl Measure {
 }
 
 /// The known values at one time.
-type Sample = Vec<(Subject, Measure, f64)>;
+pub(crate) type Sample = Vec<(Subject, Measure, f64)>;
 
 /// The history of one cluster.
 #[derive(Debug, Default, PartialEq)]
@@ -76,8 +76,16 @@ pub(crate) struct History {
 }
 
 impl History {
+    pub(crate) fn series_count(&self) -> usize {
+ self.series.len()
+ }
+
+    pub(crate) fn is_empty(&self) -> bool {
+ self.series.is_empty() && self.events.is_empty()
+ }
+
     /// Adds the values at a time, and drops what has expired. A series without a value gets a gap.
-    fn record(&mut self, sample: &Sample, at: i64) {
+    pub(crate) fn record(&mut self, sample: &Sample, at: i64) {
         self.series.retain(|_, series| at - series.last_time() < RETENTION_MS);
         self.events.drain(..self.events.partition_point(|event| at - event.at > RETENTION_MS));
         let mut new = Vec::new();

@@ -3,14 +3,10 @@
 mod access;
 mod alerts;
 mod clusters;
-mod config;
 mod explain;
-mod grants;
 mod queries;
-mod secret;
 
 use std::io::Write as _;
-use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -18,18 +14,19 @@ use sd_notify::NotifyState;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::access::{AccessArgs, Exposure};
+use self::access::AccessArgs;
 use self::alerts::AlertArgs;
 use self::clusters::ClusterArgs;
-use self::config::{Config, TlsSection};
+use logbus_config_file::file::{Config, TlsSection};
 use self::queries::QueryArgs;
 use super::broker::{LogFormat, admin_url, bind_registry, log, notify_service_manager};
 use super::error::{CliError, Exit};
 use logbus_admin::access::{AuditFile, AuditSink};
 use logbus_admin::metrics::exporters::{KAFKA_EXPORTER, KMINION};
-use logbus_admin::{AllowedHosts, Daemon, DaemonConfig, KeySource, PublicUrl, TlsFiles, TlsProvider};
+use logbus_admin::{AllowedHosts, Daemon, DaemonConfig, PublicUrl};
+use logbus_config_file::authenticator::{Exposure, authenticator, session_lifetime};
+use logbus_config_file::listen::{DEFAULT_LISTEN, Listen, tls_provider};
 
-const DEFAULT_LISTEN: &str = "127.0.0.1:8082";
 
 /// Serve the web console, REST API and metrics for any cluster
 #[derive(Debug, clap::Args)]
@@ -137,8 +134,8 @@ impl Args {
         let exposed = registry.as_ref().filter(|_| listen.is_loopback()).unwrap_or(&listen);
         let exposure = Exposure { listen: exposed, has_tls: tls.is_some(), public_url: &public_url };
         let access = self.access.apply_to(file.access);
-        let session_lifetime = access::session_lifetime(&access)?;
-        let authenticator = access::authenticator(access, &clusters, &exposure)?;
+        let session_lifetime = session_lifetime(&access)?;
+        let authenticator = authenticator(access, &clusters, &exposure)?;
         let audit = self.audit_file.or(file.audit_file).map(audit_file).transpose()?;
         clusters::keep_history(&mut clusters, self.data_dir.or(file.data_dir))?;
         self.alerts.apply(file.alerts, &mut clusters)?;
@@ -162,28 +159,7 @@ impl Args {
     }
 }
 
-/// The address to listen on. It is resolved once, so the address that was checked is the one that is bound.
-struct Listen {
-    text: String,
-    host: String,
-    addresses: Vec<SocketAddr>,
-}
 
-impl Listen {
-    fn resolve(text: &str) -> Result<Listen, CliError> {
-        let text = if text.starts_with(':') { format!("0.0.0.0{text}") } else { text.to_owned() };
-        let addresses = text.to_socket_addrs().map_err(|e| {
-            CliError::usage(format!("cannot listen on {text}: {e}"))
-                .with_hint(format!("write the address as HOST:PORT, such as {DEFAULT_LISTEN}"))
-        })?;
-        let host = text.rsplit_once(':').map(|(host, _)| host.to_owned()).unwrap_or_default();
-        Ok(Listen { addresses: addresses.collect(), host, text })
-    }
-
-    fn is_loopback(&self) -> bool {
-        self.addresses.iter().all(|address| address.ip().to_canonical().is_loopback())
-    }
-}
 
 fn exporters(chosen: Option<Vec<String>>) -> Result<Vec<String>, CliError> {
     let known = [KAFKA_EXPORTER, KMINION];
@@ -198,15 +174,6 @@ fn exporters(chosen: Option<Vec<String>>) -> Result<Vec<String>, CliError> {
     }
 }
 
-fn tls_provider(section: TlsSection) -> Result<Arc<dyn TlsProvider>, CliError> {
-    let source = match (section.certificate, section.key, section.keystore) {
-        (Some(certificate), key, None) => KeySource::Pem { key: key.unwrap_or(certificate.clone()), certificate },
-        (None, None, Some(keystore)) => KeySource::Keystore(keystore),
-        _ => return Err(CliError::usage("`tls` needs either `certificate` and `key`, or `keystore`")),
-    };
-    let password = section.password.map(|secret| secret.follow("tls.password")).transpose()?;
-    Ok(Arc::new(TlsFiles::open(source, password).map_err(CliError::failed)?))
-}
 
 fn audit_file(path: PathBuf) -> Result<Arc<dyn AuditSink>, CliError> {
     Ok(Arc::new(AuditFile::open(&path).map_err(|e| CliError::file("write to", &path, &e))?))

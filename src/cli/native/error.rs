@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use logbus_actions::{ActionError, Failure};
 use logbus_cli_common::terminal::line_for_err;
 use logbus_client::ClientError;
-use logbus_client::text_file::how_to_save;
 use logbus_ops::OpsError;
 use logbus_ops::workflows::offset_reset::OffsetsError;
 
@@ -152,8 +151,7 @@ from_action_errors!(OpsError, ClientError, OffsetsError, logbus_connect::Connect
 
 impl From<io::Error> for CliError {
     fn from(error: io::Error) -> CliError {
-        let failed = CliError::failed(error.to_string());
-        how_to_save(&error).into_iter().fold(failed, CliError::with_hint)
+        ActionError::io(&error).into()
     }
 }
 

@@ -76,10 +76,30 @@ impl ActionError {
         })
     }
 
+    /// Creates an error for a failure of the standard streams.
+    pub fn io(error: &io::Error) -> ActionError {
+        how_to_save(error).into_iter().fold(ActionError::failed(error.to_string()), ActionError::with_hint)
+    }
+
     /// Sets a hint that helps in every frontend.
     #[must_use]
     pub fn with_hint(self, hint: impl Into<String>) -> ActionError {
         ActionError { hint: Some(hint.into()), hint_is_for_commands: false, ..self }
+    }
+
+    /// Sets the lines to show between the message and the hint.
+    #[must_use]
+    pub fn with_details(self, details: Vec<String>) -> ActionError {
+        ActionError { details, ..self }
+    }
+
+    /// Prefixes the message with `subject`, unless it already contains it.
+    #[must_use]
+    pub fn about(mut self, subject: &str) -> ActionError {
+        if !self.message.contains(subject) {
+            self.message = format!("{subject}: {}", self.message);
+        }
+        self
     }
 
     /// Sets the Kafka error code.

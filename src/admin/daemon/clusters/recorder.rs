@@ -92,7 +92,7 @@ impl Recorder {
             let series = {
                 let mut history = self.history();
                 history.record(&values, now_ms());
-                history.series.len()
+                history.series_count()
             };
             if saved_at.elapsed() >= SAVE_INTERVAL * (series / SERIES_PER_SAVE_INTERVAL).clamp(1, 5) as u32 {
                 self.blocking(Recorder::save).await;
@@ -146,7 +146,7 @@ impl Recorder {
     fn save(&self, path: &Path) {
         let rhythms = self.monitor.read(|snapshot: &ClusterSnapshot| snapshot.history.commit_rhythms().export());
         let (cluster_id, history) = (self.cluster_id.lock().clone(), self.history());
-        if history.series.is_empty() && history.events.is_empty() {
+        if history.is_empty() {
             return;
         }
         let content = file::encode(&history, cluster_id, rhythms);

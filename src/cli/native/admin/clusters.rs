@@ -6,8 +6,8 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::config::ClusterSection;
-use super::secret::Secret;
+use logbus_config_file::file::ClusterSection;
+use logbus_config_file::secret::Secret;
 use crate::connect::{Connect, DEFAULT_TIMEOUT};
 use crate::error::CliError;
 use crate::note;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::config::Config;
-use super::grants;
+use logbus_config_file::file::Config;
+use logbus_config_file::grants;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_admin::access::ClusterGrant;

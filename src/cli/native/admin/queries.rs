@@ -1,6 +1,6 @@
 //! The options that limit the daemon's SQL queries.
 
-use super::config::QuerySection;
+use logbus_config_file::file::QuerySection;
 use crate::display::{parse_duration, parse_size};
 use crate::error::CliError;
 use logbus_admin::QueryLimits;
