@@ -1,30 +1,27 @@
 //! `logbus consume`.
 
 mod ends;
-mod format;
-mod printer;
 mod search;
 mod stalls;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufWriter, IsTerminal as _};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use ends::Ends;
-use format::Formatter;
-use printer::{Printer, Stop, Totals};
 use stalls::Stalls;
 
 use super::connect::{Connect, block_on};
-use super::decoding::Decoding;
+use super::decoding::{Decoding, print_warnings};
 use super::error::{CliError, Exit};
+use super::interrupt::interrupted;
 use super::{display, note};
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, plural};
 use logbus_transfer::bounded::Omission;
 use logbus_transfer::read::parse_start;
+use logbus_record_io::consume::format::Formatter;
+use logbus_record_io::consume::{Printer, Stop, Totals};
 use logbus_records::{Decoder, Query};
 
 /// Maximum duration of a poll.
@@ -211,6 +208,9 @@ impl Args {
             open: BTreeSet::new(),
             totals,
             progress: indicatif::ProgressBar::hidden(),
+print_warnings,
+positions: BTreeMap::new(),
+deleted: BTreeMap::new(),
         };
         let offsets = printer.start(&mut consumer);
         if !query.is_empty() && !self.quiet {
@@ -226,7 +226,7 @@ impl Args {
             }
             let idle = self.idle.filter(|_| consumer.stall().is_none());
             let wait = idle.map_or(POLL, |idle| idle.saturating_sub(last.elapsed()).min(POLL));
-            ends.before_poll(&consumer);
+            printer.before_poll(&consumer);
             let polled = tokio::select! {
                 polled = consumer.poll(wait) => polled,
                 () = &mut stop => break Ok(()),
@@ -235,11 +235,11 @@ impl Args {
                 Ok(batches) => batches,
                 Err(e) => break Err(e.into()),
             };
-            ends.after_poll(&mut consumer, &batches, &mut printer.open);
+            printer.after_poll(&mut consumer, &batches);
             match printer.print(&batches, &mut consumer, &mut out) {
                 Ok(()) => {}
                 Err(Stop::Closed) => break Ok(()),
-                Err(Stop::Failed(error)) => break Err(error),
+                Err(Stop::Failed(error)) => break Err(error.into()),
             }
             if !batches.is_empty() {
                 last = Instant::now();
@@ -253,6 +253,7 @@ impl Args {
             }
         };
         printer.progress.finish_and_clear();
+        ends.deleted = printer.deleted;
         let closed = consumer.close().await;
         outcome?;
         closed?;
@@ -260,28 +261,7 @@ impl Args {
     }
 }
 
-/// Completes on SIGINT or SIGTERM.
-pub(super) async fn interrupted() {
-    use tokio::signal::unix::{SignalKind, signal};
-    match signal(SignalKind::terminate()) {
-        Ok(mut terminate) => tokio::select! {
-            _ = tokio::signal::ctrl_c() => {}
-            _ = terminate.recv() => {}
-        },
-        Err(_) => drop(tokio::signal::ctrl_c().await),
-    }
-}
 
-/// Returns a flag that is set on Ctrl-C or SIGTERM. Call it inside a runtime.
-pub(super) fn stop_on_interrupt() -> Arc<AtomicBool> {
-    let stop = Arc::new(AtomicBool::new(false));
-    let flag = Arc::clone(&stop);
-    tokio::spawn(async move {
-        interrupted().await;
-        flag.store(true, Ordering::Release);
-    });
-    stop
-}
 
 #[cfg(test)]
 mod tests {

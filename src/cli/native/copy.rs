@@ -17,7 +17,7 @@ pub(crate) use self::common::parse_time;
 use self::common::{Common, is_same_cluster};
 pub use self::redrive::RedriveArgs;
 use super::connect::block_on;
-use super::consume::stop_on_interrupt;
+use super::interrupt::stop_on_interrupt;
 use super::error::{CliError, Exit};
 use super::{display, note};
 use logbus_mirror::{Plan, copy_once};

@@ -4,24 +4,19 @@
 //! another format. The command also summarizes producers and transactions, and rebuilds indexes. `remote` does the
 //! same for the objects of tiered topics.
 
-mod chunks;
 mod error;
-mod lines;
 mod paths;
-mod progress;
 mod rebuild;
 mod remote;
 mod segments;
 mod summary;
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use chunks::{Chunk, ChunkedOutput};
 use clap::{Args, ValueEnum};
 use paths::{PathGroup, bytes_to_read, directories, group_paths, total_bytes};
-use progress::{FileProgress, Progress};
 use summary::Summary;
 
 use self::error::{ShowError, exception_message, print_error};
@@ -29,14 +24,17 @@ use super::connect::Connect;
 use super::decoding::{Decoding, print_warnings};
 use super::display;
 use super::error::{CliError, Exit};
-use super::output::Output;
-use logbus_cli_common::terminal::EscapingWriter;
+use super::output::{Format, Output};
+use super::table::Table;
 use logbus_java_regex::JavaRegex;
 use logbus_kafka_tools::grammar::jopt;
 use logbus_kafka_tools::grammar::usage::{Stop, Streams};
 use logbus_kafka_tools::node::dump_log::{OPTIONS, dump_files_with_schemas};
 use logbus_model::TimestampMs;
 use logbus_offline::dump::{Decoder, Filter, KeyMatch, Plain, cores, expand, in_order};
+use logbus_record_io::dump_log as lines;
+use logbus_record_io::dump_log::chunks::{Chunk, in_chunks};
+use logbus_record_io::dump_log::progress::{FileProgress, Progress};
 
 /// Arguments of `logbus dump-log`.
 #[derive(Args, Clone, Debug)]
@@ -172,11 +170,9 @@ impl DumpLog {
 
     /// Calls `dump` with stdout, stderr and a progress bar for `total_bytes`.
     fn with_streams(&self, total_bytes: u64, dump: &mut Dump<'_>) -> Result<Exit, CliError> {
-        let stdout = io::stdout();
         let progress = Progress::new(total_bytes);
-        let beside = progress.wrap(stdout.lock(), stdout.is_terminal());
-        let mut out = io::BufWriter::with_capacity(64 << 10, EscapingWriter::new(beside, stdout.is_terminal()));
-        let code = dump(&progress, &mut out, &mut progress.wrap(io::stderr(), true))?;
+        let mut out = progress.stdout();
+        let code = dump(&progress, &mut *out, &mut *progress.stderr())?;
         progress.finish();
         let flushed = out.flush();
         self.schemas.get().into_iter().for_each(|decoder| print_warnings(decoder));
@@ -267,27 +263,30 @@ impl DumpLog {
     ) -> Result<(), ShowError> {
         self.output.check_stream()?;
         if !self.output.is_table() {
-            out.write_all(lines::header(&self.output)?.as_bytes())?;
+            out.write_all(self.header()?.as_bytes())?;
         }
         let mut result = Ok(());
         in_order(
             files,
             cores(),
             |path, emit| {
-                let pieces = ChunkedOutput::new(emit);
-                let mut file_progress = progress.file(bytes_to_read(path));
-                let done = self.dump_file(path, filter, &mut file_progress, &mut pieces.stdout(), &mut pieces.stderr());
-                pieces.finish(done);
+                let (mut file_progress, mut done) = (progress.file(bytes_to_read(path)), Ok(()));
+                let is_read = in_chunks(&mut |chunk| emit(Ok(chunk)), &mut |out, err| {
+                    done = self.dump_file(path, filter, &mut file_progress, out, err);
+                });
+                if is_read && let Err(error) = done {
+                    emit(Err(error));
+                }
             },
             |path, piece| {
                 let written = match piece {
-                    Chunk::Stdout(bytes) => out.write_all(&bytes),
-                    Chunk::Stderr(bytes) => out.flush().and_then(|()| err.write_all(&bytes)),
-                    Chunk::ShowError(ShowError::Cli(error)) => {
+                    Ok(Chunk::Stdout(bytes)) => out.write_all(&bytes),
+                    Ok(Chunk::Stderr(bytes)) => out.flush().and_then(|()| err.write_all(&bytes)),
+                    Err(ShowError::Cli(error)) => {
                         result = Err(ShowError::Cli(error));
                         return false;
                     }
-                    Chunk::ShowError(failure) => {
+                    Err(failure) => {
                         let flushed = out.flush();
                         *code = print_error(path, failure, err);
                         flushed
@@ -301,6 +300,14 @@ impl DumpLog {
             },
         );
         result
+    }
+
+    /// Returns the CSV header, which is printed once for all files.
+    fn header(&self) -> Result<String, ShowError> {
+        if self.output.format != Format::Csv {
+            return Ok(String::new());
+        }
+        Ok(self.output.csv_rows(&Table::new(&lines::COLUMNS), true)?)
     }
 
     const fn wants_contents(&self) -> bool {
@@ -431,16 +438,17 @@ impl DumpLog {
                 decoder,
                 schemas: self.schemas(decode),
                 filter,
-                output: &self.output,
+                format: self.output.format,
+ columns: &self.output.chosen_columns(&Table::new(&lines::COLUMNS))?,
             };
-            return lines::log(path, &options, progress, out);
+            return Ok(lines::log(path, &options, progress, out)?);
         }
-        if !matches!(self.output.format, super::output::Format::Json | super::output::Format::Yaml) {
+        if !matches!(self.output.format, Format::Json | Format::Yaml) {
             return Err(ShowError::Message(
                 "-o csv and -o name only apply to records: use -o json or -o yaml for indexes and snapshots".to_owned(),
             ));
         }
-        match lines::entries(path, &self.output, out)? {
+        match lines::entries(path, self.output.format, out)? {
             true => Ok(()),
             false => Err(ShowError::Message("not a log segment, index or snapshot".to_owned())),
         }

@@ -36,6 +36,7 @@ mod features;
 mod follow_up;
 mod groups;
 mod health;
+mod interrupt;
 mod isr;
 mod lag;
 mod links;
@@ -69,8 +70,8 @@ mod transactions;
 mod users;
 mod wait;
 mod watch;
-mod yaml;
 
+use logbus_record_io::yaml;
 use logbus_text::{display, style};
 
 pub use app::{Cli, command, main};

@@ -1,12 +1,11 @@
 //! Output formats. A command supplies its rows, document and names once. Column selection, sorting, CSV and YAML are
 //! derived from them here.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::ops::Deref;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -16,25 +15,8 @@ use super::table::Table;
 use super::{display, watch, yaml};
 use logbus_cli_common::terminal;
 use logbus_model::SortRows as _;
+pub use logbus_record_io::format::{Format, escape_controls};
 
-/// An output format.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Format {
-    /// Human-readable table
-    #[default]
-    Table,
-    /// Table with additional columns
-    Wide,
-    /// JSON document with a schema version
-    Json,
-    /// The JSON document as YAML
-    Yaml,
-    /// All columns as CSV, in bytes, seconds and RFC 3339 times. Text that looks like a spreadsheet formula, such as
-    /// =1+2, is prefixed with '
-    Csv,
-    /// Names only, one per line
-    Name,
-}
 
 /// The output options.
 #[derive(Clone, Debug, Default, Args)]
@@ -224,8 +206,12 @@ impl Output {
         if self.columns.is_empty() {
             return Ok(rows.csv(headers));
         }
-        let chosen = self.columns.iter().map(|name| find_column(rows, name)).collect::<Result<Vec<_>, _>>()?;
-        Ok(rows.with_columns(&chosen).csv(headers))
+        Ok(rows.with_columns(&self.chosen_columns(rows)?).csv(headers))
+    }
+
+    /// Returns the indexes of the columns that `--columns` names.
+    pub(crate) fn chosen_columns(&self, table: &Table) -> Result<Vec<usize>, CliError> {
+        self.columns.iter().map(|name| find_column(table, name)).collect()
     }
 
     /// Rejects options that do not work with streamed output.
@@ -277,8 +263,7 @@ impl Output {
         if self.columns.is_empty() {
             return Ok(shown);
         }
-        let chosen = self.columns.iter().map(|name| find_column(&shown, name)).collect::<Result<Vec<_>, _>>()?;
-        Ok(shown.with_columns(&chosen))
+        Ok(shown.with_columns(&self.chosen_columns(&shown)?))
     }
 
     /// Returns the row order for `--sort`. Compares exact values, because `1.2 GiB` does not sort correctly as text.
@@ -355,18 +340,14 @@ fn json_text<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<Stri
     Ok(format!("{}\n", escape_controls(&text)))
 }
 
-/// Escapes DEL and the C1 control characters, which JSON allows but a terminal would interpret.
-pub fn escape_controls(json: &str) -> Cow<'_, str> {
-    let is_control = |c: char| matches!(c, '\u{7f}'..='\u{9f}');
-    if !json.contains(is_control) {
-        return Cow::Borrowed(json);
-    }
-    let escape = |c: char| if is_control(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
-    Cow::Owned(json.chars().map(escape).collect())
-}
 
 /// Writes to stdout. Exits quietly if the reader has closed the pipe, as `head` does.
 pub fn print_out(text: &str) -> Result<(), CliError> {
+    Ok(write_stdout(text)?)
+}
+
+/// Like [`print_out`], with the error of the stream.
+pub fn write_stdout(text: &str) -> std::io::Result<()> {
     let text = terminal::for_out(text);
     if watch::capture_stdout(&text) {
         return Ok(());

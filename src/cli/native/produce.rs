@@ -1,27 +1,19 @@
 //! `logbus produce`.
 
 mod encoding;
-mod json_line;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use self::encoding::{Encoders, Lines};
-use self::json_line::JsonLine;
+use self::encoding::Lines;
 use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
 use super::{display, note};
-use logbus_cli_common::lines;
-use logbus_cli_common::lines::LineTooLong;
-use logbus_client::{Cluster, Producer, ProducerConfig, ProducerRecord};
+use logbus_client::{Cluster, Producer, ProducerConfig};
 use logbus_model::plural;
-use logbus_records::Part;
-use logbus_records::framing::is_id_header;
+use logbus_record_io::produce::{Sender, Totals};
 
-/// A line's key and value; `None` is null.
-type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
-type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// Produce records from the lines of stdin or a file
 #[derive(Debug, clap::Args)]
@@ -140,7 +132,10 @@ impl Args {
             InputFormat::Text => Lines::Values,
         };
         let mut encoders = self.schemas.encoders(&self.topic, lines, &self.connect, self.quiet).await?;
-        let read = self.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent).await;
+        let sender = Sender {
+            topic: &self.topic, file: self.file.as_deref(), is_json: self.input_format == InputFormat::Json, repartition: self.repartition, key_separator: self.key_separator.as_deref(), key: self.key.as_deref(), partition: self.partition, headers: &self.headers, null: self.null.as_deref(), quiet: self.quiet, note: note::line,
+        };
+        let read = sender.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent).await.map_err(CliError::from);
         if sent.changed > 1 {
             note!(
                 "warning: {} records are sent with other bytes than were consumed",
@@ -169,174 +164,11 @@ impl Args {
         }
     }
 
-    async fn send_lines(
-        &self,
-        producer: &mut Producer,
-        encoders: &mut Encoders,
-        max_request_size: usize,
-        sent: &mut Totals,
-    ) -> Result<(), CliError> {
-        let file = self.file.as_deref();
-        let mut input = lines::read(file, max_request_size)
-            .map_err(|e| CliError::file("open", file.unwrap_or(std::path::Path::new("stdin")), &e))?;
-        let headers: Vec<Header<'_>> = self.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
-        let mut all_text = true;
-        loop {
-            let chunk = tokio::select! {
-                chunk = input.recv() => chunk,
-                driven = producer.drive() => {
-                    driven?;
-                    continue;
-                }
-                _ = tokio::signal::ctrl_c() => None,
-            };
-            let Some(chunk) = chunk else { return Ok(()) };
-            if chunk.as_ref().is_err_and(LineTooLong::is) {
-                sent.lines += 1;
-                let message = format!("line {} is longer than max.request.size={max_request_size}", sent.lines);
-                return Err(CliError::failed(message).with_hint(
-                    "each line becomes one record: check the input's line endings, or raise the limit with -X max.request.size=BYTES",
-                ));
-            }
-            let chunk = chunk?;
-            let is_text = !all_text || std::str::from_utf8(&chunk).is_ok();
-            for line in lines::lines(&chunk) {
-                sent.lines += 1;
-                let line_number = sent.lines;
-                if lines::is_truncated(line, file) {
-                    note!("line {line_number} was not sent: {}", lines::TRUNCATED_BY_TERMINAL);
-                    note!("hint: use -f FILE or a pipe for longer lines");
-                    sent.truncated += 1;
-                    continue;
-                }
-                if all_text && !is_text && std::str::from_utf8(line).is_err() {
-                    all_text = false;
-                    if !self.quiet {
-                        note!("note: line {line_number} is not valid UTF-8; its bytes are sent unchanged");
-                    }
-                }
-                let is_json = self.input_format == InputFormat::Json || encoders.encodes_values();
-                if is_json && line.trim_ascii().is_empty() && self.null.as_deref().map(str::as_bytes) != Some(line) {
-                    continue;
-                }
-                let result = match self.input_format {
-                    InputFormat::Text => {
-                        self.send_text(self.split(line, line_number)?, &headers, producer, encoders).await
-                    }
-                    InputFormat::Json => self.send_json(line, &headers, producer, encoders).await,
-                };
-                result.map_err(|error| error.about(&format!("line {line_number}")))?;
-                if let Some(part) = encoders.take_changed() {
-                    sent.changed += 1;
-                    if sent.changed == 1 {
-                        note!(
-                            "warning: line {line_number}: the {} is sent with other bytes than were consumed",
-                            part.name()
-                        );
-                        note!(
-                            "hint: it was edited, or it was serialized in another way; `consume --raw` gives an exact copy"
-                        );
-                    }
-                }
-                sent.records += 1;
-                sent.bytes += line.len() as u64;
-            }
-        }
-    }
 
-    async fn send_text(
-        &self,
-        (key, value): KeyAndValue<'_>,
-        headers: &[Header<'_>],
-        producer: &mut Producer,
-        encoders: &Encoders,
-    ) -> Result<(), CliError> {
-        let encode = |part, text: Option<&[u8]>| text.map_or(Ok(None), |text| encoders.encode_text(part, text));
-        let (encoded_key, encoded_value) = (encode(Part::Key, key)?, encode(Part::Value, value)?);
-        let (key, value) = (encoded_key.as_deref().or(key), encoded_value.as_deref().or(value));
-        let record =
-            ProducerRecord { topic: &self.topic, partition: self.partition, timestamp: None, key, value, headers };
-        producer.send(&record).await?;
-        Ok(())
-    }
 
-    async fn send_json(
-        &self,
-        line: &[u8],
-        added_headers: &[Header<'_>],
-        producer: &mut Producer,
-        encoders: &mut Encoders,
-    ) -> Result<(), CliError> {
-        let invalid = |why: String| {
-            CliError::failed(why).with_hint(
-                "a line must be a record as `logbus consume -f json` writes it; omit --input-format for plain values",
-            )
-        };
-        let line = JsonLine::parse(line).map_err(invalid)?;
-        let mut headers = line.headers().map_err(invalid)?;
-        let mut encoded = [None, None];
-        for part in [Part::Key, Part::Value] {
-            let data = line.data(part).map_err(invalid)?;
-            if encoders.is_explicit(part)
-                && matches!(data, json_line::Data::Json(_) | json_line::Data::Decoded(_))
-                && !encoders.keeps_original(part, &data)
-            {
-                headers.retain(|(name, _)| !is_id_header(part, name));
-            }
-            let in_header = headers.iter().any(|(name, _)| is_id_header(part, name));
-            encoded[part as usize] = encoders.encode_data(part, data, in_header).await?;
-        }
-        let key = match &self.key {
-            Some(key) => {
-                Some(encoders.encode_text(Part::Key, key.as_bytes())?.unwrap_or_else(|| key.clone().into_bytes()))
-            }
-            None => encoded[Part::Key as usize].take(),
-        };
-        let own_headers = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
-        let record = ProducerRecord {
-            topic: &self.topic,
-            partition: self.partition.or(line.partition.filter(|_| !self.repartition)),
-            timestamp: line.timestamp().map_err(invalid)?,
-            key: key.as_deref(),
-            value: encoded[Part::Value as usize].as_deref(),
-            headers: &own_headers.chain(added_headers.iter().copied()).collect::<Vec<_>>(),
-        };
-        producer.send(&record).await.map(drop).map_err(|error| {
-            let is_missing = error.code() == Some(logbus_model::ErrorCode::UnknownTopicOrPartition);
-            let error = CliError::from(error);
-            if is_missing { error.with_hint("--repartition chooses partitions by key") } else { error }
-        })
-    }
 
-    fn split<'a>(&'a self, line: &'a [u8], number: u64) -> Result<KeyAndValue<'a>, CliError> {
-        let null = |text: &'a [u8]| (self.null.as_deref().map(str::as_bytes) != Some(text)).then_some(text);
-        let Some(separator) = &self.key_separator else {
-            return Ok((self.key.as_deref().map(str::as_bytes), null(line)));
-        };
-        match memchr::memmem::find(line, separator.as_bytes()) {
-            Some(at) => Ok((null(&line[..at]), null(&line[at + separator.len()..]))),
-            None => {
-                let shown: String = String::from_utf8_lossy(line).chars().take(60).collect();
-                Err(CliError::failed(format!(
-                    "line {number} has no key: separator `{separator}` not found in `{shown}`"
-                ))
-                .with_hint("check --key-separator, or omit it if the lines have no keys"))
-            }
-        }
-    }
 }
 
-#[derive(Default)]
-struct Totals {
-    /// Number of lines read.
-    lines: u64,
-    records: u64,
-    /// Number of lines that the terminal truncated, which are not sent.
-    truncated: u64,
-    /// Number of records whose key or value differs from the one that was consumed.
-    changed: u64,
-    bytes: u64,
-}
 
 fn delivery_error(error: logbus_client::ClientError, producer: &Producer) -> CliError {
     let done = producer.delivered();
@@ -351,37 +183,3 @@ fn delivery_error(error: logbus_client::ClientError, producer: &Producer) -> Cli
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use super::*;
-
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        args: Args,
-    }
-
-    fn args(words: &[&str]) -> Args {
-        Line::parse_from([&["produce", "clicks"], words].concat()).args
-    }
-
-    #[test]
-    fn key_and_value_are_split_at_the_first_separator() {
-        let args = args(&["--key-separator", ":"]);
-        assert_eq!(args.split(b"k:v:w", 1).unwrap(), (Some(&b"k"[..]), Some(&b"v:w"[..])));
-    }
-
-    #[test]
-    fn rejects_a_line_without_the_separator() {
-        let args = args(&["--key-separator", ":"]);
-        assert!(args.split(b"plain", 7).is_err());
-    }
-
-    #[test]
-    fn null_marker_produces_a_null_value() {
-        let args = args(&["--key-separator", ":", "--null", "NULL"]);
-        assert_eq!(args.split(b"k:NULL", 1).unwrap(), (Some(&b"k"[..]), None));
-    }
-}

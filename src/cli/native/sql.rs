@@ -1,7 +1,7 @@
 //! `logbus sql`.
 
 mod flink;
-mod print;
+mod row_format;
 mod shell;
 
 use std::io::{self, IsTerminal as _, Read as _};
@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use self::print::{Printer, RowFormat};
+use self::row_format::RowFormat;
 use crate::connect::{Connect, with_io_thread};
-use crate::consume::interrupted;
+use crate::interrupt::interrupted;
 use crate::decoding::{Decoding, print_warnings};
 use crate::error::{CliError, Exit};
 use crate::{display, note};
@@ -157,7 +157,7 @@ impl<'a> Session<'a> {
         let options = self.is_continuous().then(|| self.follow_options()).transpose()?;
         let control = Arc::new(Control::default());
         *self.running.lock() = Some(Arc::clone(&control));
-        let mut printer = Printer::new(&self.args.format);
+        let mut printer = self.args.format.printer();
         printer.show_progress(&self.engine.runtime, &control);
         let result = match &options {
             Some(options) => self.engine.follow(statement, options, &control, &mut printer),

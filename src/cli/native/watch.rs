@@ -47,11 +47,11 @@ pub fn capture_stderr(line: &str) -> bool {
 }
 
 /// Writes directly to stdout.
-pub fn write_out(text: &str) -> Result<(), CliError> {
+pub fn write_out(text: &str) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
-        other => Ok(other?),
+        other => other,
     }
 }
 
@@ -87,7 +87,7 @@ pub fn repeat(interval: Duration, title: &str, mut run: impl FnMut() -> Result<E
             render_for_pipe(&frame, first)
         };
         if let Err(e) = write_out(&drawn) {
-            return e.report();
+            return CliError::from(e).report();
         }
         if !screen {
             let _ = std::io::stderr().write_all(frame.err.as_bytes());

@@ -1,22 +1,26 @@
 //! Prints the polled records that are in range and match the search, and tracks which partitions are finished.
 
+pub mod format;
+mod search;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write};
+use std::io::{self, BufWriter, StdoutLock, Write};
 
 use indicatif::ProgressBar;
 
-use super::format::{Formatter, Scratch};
-use super::search::{self, Matches};
-use crate::decoding::print_warnings;
-use crate::display;
-use crate::error::CliError;
+use self::format::{Formatter, Scratch};
+use self::search::Matches;
+use logbus_actions::ActionError;
 use logbus_client::{At, Consumer, PartitionRecords};
 use logbus_records::{Decoder, Query};
+use logbus_text::display;
 
+/// The counts for the summary.
 #[derive(Default)]
 pub struct Totals {
     /// The number of records that were printed.
     pub records: u64,
+    /// Their size in the log.
     pub bytes: u64,
     /// The number of records that a search has examined.
     pub scanned: u64,
@@ -28,26 +32,40 @@ pub struct Totals {
 pub enum Stop {
     /// The reader of stdout has exited.
     Closed,
-    Failed(CliError),
+    /// A record could not be read or written.
+    Failed(ActionError),
 }
 
 impl From<io::Error> for Stop {
     fn from(error: io::Error) -> Stop {
-        if error.kind() == io::ErrorKind::BrokenPipe { Stop::Closed } else { Stop::Failed(error.into()) }
+        if error.kind() == io::ErrorKind::BrokenPipe { Stop::Closed } else { Stop::Failed(ActionError::io(&error)) }
     }
 }
 
+/// The state of one run of `consume`.
 pub struct Printer<'a> {
+    /// The format of a record.
     pub format: &'a Formatter,
+    /// The decoder for keys and values.
     pub decoder: &'a Decoder,
+    /// The search, which may be empty.
     pub query: &'a Query,
+    /// The number of records to stop after.
     pub max_records: Option<u64>,
     /// The offset to stop before in each partition, if there is an end.
     pub ends: BTreeMap<At, i64>,
     /// The partitions that have not reached their end.
     pub open: BTreeSet<At>,
+    /// The counts so far.
     pub totals: &'a mut Totals,
+    /// The progress bar of a search.
     pub progress: ProgressBar,
+    /// Prints the causes of decoding failures, after each poll.
+    pub print_warnings: fn(&Decoder),
+    /// The positions before the current poll.
+    pub positions: BTreeMap<At, i64>,
+    /// The number of offsets in each partition that were deleted before they were read.
+    pub deleted: BTreeMap<At, u64>,
 }
 
 impl Printer<'_> {
@@ -67,6 +85,32 @@ impl Printer<'_> {
         offsets
     }
 
+    /// Notes the consumer's positions before a poll.
+    pub fn before_poll(&mut self, consumer: &Consumer) {
+        if !self.ends.is_empty() {
+            self.positions = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+        }
+    }
+
+    /// Counts the offsets that the poll skipped because they were deleted, and closes a partition that has none left.
+    pub fn after_poll(&mut self, consumer: &mut Consumer, polled: &[PartitionRecords]) {
+        if self.ends.is_empty() {
+            return;
+        }
+        let mut starts: BTreeMap<At, i64> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+        starts.extend(polled.iter().rev().map(|records| ((records.topic.clone(), records.partition), records.start())));
+        for (at, start) in starts {
+            let (Some(&expected), Some(&end)) = (self.positions.get(&at), self.ends.get(&at)) else { continue };
+            if start.min(end) > expected {
+                *self.deleted.entry(at.clone()).or_default() += start.min(end).abs_diff(expected);
+            }
+            if start >= end && self.open.remove(&at) {
+                consumer.drop_partition(&at.0, at.1);
+            }
+        }
+    }
+
+    /// Returns whether the maximum number of records was printed.
     pub fn is_full(&self) -> bool {
         self.max_records.is_some_and(|max| self.totals.records >= max)
     }
@@ -76,7 +120,7 @@ impl Printer<'_> {
         &mut self,
         polled: &[PartitionRecords],
         consumer: &mut Consumer,
-        out: &mut impl Write,
+        out: &mut BufWriter<StdoutLock<'_>>,
     ) -> Result<(), Stop> {
         let ends = &self.ends;
         let end_of = |records: &PartitionRecords| {
@@ -96,7 +140,7 @@ impl Printer<'_> {
                 .try_for_each(|(records, end)| self.print_partition(records, end, searched.next(), consumer, out));
             // Flush so that the user, or the next command in a pipe, sees records as they arrive.
             let flushed = out.flush();
-            print_warnings(self.decoder);
+            (self.print_warnings)(self.decoder);
             printed.and(flushed.map_err(Stop::from))
         });
         progress.set_message(format!("{} found", display::grouped(self.totals.records as i64)));
@@ -110,7 +154,7 @@ impl Printer<'_> {
         end: i64,
         matches: Option<Matches>,
         consumer: &mut Consumer,
-        out: &mut impl Write,
+        out: &mut BufWriter<StdoutLock<'_>>,
     ) -> Result<(), Stop> {
         let at = (records.topic.clone(), records.partition);
         if end < i64::MAX && !self.open.contains(&at) {

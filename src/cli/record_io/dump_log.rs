@@ -1,47 +1,62 @@
 //! Machine-readable output for file entries: JSON lines, YAML documents, CSV, or offsets only.
 
-use std::io::Write;
+pub mod chunks;
+pub mod progress;
+
+use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::ShowError;
-use super::progress::FileProgress;
-use crate::display;
-use crate::output::{Format, Output};
-use crate::table::Table;
+use self::progress::FileProgress;
+use crate::format::Format;
 use crate::yaml;
 use logbus_cli_common::dump_json::{add_decoded, batch_json, partition_of, record_json};
 use logbus_offline::dump::{
     Batch, DECOMPRESSED_LIMIT, Decoder, DumpError, Entries, Filter, OffsetIndexFile, RecordView, TimeIndexFile,
     control_record, read_producer_snapshot, read_transaction_index,
 };
+use logbus_text::display;
+use logbus_text::table::Table;
 
 /// Options for dumping a log segment.
-pub(super) struct DumpOptions<'a> {
+pub struct DumpOptions<'a> {
     /// Whether to print records as well as batches.
-    pub(super) deep: bool,
+    pub deep: bool,
     /// Decoder for keys and values, if they are printed.
-    pub(super) decoder: Option<Decoder>,
+    pub decoder: Option<Decoder>,
     /// Decoder for the keys and values that have a schema.
-    pub(super) schemas: Option<&'a logbus_records::Decoder>,
-    pub(super) filter: &'a Filter,
-    pub(super) output: &'a Output,
+    pub schemas: Option<&'a logbus_records::Decoder>,
+    /// The records to print.
+    pub filter: &'a Filter,
+    /// The output format, which is not a table.
+    pub format: Format,
+    /// The indexes of the CSV columns to print, or none for all.
+    pub columns: &'a [usize],
 }
 
-const COLUMNS: [&str; 10] =
+/// The reason why a file could not be printed.
+#[derive(Debug, thiserror::Error)]
+pub enum EntryError {
+    /// The file is damaged or unreadable.
+    #[error(transparent)]
+    Dump(#[from] DumpError),
+    /// The output could not be written.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// A record or the file's name could not be decoded.
+    #[error("{0}")]
+    Message(String),
+}
+
+/// The columns of CSV output.
+pub const COLUMNS: [&str; 10] =
     ["PARTITION", "OFFSET", "TIMESTAMP", "PRODUCER", "EPOCH", "SEQUENCE", "CONTROL", "HEADERS", "KEY", "VALUE"];
 
-/// Returns the CSV header, which is printed once for all files.
-pub(super) fn header(output: &Output) -> Result<String, ShowError> {
-    if output.format != Format::Csv {
-        return Ok(String::new());
-    }
-    Ok(output.csv_rows(&Table::new(&COLUMNS), true)?)
-}
 
-pub(super) fn write_value(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), ShowError> {
-    match output.format {
+/// Writes one JSON line or YAML document.
+pub fn write_value(format: Format, value: &Value, out: &mut dyn Write) -> Result<(), EntryError> {
+    match format {
         Format::Yaml => write!(out, "---\n{}", yaml::write(value))?,
         _ => writeln!(out, "{value}")?,
     }
@@ -49,20 +64,20 @@ pub(super) fn write_value(output: &Output, value: &Value, out: &mut dyn Write) -
 }
 
 /// Writes the batches of a log segment, and their records if requested.
-pub(super) fn log(
+pub fn log(
     path: &Path,
     options: &DumpOptions<'_>,
     progress: &mut FileProgress<'_>,
     out: &mut dyn Write,
-) -> Result<(), ShowError> {
-    let DumpOptions { deep, decoder, schemas, filter, output } = *options;
+) -> Result<(), EntryError> {
+    let DumpOptions { deep, decoder, schemas, filter, format, columns } = *options;
     let partition = partition_of(path);
-    let for_batches = matches!(output.format, Format::Json | Format::Yaml);
+    let for_batches = matches!(format, Format::Json | Format::Yaml);
     let mut entries = Entries::open(path)?;
     let mut scratch = Vec::new();
     while let Some((position, bytes)) = entries.next_entry()? {
         progress.set_position(position);
-        let batch_error = |source| ShowError::Dump(DumpError::Batch { position, source });
+        let batch_error = |source| EntryError::Dump(DumpError::Batch { position, source });
         let batch = Batch::parse(bytes).map_err(batch_error)?;
         if !filter.may_hold(&batch) {
             continue;
@@ -70,7 +85,7 @@ pub(super) fn log(
         // With a record filter, a batch is printed only before its first matching record.
         let mut batch_written = !for_batches;
         if for_batches && !filter.filters_records() {
-            write_value(output, &batch_json(&partition, &batch, position), out)?;
+            write_value(format, &batch_json(&partition, &batch, position), out)?;
             batch_written = true;
         }
         if !deep && for_batches {
@@ -81,30 +96,31 @@ pub(super) fn log(
             if !filter.matches(&batch, &record) {
                 return Ok(());
             }
-            if output.format == Format::Name {
+            if format == Format::Name {
                 return Ok(writeln!(out, "{partition}:{}", record.offset.0)?);
             }
             if !std::mem::replace(&mut batch_written, true) {
-                write_value(output, &batch_json(&partition, &batch, position), out)?;
+                write_value(format, &batch_json(&partition, &batch, position), out)?;
             }
             let control = if batch.is_control() { Some(control_record(&record).map_err(batch_error)?) } else { None };
-            let mut json = record_json(&partition, &batch, &record, control, decoder).map_err(ShowError::Message)?;
+            let mut json = record_json(&partition, &batch, &record, control, decoder).map_err(EntryError::Message)?;
             schemas.iter().for_each(|schemas| add_decoded(&mut json, schemas, &partition, &record));
             if for_batches {
-                return write_value(output, &json, out);
+                return write_value(format, &json, out);
             }
             rows.row(cells(&partition, &batch, &record, &json));
             Ok(())
         })?;
         if !rows.is_empty() {
-            out.write_all(output.csv_rows(&rows, false)?.as_bytes())?;
+            let rows = if columns.is_empty() { rows } else { rows.with_columns(columns) };
+            out.write_all(rows.csv(false).as_bytes())?;
         }
     }
     let trailing = entries.len() - entries.position();
     if trailing > 0 && for_batches {
         let position = entries.position();
         let torn = json!({"kind": "torn_tail", "partition": partition, "position": position, "bytes": trailing});
-        write_value(output, &torn, out)?;
+        write_value(format, &torn, out)?;
     }
     Ok(())
 }
@@ -139,13 +155,13 @@ fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Val
 }
 
 /// Writes the entries of an index or a producer snapshot. Returns `false` if the file is neither.
-pub(super) fn entries(path: &Path, output: &Output, out: &mut dyn Write) -> Result<bool, ShowError> {
+pub fn entries(path: &Path, format: Format, out: &mut dyn Write) -> Result<bool, EntryError> {
     let partition = partition_of(path);
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let (stem, extension) = name.split_once('.').unwrap_or((name, ""));
     let base = || {
         let name_error =
-            |e| ShowError::Message(format!("the file name does not start with the segment's base offset ({e})"));
+            |e| EntryError::Message(format!("the file name does not start with the segment's base offset ({e})"));
         stem.parse::<i64>().map_err(name_error)
     };
     let lines: Vec<Value> = match extension {
@@ -195,6 +211,6 @@ pub(super) fn entries(path: &Path, output: &Output, out: &mut dyn Write) -> Resu
             .collect(),
         _ => return Ok(false),
     };
-    lines.iter().try_for_each(|line| write_value(output, line, out))?;
+    lines.iter().try_for_each(|line| write_value(format, line, out))?;
     Ok(true)
 }

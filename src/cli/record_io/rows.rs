@@ -9,14 +9,14 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::runtime::Handle;
 
-use crate::error::CliError;
-use crate::output::{Format, escape_controls, print_out};
-use crate::table::Table;
-use crate::{display, note, yaml};
-use logbus_cli_common::terminal;
+use crate::format::{Format, escape_controls};
+use crate::yaml;
+use logbus_actions::ActionError;
 use logbus_model::{base64_encode, format, visible_line};
-use logbus_ops::csv::{self, Quotes};
 use logbus_sql::{ColumnType, Control, ResultColumn, RowSink, Value, write_json_object};
+use logbus_text::csv::{self, Quotes};
+use logbus_text::table::Table;
+use logbus_text::{display, terminal};
 
 /// Number of rows that a table aligns at once.
 const BLOCK_ROWS: usize = 1_000;
@@ -28,34 +28,13 @@ const MAX_REMEMBERED_WARNINGS: usize = 100;
 const PROGRESS_DELAY: Duration = Duration::from_millis(300);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The output options of SQL. The statement itself selects and sorts.
-#[derive(Clone, Debug, clap::Args)]
-pub struct RowFormat {
-    /// Output format; json prints one object per row, and name the first column
-    #[arg(
-        id = "row_format",
-        short = 'o',
-        long = "output",
-        value_enum,
-        default_value = "table",
-        value_name = "FORMAT",
-        help_heading = "Output"
-    )]
-    format: Format,
-    /// Omit the header row
-    #[arg(long, help_heading = "Output")]
-    no_headers: bool,
-}
 
-impl RowFormat {
-    pub fn is_table(&self) -> bool {
-        matches!(self.format, Format::Table | Format::Wide)
-    }
-}
 
 /// Prints one result.
 pub struct Printer {
     format: Format,
+    print: fn(&str) -> io::Result<()>,
+    warn: fn(&str),
     is_terminal: bool,
     is_header_due: bool,
     columns: Vec<ResultColumn>,
@@ -66,17 +45,20 @@ pub struct Printer {
     buffered_bytes: usize,
     has_rows: bool,
     progress: Option<ProgressBar>,
-    failure: Option<CliError>,
+    failure: Option<ActionError>,
     /// The last warnings of a continuous query, which its summary has again.
     pub warned: VecDeque<String>,
 }
 
 impl Printer {
-    pub fn new(options: &RowFormat) -> Printer {
+    /// Creates a printer that passes its text to `print`, and each warning to `warn`.
+    pub fn new(format: Format, has_header: bool, print: fn(&str) -> io::Result<()>, warn: fn(&str)) -> Printer {
         Printer {
-            format: options.format,
+            format,
+print,
+warn,
             is_terminal: io::stdout().is_terminal(),
-            is_header_due: !options.no_headers,
+            is_header_due: has_header,
             columns: Vec::new(),
             layout: Vec::new(),
             rows: Vec::new(),
@@ -107,7 +89,7 @@ impl Printer {
     }
 
     /// Prints the remaining rows. After an error, it prints no header for an empty result.
-    pub fn finish(mut self, is_complete: bool) -> Result<(), CliError> {
+    pub fn finish(mut self, is_complete: bool) -> Result<(), ActionError> {
         self.progress.take().inspect(ProgressBar::finish_and_clear);
         if is_complete && !self.has_rows && !self.columns.is_empty() {
             match self.format {
@@ -222,7 +204,7 @@ impl RowSink for Printer {
                 write_json_object(self.columns.iter().zip(&values), &mut json);
                 match serde_json::from_slice(&json) {
                     Ok(row) => self.text.extend(yaml::write(&serde_json::Value::Array(vec![row])).bytes()),
-                    Err(error) => self.failure = Some(CliError::failed(format!("cannot print a row as YAML: {error}"))),
+                    Err(error) => self.failure = Some(ActionError::failed(format!("cannot print a row as YAML: {error}"))),
                 }
             }
             Format::Csv => {
@@ -251,10 +233,10 @@ impl RowSink for Printer {
             let text = String::from_utf8_lossy(&self.text);
             let text = if self.format == Format::Json { escape_controls(&text) } else { text.as_ref().into() };
             let printed = match self.progress.as_ref().filter(|_| self.is_terminal) {
-                Some(bar) => bar.suspend(|| print_out(&text)),
-                None => print_out(&text),
+                Some(bar) => bar.suspend(|| (self.print)(&text)),
+                None => (self.print)(&text),
             };
-            self.failure = self.failure.take().or(printed.err());
+            self.failure = self.failure.take().or(printed.err().map(|error| ActionError::io(&error)));
             self.text.clear();
             self.buffered_bytes = 0;
         }
@@ -268,9 +250,9 @@ impl RowSink for Printer {
     }
 
     fn warning_sink(&self) -> logbus_sql::WarningSink {
-        let progress = self.progress.clone();
+        let (progress, warn) = (self.progress.clone(), self.warn);
         Box::new(move |message| {
-            let print = || note::warn(&[message.to_owned()]);
+            let print = || warn(message);
             progress.as_ref().map_or_else(print, |bar| bar.suspend(print));
         })
     }

@@ -89,3 +89,7 @@ pub use crate::compat::root::*;
 
 /// A boxed future. Its code is compiled once, whereas an `async fn` is compiled again wherever it is awaited.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// A [`BoxFuture`] that stays on its thread.
+#[doc(hidden)]
+pub type LocalBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;

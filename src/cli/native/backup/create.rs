@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::{BucketArgs, Contents, count_if_included};
 use crate::connect::{Connect, with_io_thread};
-use crate::consume::stop_on_interrupt;
+use crate::interrupt::stop_on_interrupt;
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::BucketArgs;
 use crate::connect::with_io_thread;
-use crate::consume::stop_on_interrupt;
+use crate::interrupt::stop_on_interrupt;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};

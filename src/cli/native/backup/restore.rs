@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::{Contents, Source};
 use crate::connect::{Connect, block_on};
-use crate::consume::stop_on_interrupt;
+use crate::interrupt::stop_on_interrupt;
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
 use crate::groups::translated;

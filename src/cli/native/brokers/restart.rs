@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::connect::Connect;
-use crate::consume::interrupted;
+use crate::interrupt::interrupted;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;

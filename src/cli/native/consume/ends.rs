@@ -1,12 +1,12 @@
 //! The offsets at which `consume --until` and a search stop, and what they leave out on the way.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::Until;
 use crate::error::{CliError, Exit};
 use crate::note;
-use logbus_client::{At, ClientError, Cluster, Consumer, Isolation, OffsetAt, PartitionRecords, lookup_error};
+use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_transfer::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_WAIT, hides_committed_records};
 
@@ -17,67 +17,8 @@ pub struct Ends {
     pub offsets: BTreeMap<At, i64>,
     held_back: BTreeMap<At, Range<i64>>,
     hides_committed_records: bool,
-    /// The next offset that is expected of each partition.
-    positions: BTreeMap<At, i64>,
-    deleted: BTreeMap<At, u64>,
-}
 
-impl Ends {
-    pub async fn find(cluster: &Cluster, all: &[At], until: Until, isolation: Isolation) -> Result<Ends, CliError> {
-        if let Until::Offset(offset) = until {
-            return Ok(Ends { offsets: all.iter().map(|at| (at.clone(), offset)).collect(), ..Ends::default() });
-        }
-        let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?;
-        let extents = match extents.require_all() {
-            Ok(extents) => extents,
-            Err(error) => return Err(read_error(cluster.check_way_to_leaders(all).await.err().unwrap_or(error))),
-        };
-        let mut timed = BTreeMap::new();
-        if let Until::Time(ms) = until {
-            let wanted: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(TimestampMs(ms)))).collect();
-            // Uncommitted records count, because they tell whether the time lies before those that are held back.
-            timed = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
-        }
-        let mut ends = Ends::default();
-        for (at, extent) in extents.known() {
-            let failed = |code| read_error(lookup_error(&format!("{}-{}", at.0, at.1), code));
-            let found = timed.get(at).copied().transpose().map_err(failed)?;
-            let by_time = found.map(|found| found.offset).filter(|offset| *offset >= 0);
-            let wanted = 0..by_time.unwrap_or(i64::MAX);
-            ends.offsets.insert(at.clone(), wanted.end.min(extent.end));
-            ends.held_back.extend(extent.held_back_in(&wanted).map(|held| (at.clone(), held)));
-        }
-        for (at, held) in &ends.held_back {
-            ends.hides_committed_records =
-                ends.hides_committed_records || hides_committed_records(cluster, at, held).await;
-        }
-        Ok(ends)
-    }
 
-    /// Notes the consumer's positions before a poll.
-    pub fn before_poll(&mut self, consumer: &Consumer) {
-        if !self.offsets.is_empty() {
-            self.positions = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
-        }
-    }
-
-    /// Counts the offsets that the poll skipped because they were deleted, and closes a partition that has none left.
-    pub fn after_poll(&mut self, consumer: &mut Consumer, polled: &[PartitionRecords], open: &mut BTreeSet<At>) {
-        if self.offsets.is_empty() {
-            return;
-        }
-        let mut starts: BTreeMap<At, i64> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
-        starts.extend(polled.iter().rev().map(|records| ((records.topic.clone(), records.partition), records.start())));
-        for (at, start) in starts {
-            let (Some(&expected), Some(&end)) = (self.positions.get(&at), self.offsets.get(&at)) else { continue };
-            if start.min(end) > expected {
-                *self.deleted.entry(at.clone()).or_default() += start.min(end).abs_diff(expected);
-            }
-            if start >= end && open.remove(&at) {
-                consumer.drop_partition(&at.0, at.1);
-            }
-        }
-    }
 
     /// Prints what was left out. `is_satisfied` means that the user got as many records as they asked for.
     pub fn report(&self, is_satisfied: bool) -> Exit {

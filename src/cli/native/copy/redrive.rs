@@ -4,7 +4,7 @@ use super::bar::Bar;
 use super::common::Common;
 use super::report;
 use crate::connect::block_on;
-use crate::consume::stop_on_interrupt;
+use crate::interrupt::stop_on_interrupt;
 use crate::error::{CliError, Exit};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_transfer::copy::{self, Job, Partitioning, Report, Resume, Route};

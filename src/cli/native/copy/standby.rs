@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
 use super::{metrics, report};
-use crate::consume::stop_on_interrupt;
+use crate::interrupt::stop_on_interrupt;
 use crate::note;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_mirror::{Finished, Notice, Plan, Preflight, Status, follow};

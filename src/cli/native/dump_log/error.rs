@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::error::{CliError, Exit};
 use logbus_offline::dump::DumpError;
+use logbus_record_io::dump_log::EntryError;
 
 /// Prints an error and a hint for a path that could not be dumped.
 pub(super) fn print_error(path: &Path, failure: ShowError, err: &mut dyn Write) -> Exit {
@@ -71,5 +72,15 @@ impl From<io::Error> for ShowError {
 impl From<DumpError> for ShowError {
     fn from(error: DumpError) -> ShowError {
         ShowError::Dump(error)
+    }
+}
+
+impl From<EntryError> for ShowError {
+    fn from(error: EntryError) -> ShowError {
+        match error {
+            EntryError::Dump(error) => ShowError::Dump(error),
+            EntryError::Io(error) => ShowError::Io(error),
+            EntryError::Message(text) => ShowError::Message(text),
+        }
     }
 }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use super::ShowError;
-use super::progress::Progress;
+use logbus_record_io::dump_log::progress::Progress;
 use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;

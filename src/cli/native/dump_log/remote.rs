@@ -17,8 +17,8 @@ use tokio::runtime::Handle;
 use self::failure::{Failure, Outcome};
 use self::find::Segment;
 use self::staging::Staging;
-use super::progress::Progress;
-use super::{DumpLog, ShowError, lines};
+use logbus_record_io::dump_log::progress::Progress;
+use super::{DumpLog, ShowError};
 use crate::connect::with_io_thread;
 use crate::error::{CliError, Exit};
 use logbus_cli_common::terminal::line_for_err;
@@ -104,7 +104,7 @@ impl RemoteDump<'_> {
         }
         if !dumped.is_empty() {
             self.args.output.check_stream()?;
-            self.out.write_all(lines::header(&self.args.output)?.as_bytes())?;
+            self.out.write_all(self.args.header()?.as_bytes())?;
         }
         self.for_each(&dumped, &mut |this, segment, objects| match segment.object {
             Some(ObjectKind::Manifest) if !reads_directories(this.args) => this.print_manifest(segment, objects),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::ShowError;
-use super::progress::Progress;
+use logbus_record_io::dump_log::progress::Progress;
 use crate::display;
 use crate::output::Output;
 use crate::style::Style;

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use super::ShowError;
-use super::progress::Progress;
+use logbus_record_io::dump_log::progress::Progress;
 use super::segments::signed;
 use crate::display;
 use crate::output::Output;

@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use crate::connect::{Connect, block_on};
-use crate::consume::interrupted;
+use crate::interrupt::interrupted;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;

@@ -8,8 +8,7 @@ use clap::builder::NonEmptyStringValueParser;
 use tokio::runtime::Handle;
 
 use super::Args;
-use super::print::Printer;
-use crate::consume::interrupted;
+use crate::interrupt::interrupted;
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
 use crate::{display, note};
@@ -75,7 +74,7 @@ pub fn run(args: &Args, runtime: &Handle) -> Result<Exit, CliError> {
     let is_interrupted = watch_interrupts(runtime);
     let mut session = Session::open(&gateway, &catalog, &is_interrupted)?;
     for (index, statement) in script.statements.iter().enumerate() {
-        let mut printer = Printer::new(&args.format);
+        let mut printer = args.format.printer();
         let result = session.run(statement, &mut printer);
         let printed = printer.finish(result.is_ok());
         // Ctrl-C is the normal end of a streaming query.
@@ -149,7 +148,7 @@ fn manage_jobs(args: &Args, engine: &Engine, gateway: &Gateway) -> Result<Exit, 
         session.cancel_job(job)?;
         note!("Cancelled job {job}");
     } else {
-        let mut printer = Printer::new(&args.format);
+        let mut printer = args.format.printer();
         let result = session.list_jobs(&mut printer);
         printer.finish(result.is_ok())?;
         result?;

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use crate::display;
+use logbus_text::display;
 use logbus_cli_common::record_json;
 use logbus_records::{self as records, Decoder, Encoding, Format, Source, header_number};
 use logbus_wire::batch::Record;
@@ -97,7 +97,7 @@ impl Formatter {
     }
 
     /// Writes one record.
-    pub fn write(
+    pub(super) fn write(
         &self,
         topic: &str,
         partition: i32,

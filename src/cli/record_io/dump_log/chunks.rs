@@ -3,57 +3,43 @@
 use std::cell::RefCell;
 use std::io::{self, Write};
 
-use super::ShowError;
 use logbus_offline::dump::Put;
 
 /// Buffer size at which a chunk is sent.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// A chunk of one file's output.
-pub(super) enum Chunk {
+pub enum Chunk {
     /// Bytes for stdout.
     Stdout(Vec<u8>),
     /// Bytes for stderr.
     Stderr(Vec<u8>),
-    /// The error that ended the dump.
-    ShowError(ShowError),
+}
+
+/// Calls `dump` with a stdout and a stderr whose bytes are passed to `put`. Returns whether the receiver is still reading.
+pub fn in_chunks(put: Put<'_, Chunk>, dump: &mut dyn FnMut(&mut dyn Write, &mut dyn Write)) -> bool {
+    let output = &ChunkedOutput { put: RefCell::new(put), stdout: RefCell::default(), stderr: RefCell::default() };
+    dump(&mut Stream { output, is_stderr: false }, &mut Stream { output, is_stderr: true });
+    output.send_buffered().is_ok()
 }
 
 /// Buffered stdout and stderr of one file.
-pub(super) struct ChunkedOutput<'p> {
+struct ChunkedOutput<'p> {
     put: RefCell<Put<'p, Chunk>>,
     stdout: RefCell<Vec<u8>>,
     stderr: RefCell<Vec<u8>>,
 }
 
 /// A writer for either of the two streams.
-pub(super) struct Stream<'a, 'p> {
+struct Stream<'a, 'p> {
     output: &'a ChunkedOutput<'p>,
     is_stderr: bool,
 }
 
-impl<'p> ChunkedOutput<'p> {
-    pub(super) fn new(put: Put<'p, Chunk>) -> ChunkedOutput<'p> {
-        ChunkedOutput { put: RefCell::new(put), stdout: RefCell::default(), stderr: RefCell::default() }
-    }
+impl ChunkedOutput<'_> {
 
-    pub(super) const fn stdout(&self) -> Stream<'_, 'p> {
-        Stream { output: self, is_stderr: false }
-    }
 
-    pub(super) const fn stderr(&self) -> Stream<'_, 'p> {
-        Stream { output: self, is_stderr: true }
-    }
 
-    /// Sends the remaining output, followed by the error, if any. The error is dropped if the receiver has stopped
-    /// reading.
-    pub(super) fn finish(self, result: Result<(), ShowError>) {
-        if self.send_buffered().is_ok()
-            && let Err(error) = result
-        {
-            (self.put.into_inner())(Chunk::ShowError(error));
-        }
-    }
 
     fn send_buffered(&self) -> io::Result<()> {
         let stdout = std::mem::take(&mut *self.stdout.borrow_mut());
@@ -67,13 +53,13 @@ impl<'p> ChunkedOutput<'p> {
 
 impl Write for Stream<'_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let ChunkedOutput { stdout: response, stderr: talk, .. } = self.output;
+        let ChunkedOutput { stdout, stderr, .. } = self.output;
         let is_full = if self.is_stderr {
-            talk.borrow_mut().extend_from_slice(bytes);
+            stderr.borrow_mut().extend_from_slice(bytes);
             bytes.ends_with(b"\n")
         } else {
-            response.borrow_mut().extend_from_slice(bytes);
-            response.borrow().len() >= CHUNK_BYTES
+            stdout.borrow_mut().extend_from_slice(bytes);
+            stdout.borrow().len() >= CHUNK_BYTES
         };
         if is_full {
             self.output.send_buffered()?;

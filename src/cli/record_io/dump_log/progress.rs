@@ -1,21 +1,21 @@
 //! Progress bar for large dumps, shown only if stderr is a terminal.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use logbus_cli_common::terminal::supports_progress_bar;
+use logbus_cli_common::terminal::{EscapingWriter, supports_progress_bar};
 
 /// Minimum input size for which a progress bar is shown.
 const MIN_BYTES_FOR_BAR: u64 = 256 << 20;
 
 /// Progress over all the bytes that one command reads.
-pub(super) struct Progress {
+pub struct Progress {
     bar: Option<ProgressBar>,
 }
 
 /// Progress within one file.
-pub(super) struct FileProgress<'a> {
+pub struct FileProgress<'a> {
     bar: Option<&'a ProgressBar>,
     size: u64,
     seen: u64,
@@ -23,38 +23,49 @@ pub(super) struct FileProgress<'a> {
 
 impl Progress {
     /// Creates a bar for `total` bytes, if the input is large enough and stderr is a terminal.
-    pub(super) fn new(total: u64) -> Progress {
+    pub fn new(total: u64) -> Progress {
         let shown = total >= MIN_BYTES_FOR_BAR && supports_progress_bar();
         Progress { bar: shown.then(|| bar(total)) }
     }
 
     /// Creates an instance without a bar.
-    #[cfg(test)]
-    pub(super) const fn none() -> Progress {
+    pub const fn none() -> Progress {
         Progress { bar: None }
     }
 
     /// Starts tracking a file of `size` bytes.
-    pub(super) const fn file(&self, size: u64) -> FileProgress<'_> {
+    pub const fn file(&self, size: u64) -> FileProgress<'_> {
         FileProgress { bar: self.bar.as_ref(), size, seen: 0 }
     }
 
     /// Removes the bar.
-    pub(super) fn finish(&self) {
+    pub fn finish(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
     }
 
+    /// Returns a buffered stdout that prints above the bar, and escapes control characters for a terminal.
+    pub fn stdout(&self) -> Box<dyn Write> {
+        let stdout = io::stdout();
+        let above = self.wrap(stdout.lock(), stdout.is_terminal());
+        Box::new(io::BufWriter::with_capacity(64 << 10, EscapingWriter::new(above, stdout.is_terminal())))
+    }
+
+    /// Returns a stderr that prints above the bar.
+    pub fn stderr(&self) -> Box<dyn Write> {
+        Box::new(self.wrap(io::stderr(), true))
+    }
+
     /// Wraps a stream that shares the terminal with the bar.
-    pub(super) fn wrap<W: Write>(&self, inner: W, on_terminal: bool) -> AboveBar<W> {
+    fn wrap<W: Write>(&self, inner: W, on_terminal: bool) -> AboveBar<W> {
         AboveBar { bar: self.bar.clone().filter(|_| on_terminal), inner, partial_line: Vec::new() }
     }
 }
 
 impl FileProgress<'_> {
     /// Records that the file has been read up to `position`.
-    pub(super) fn set_position(&mut self, position: u64) {
+    pub fn set_position(&mut self, position: u64) {
         if let Some(bar) = self.bar
             && position > self.seen
         {
@@ -76,7 +87,7 @@ fn bar(total: u64) -> ProgressBar {
 }
 
 /// A writer that prints above the bar. It writes only complete lines, because the bar overwrites the cursor's line.
-pub(super) struct AboveBar<W: Write> {
+struct AboveBar<W: Write> {
     bar: Option<ProgressBar>,
     inner: W,
     partial_line: Vec<u8>,

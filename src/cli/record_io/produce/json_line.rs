@@ -133,7 +133,7 @@ impl<'a> JsonLine<'a> {
 
     pub fn timestamp(&self) -> Result<Option<TimestampMs>, String> {
         let ms = match (self.timestamp, &self.time) {
-            (None, Some(time)) => Some(crate::display::parse_time(time, TimestampMs::now().0)?),
+            (None, Some(time)) => Some(logbus_text::display::parse_time(time, TimestampMs::now().0)?),
             (ms, _) => ms,
         };
         Ok(ms.map(TimestampMs))

@@ -9,9 +9,10 @@ use super::failure::Failure;
 use super::find::Segment;
 use super::staging::{Staged, index_url};
 use super::{RemoteDump, ShowError};
-use crate::dump_log::progress::Progress;
+use logbus_record_io::dump_log::progress::Progress;
 use crate::dump_log::summary::{self, Summary};
-use crate::dump_log::{lines, rebuild, segments};
+use logbus_record_io::dump_log as lines;
+use crate::dump_log::{rebuild, segments};
 use crate::error::CliError;
 use crate::output::Format;
 use crate::style::Style;
@@ -73,7 +74,7 @@ impl RemoteDump<'_> {
             }
             let partition = segment.name.partition.to_string();
             let line = json!({"kind": "leader_epoch", "partition": partition, "epoch": epoch, "start_offset": offset});
-            lines::write_value(&self.args.output, &line, self.out)?;
+            lines::write_value(self.args.output.format, &line, self.out)?;
         }
         Ok(())
     }
@@ -93,7 +94,7 @@ impl RemoteDump<'_> {
         }
         let partition = segment.name.partition.to_string();
         let line = json!({"kind": "manifest", "partition": partition, "url": url, "manifest": segment.manifest});
-        Ok(lines::write_value(&self.args.output, &line, self.out)?)
+        Ok(lines::write_value(self.args.output.format, &line, self.out)?)
     }
 
     fn check_document_format(&self) -> Result<(), CliError> {

@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::failure::Failure;
 use super::find::Segment;
-use crate::dump_log::progress::Progress;
+use logbus_record_io::dump_log::progress::Progress;
 use crate::error::CliError;
 use logbus_model::Uuid;
 use logbus_segment_objects::{IndexKind, SegmentObjects};

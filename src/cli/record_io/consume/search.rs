@@ -1,0 +1,60 @@
+//! Evaluates a search on all cores.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use logbus_client::{ClientError, PartitionRecords};
+use logbus_records::{Decoder, Query};
+
+/// The size of a poll from which a second thread saves more time than it costs.
+const MIN_PARALLEL_BYTES: usize = 256 << 10;
+
+/// The result of searching the fetched records of one partition.
+pub struct Matches {
+    /// The offsets of the matching records, each with the number of records up to and including it.
+    pub found: Vec<(i64, u64)>,
+    /// The number of records that were searched.
+    pub scanned: u64,
+    /// The offset at which the search stopped, or the error of a corrupt batch after the matches.
+    pub next: Result<i64, ClientError>,
+}
+
+/// Searches the records of a poll, with one partition at a time on each core. `end_of` returns the offset to stop before.
+pub fn search(
+    query: &Query,
+    decoder: &Decoder,
+    polled: &[PartitionRecords],
+    end_of: &(dyn Fn(&PartitionRecords) -> i64 + Sync),
+) -> Vec<Matches> {
+    let claimed = AtomicUsize::new(0);
+    let work = || {
+        let (mut results, mut buffer) = (Vec::new(), Vec::new());
+        while let index = claimed.fetch_add(1, Ordering::Relaxed)
+            && let Some(records) = polled.get(index)
+        {
+            let (mut found, mut scanned, end) = (Vec::new(), 0, end_of(records));
+            let next = records.for_each(|record| {
+                let is_in_range = record.offset.0 < end;
+                scanned += u64::from(is_in_range);
+                if is_in_range && query.matches(decoder, &records.topic, record, &mut buffer) {
+                    found.push((record.offset.0, scanned));
+                }
+                is_in_range
+            });
+            results.push((index, Matches { found, scanned, next }));
+        }
+        results
+    };
+    let is_large = polled.iter().map(|records| records.bytes).sum::<usize>() >= MIN_PARALLEL_BYTES;
+    let threads = if is_large { logbus_offline::dump::cores().min(polled.len()) } else { 1 };
+    let mut results = std::thread::scope(|scope| {
+        let others: Vec<_> = (1..threads).map(|_| scope.spawn(work)).collect();
+        let mut results = work();
+        for other in others {
+            results.extend(other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+        results
+    });
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, matches)| matches).collect()
+}
+

@@ -1,0 +1,245 @@
+//! Turns lines of input into records, and passes them to a producer.
+
+mod encoders;
+mod json_line;
+
+use std::fmt::Arguments;
+use std::path::Path;
+
+pub use self::encoders::{Chosen, Encoders, no_registry};
+use self::json_line::JsonLine;
+use logbus_actions::ActionError;
+use logbus_cli_common::lines::{self, LineTooLong};
+use logbus_client::{LocalBoxFuture, Producer, ProducerRecord};
+use logbus_records::Part;
+use logbus_records::framing::is_id_header;
+
+/// A line's key and value; `None` is null.
+type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
+
+type Header<'a> = (&'a [u8], Option<&'a [u8]>);
+
+/// The input of `produce`, and how its lines become records.
+pub struct Sender<'a> {
+    /// The topic to write to.
+    pub topic: &'a str,
+    /// The file to read, or `None` for stdin.
+    pub file: Option<&'a Path>,
+    /// Whether a line is a whole record, as `consume -f json` writes it.
+    pub is_json: bool,
+    /// Whether the partition that such a line names is ignored.
+    pub repartition: bool,
+    /// The separator between the key and the value of a text line.
+    pub key_separator: Option<&'a str>,
+    /// The key of all records.
+    pub key: Option<&'a str>,
+    /// The partition of all records.
+    pub partition: Option<i32>,
+    /// The headers to add to every record.
+    pub headers: &'a [(String, String)],
+    /// The text that stands for null.
+    pub null: Option<&'a str>,
+    /// Whether to report only warnings.
+    pub quiet: bool,
+    /// Prints a line for the user.
+    pub note: fn(Arguments<'_>),
+}
+
+/// The counts for the summary.
+#[derive(Default)]
+pub struct Totals {
+    /// Number of lines read.
+    pub lines: u64,
+    /// Number of records that were passed to the producer.
+    pub records: u64,
+    /// Number of lines that the terminal truncated, which are not sent.
+    pub truncated: u64,
+    /// Number of records whose key or value differs from the one that was consumed.
+    pub changed: u64,
+    /// Size of their lines.
+    pub bytes: u64,
+}
+
+impl Sender<'_> {
+    /// Sends the lines until the input ends or the user presses Ctrl-C. The caller flushes the producer.
+    pub fn send_lines<'f>(&'f self, producer: &'f mut Producer, encoders: &'f mut Encoders, max_request_size: usize, sent: &'f mut Totals) -> LocalBoxFuture<'f, Result<(), ActionError>> {
+        Box::pin(self.read_and_send(producer, encoders, max_request_size, sent))
+    }
+
+    async fn read_and_send(
+        &self,
+        producer: &mut Producer,
+        encoders: &mut Encoders,
+        max_request_size: usize,
+        sent: &mut Totals,
+    ) -> Result<(), ActionError> {
+        let file = self.file;
+        let mut input = lines::read(file, max_request_size)
+            .map_err(|e| ActionError::file("open", file.unwrap_or(Path::new("stdin")), &e))?;
+        let headers: Vec<Header<'_>> = self.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
+        let mut all_text = true;
+        loop {
+            let chunk = tokio::select! {
+                chunk = input.recv() => chunk,
+                driven = producer.drive() => {
+                    driven?;
+                    continue;
+                }
+                _ = tokio::signal::ctrl_c() => None,
+            };
+            let Some(chunk) = chunk else { return Ok(()) };
+            if chunk.as_ref().is_err_and(LineTooLong::is) {
+                sent.lines += 1;
+                let message = format!("line {} is longer than max.request.size={max_request_size}", sent.lines);
+                return Err(ActionError::failed(message).with_hint(
+                    "each line becomes one record: check the input's line endings, or raise the limit with -X max.request.size=BYTES",
+                ));
+            }
+            let chunk = chunk.map_err(|error| ActionError::io(&error))?;
+            let is_text = !all_text || std::str::from_utf8(&chunk).is_ok();
+            for line in lines::lines(&chunk) {
+                sent.lines += 1;
+                let line_number = sent.lines;
+                if lines::is_truncated(line, file) {
+                    (self.note)(format_args!("line {line_number} was not sent: {}", lines::TRUNCATED_BY_TERMINAL));
+                    (self.note)(format_args!("hint: use -f FILE or a pipe for longer lines"));
+                    sent.truncated += 1;
+                    continue;
+                }
+                if all_text && !is_text && std::str::from_utf8(line).is_err() {
+                    all_text = false;
+                    if !self.quiet {
+                        (self.note)(format_args!("note: line {line_number} is not valid UTF-8; its bytes are sent unchanged"));
+                    }
+                }
+                let is_json = self.is_json || encoders.encodes_values();
+                if is_json && line.trim_ascii().is_empty() && self.null.map(str::as_bytes) != Some(line) {
+                    continue;
+                }
+                let result = if self.is_json { self.send_json(line, &headers, producer, encoders).await } else { 
+                        self.send_text(self.split(line, line_number)?, &headers, producer, encoders).await
+                     };
+                result.map_err(|error| error.about(&format!("line {line_number}")))?;
+                if let Some(part) = encoders.take_changed() {
+                    sent.changed += 1;
+                    if sent.changed == 1 {
+                        (self.note)(format_args!("warning: line {line_number}: the {} is sent with other bytes than were consumed",
+                            part.name()));
+                        (self.note)(format_args!("hint: it was edited, or it was serialized in another way; `consume --raw` gives an exact copy"));
+                    }
+                }
+                sent.records += 1;
+                sent.bytes += line.len() as u64;
+            }
+        }
+    }
+
+    async fn send_text(
+        &self,
+        (key, value): KeyAndValue<'_>,
+        headers: &[Header<'_>],
+        producer: &mut Producer,
+        encoders: &Encoders,
+    ) -> Result<(), ActionError> {
+        let encode = |part, text: Option<&[u8]>| text.map_or(Ok(None), |text| encoders.encode_text(part, text));
+        let (encoded_key, encoded_value) = (encode(Part::Key, key)?, encode(Part::Value, value)?);
+        let (key, value) = (encoded_key.as_deref().or(key), encoded_value.as_deref().or(value));
+        let record =
+            ProducerRecord { topic: self.topic, partition: self.partition, timestamp: None, key, value, headers };
+        producer.send(&record).await?;
+        Ok(())
+    }
+
+    async fn send_json(
+        &self,
+        line: &[u8],
+        added_headers: &[Header<'_>],
+        producer: &mut Producer,
+        encoders: &mut Encoders,
+    ) -> Result<(), ActionError> {
+        let invalid = |why: String| {
+            ActionError::failed(why).with_hint(
+                "a line must be a record as `logbus consume -f json` writes it; omit --input-format for plain values",
+            )
+        };
+        let line = JsonLine::parse(line).map_err(invalid)?;
+        let mut headers = line.headers().map_err(invalid)?;
+        let mut encoded = [None, None];
+        for part in [Part::Key, Part::Value] {
+            let data = line.data(part).map_err(invalid)?;
+            if encoders.is_explicit(part)
+                && matches!(data, json_line::Data::Json(_) | json_line::Data::Decoded(_))
+                && !encoders.keeps_original(part, &data)
+            {
+                headers.retain(|(name, _)| !is_id_header(part, name));
+            }
+            let in_header = headers.iter().any(|(name, _)| is_id_header(part, name));
+            encoded[part as usize] = encoders.encode_data(part, data, in_header).await?;
+        }
+        let key = match self.key {
+            Some(key) => {
+                Some(encoders.encode_text(Part::Key, key.as_bytes())?.unwrap_or_else(|| key.as_bytes().to_vec()))
+            }
+            None => encoded[Part::Key as usize].take(),
+        };
+        let own_headers = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
+        let record = ProducerRecord {
+            topic: self.topic,
+            partition: self.partition.or(line.partition.filter(|_| !self.repartition)),
+            timestamp: line.timestamp().map_err(invalid)?,
+            key: key.as_deref(),
+            value: encoded[Part::Value as usize].as_deref(),
+            headers: &own_headers.chain(added_headers.iter().copied()).collect::<Vec<_>>(),
+        };
+        producer.send(&record).await.map(drop).map_err(|error| {
+            let is_missing = error.code() == Some(logbus_model::ErrorCode::UnknownTopicOrPartition);
+            let error = ActionError::from(error);
+            if is_missing { error.with_hint("--repartition chooses partitions by key") } else { error }
+        })
+    }
+
+    fn split<'a>(&'a self, line: &'a [u8], number: u64) -> Result<KeyAndValue<'a>, ActionError> {
+        let null = |text: &'a [u8]| (self.null.map(str::as_bytes) != Some(text)).then_some(text);
+        let Some(separator) = self.key_separator else {
+            return Ok((self.key.map(str::as_bytes), null(line)));
+        };
+        match memchr::memmem::find(line, separator.as_bytes()) {
+            Some(at) => Ok((null(&line[..at]), null(&line[at + separator.len()..]))),
+            None => {
+                let shown: String = String::from_utf8_lossy(line).chars().take(60).collect();
+                Err(ActionError::failed(format!(
+                    "line {number} has no key: separator `{separator}` not found in `{shown}`"
+                ))
+                .with_hint("check --key-separator, or omit it if the lines have no keys"))
+            }
+        }
+    }
+
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sender(null: Option<&'static str>) -> Sender<'static> {
+        Sender { topic: "clicks", file: None, is_json: false, repartition: false, key_separator: Some(":"), key: None, partition: None, headers: &[], null, quiet: true, note: |_| {} }
+    }
+
+    #[test]
+    fn key_and_value_are_split_at_the_first_separator() {
+        let sender = sender(None);
+        assert_eq!(sender.split(b"k:v:w", 1).unwrap(), (Some(&b"k"[..]), Some(&b"v:w"[..])));
+    }
+
+    #[test]
+    fn rejects_a_line_without_the_separator() {
+        let sender = sender(None);
+        assert!(sender.split(b"plain", 7).is_err());
+    }
+
+    #[test]
+    fn null_marker_produces_a_null_value() {
+        let sender = sender(Some("NULL"));
+        assert_eq!(sender.split(b"k:NULL", 1).unwrap(), (Some(&b"k"[..]), None));
+    }
+}
