@@ -1,13 +1,5 @@
 //! Shared code for tools that connect to a cluster: client setup and error messages that match the Java client.
 
-pub mod admin;
-pub mod broker_api_versions;
-pub mod cluster_tool;
-pub mod connect_topics;
-pub mod features;
-pub mod quorum;
-pub mod transactions;
-
 use std::collections::BTreeMap;
 use std::io;
 use std::net::ToSocketAddrs;
@@ -33,7 +25,6 @@ use logbus_ops::topics::DescribedTopic;
 use logbus_ops::{OpsError, Refusal};
 use logbus_wire::api::ApiKey;
 
-pub use crate::compat::cluster::*;
 
 /// The Java share consumer's error for brokers that do not support share groups.
 const NO_SHARE_GROUPS: &str = "The cluster does not support the share group protocol using ShareGroupHeartbeat API version 1 or later. This version of the API was introduced in Apache Kafka v4.1.";
@@ -263,7 +254,7 @@ pub async fn warn_if_incomplete(cluster: &Cluster, streams: &mut Streams<'_>) ->
 }
 
 /// Fails if a topic was described without its configs, which would otherwise look like a topic with the defaults.
-pub(crate) async fn require_configs(cluster: &Cluster, topic: &DescribedTopic) -> Result<(), OpsError> {
+pub async fn require_configs(cluster: &Cluster, topic: &DescribedTopic) -> Result<(), OpsError> {
     if topic.configs.is_empty() {
         for described in configs::describe(cluster, &[Resource::topic(&topic.name)], false).await? {
             described.result.map_err(|refusal| refusal.about(&topic.name))?;

@@ -3,6 +3,5 @@
 pub mod argparse;
 pub mod commands;
 pub mod jopt;
-pub(super) mod old_flags;
-pub(super) mod options;
+pub mod options;
 pub mod usage;

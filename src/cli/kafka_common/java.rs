@@ -1,8 +1,8 @@
 //! Java runtime behavior that affects the output of the tools.
 
-pub(super) mod date_format;
-pub(super) mod datetime;
-pub(super) mod random;
+pub mod date_format;
+pub mod datetime;
+pub mod random;
 
 use std::io::{self, BufRead as _, Write};
 
@@ -11,7 +11,6 @@ use logbus_java_regex::JavaRegex;
 use logbus_model::{SortRows as _, java_string_hash};
 use logbus_ops::quotas::Quotas;
 
-pub use crate::compat::java::*;
 
 /// Flushes a prompt and reads one line from stdin. Returns `None` at end of input.
 pub fn read_reply(out: &mut dyn Write) -> io::Result<Option<String>> {

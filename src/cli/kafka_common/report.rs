@@ -13,35 +13,33 @@ use std::io::{self, BufWriter, Write};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::Tool;
 use crate::grammar::usage::Stop;
 use logbus_cli_common::Exit;
 
-pub use crate::compat::report::*;
 
 /// Schema version of every document. Incremented when a field is removed or changes its meaning.
 const SCHEMA: u32 = 1;
 /// The document kind that lists successful and failed changes.
 pub const ACTIONS: &str = "actions";
 /// Exit code of a JVM on SIGINT.
-pub(super) const INTERRUPTED: u8 = 130;
+pub const INTERRUPTED: u8 = 130;
 /// Exit code of a JVM on SIGTERM.
-pub(super) const TERMINATED: u8 = 143;
+pub const TERMINATED: u8 = 143;
 /// The document kind that holds the lines of plain text output.
 pub const TEXT: &str = "text";
 
 /// Output format and exit code mode of a tool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Mode {
+pub struct Mode {
     /// Whether to print JSON.
-    pub(super) json: bool,
+    pub json: bool,
     /// Whether to use the exit codes of native commands.
-    pub(super) strict: bool,
+    pub strict: bool,
 }
 
 impl Mode {
     /// Reads `LOGBUS_OUTPUT` and `LOGBUS_STRICT`.
-    pub(super) fn from_env() -> Result<Mode, String> {
+    pub fn from_env() -> Result<Mode, String> {
         let variable = |name: &str| std::env::var(name).unwrap_or_default();
         Mode::parse(&variable("LOGBUS_OUTPUT"), &variable("LOGBUS_STRICT"))
     }
@@ -63,9 +61,20 @@ impl Mode {
     }
 
     /// Returns whether the output or exit code differs from that of Kafka's tool.
-    pub(super) const fn is_extended(self) -> bool {
+    pub const fn is_extended(self) -> bool {
         self.json || self.strict
     }
+}
+
+/// The properties of a tool that decide how its results are reported.
+#[derive(Clone, Copy, Debug)]
+pub struct Reporter {
+    /// The document kinds that it prints.
+    pub kinds: &'static [&'static str],
+    /// Whether it streams one document per line while it runs.
+    pub lines: bool,
+    /// Whether it works without connecting to a cluster.
+    pub offline: bool,
 }
 
 /// An error that occurred while the tool ran.
@@ -79,7 +88,7 @@ struct ReportedError {
 #[derive(Default)]
 struct ReportState {
     mode: Mode,
-    tool: Option<&'static Tool>,
+    tool: Option<Reporter>,
     kind: Option<&'static str>,
     rows: Vec<Value>,
     document: Option<Value>,
@@ -105,7 +114,7 @@ fn with_state<T: Default>(with: impl FnOnce(&mut ReportState) -> T) -> T {
 }
 
 /// Starts recording the results of `tool`.
-pub(super) fn begin(tool: &'static Tool, mode: Mode) {
+pub fn begin(tool: Reporter, mode: Mode) {
     REPORT_STATE.set(ReportState { mode, tool: Some(tool), ..ReportState::default() });
 }
 
@@ -221,7 +230,7 @@ pub fn line(data: impl FnOnce() -> Value) {
 }
 
 /// Writes and flushes a line that is already JSON. Fails if the reader has closed stdout.
-pub(super) fn event(text: &str) -> io::Result<()> {
+pub fn event(text: &str) -> io::Result<()> {
     with_state(|state| {
         if state.mode.json {
             state.line(&text);
@@ -236,7 +245,7 @@ pub(super) fn event(text: &str) -> io::Result<()> {
 }
 
 /// Counts a success whose output is written elsewhere.
-pub(super) fn count_success() {
+pub fn count_success() {
     with_state(|state| state.successes += 1);
 }
 
@@ -293,14 +302,14 @@ pub fn missing(what: impl Display) {
 }
 
 /// Records an error.
-pub(super) fn record_error(exception: &str, message: &str) {
+pub fn record_error(exception: &str, message: &str) {
     with_state(|state| {
         state.errors.push(ReportedError { exception: exception.to_owned(), message: message.to_owned() })
     });
 }
 
 /// Records that the cluster was unreachable or did not respond.
-pub(super) fn unreachable() {
+pub fn unreachable() {
     with_state(|state| state.unreachable = true);
 }
 
@@ -312,46 +321,46 @@ pub fn condition_failed(why: impl Display) {
 }
 
 /// Records a usage error.
-pub(super) fn usage_error() {
+pub fn usage_error() {
     with_state(|state| state.usage = true);
 }
 
 /// Records that the help was requested and printed.
-pub(super) fn help_shown() {
+pub fn help_shown() {
     with_state(|state| state.help_shown = true);
 }
 
 /// Records that the tool has started its work, so that later failures are not usage errors.
-pub(super) fn started() {
+pub fn started() {
     with_state(|state| state.started = true);
 }
 
 /// Returns Kafka's exit code, or the native exit code in strict mode.
-pub(super) fn exit_code(code: u8, stop: Option<&Stop>) -> u8 {
+pub fn exit_code(code: u8, stop: Option<&Stop>) -> u8 {
     REPORT_STATE.with_borrow(|state| if state.mode.strict { state.strict_exit(code, stop) as u8 } else { code })
 }
 
 /// Returns whether the tool streams one document per line.
-pub(super) fn is_lines() -> bool {
+pub fn is_lines() -> bool {
     with_state(|state| state.tool.is_some_and(|tool| tool.lines))
 }
 
 /// Returns whether the help was requested.
-pub(super) fn is_help() -> bool {
+pub fn is_help() -> bool {
     with_state(|state| state.help_shown)
 }
 
 /// The JSON output of a tool.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct JsonOutput {
+pub struct JsonOutput {
     /// The document for stdout, if there is a result.
-    pub(super) document: Option<Value>,
+    pub document: Option<Value>,
     /// The error object for stderr, or `None` on success.
-    pub(super) error: Option<Value>,
+    pub error: Option<Value>,
 }
 
 /// Builds the JSON output of a tool that exited with `code` after printing `out` and `err`.
-pub(super) fn json_output(code: u8, stop: Option<&Stop>, out: &str, err: &str) -> JsonOutput {
+pub fn json_output(code: u8, stop: Option<&Stop>, out: &str, err: &str) -> JsonOutput {
     REPORT_STATE.with_borrow_mut(|state| {
         let exit = state.strict_exit(code, stop);
         let document = if state.tool.is_some_and(|tool| tool.lines) {
@@ -402,105 +411,16 @@ impl ReportState {
     }
 }
 
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const JSON: Mode = Mode { json: true, strict: true };
+#[test]
+fn rejects_invalid_environment_variables() {
+    assert_eq!(Mode::parse("", ""), Ok(Mode::default()));
+    assert_eq!(Mode::parse("json", "1"), Ok(Mode { json: true, strict: true }));
+    assert!(Mode::parse("xml", "").is_err() && Mode::parse("", "yes").is_err());
+}
 
-    fn after(tool: &str, work: impl FnOnce()) {
-        begin(crate::find(tool).unwrap(), JSON);
-        work();
-    }
-
-    fn strict_code(code: u8, stop: Option<Stop>) -> u8 {
-        super::exit_code(code, stop.as_ref())
-    }
-
-    #[test]
-    fn rejects_invalid_environment_variables() {
-        assert_eq!(Mode::parse("", ""), Ok(Mode::default()));
-        assert_eq!(Mode::parse("json", "1"), Ok(JSON));
-        assert!(Mode::parse("xml", "").is_err() && Mode::parse("", "yes").is_err());
-    }
-
-    #[test]
-    fn reports_failures_that_kafka_tools_ignore() {
-        after("kafka-consumer-groups", || missing("Consumer group 'g' does not exist."));
-        assert_eq!(strict_code(0, None), 1);
-        after("kafka-consumer-groups", || {
-            row("described-groups", || json!({"group": "a"}));
-            missing("Consumer group 'g' does not exist.");
-        });
-        assert_eq!(strict_code(0, None), 4);
-        after("kafka-topics", || {
-            unreachable();
-            record_error("T", "Timed out");
-        });
-        assert_eq!(strict_code(1, Some(Stop::Exit(1))), 3);
-        after("kafka-reassign-partitions", || condition_failed("t-0 still moves"));
-        assert_eq!(strict_code(0, None), 5);
-        after("kafka-replica-verification", || condition_failed("replicas of t-0 differ"));
-        assert_eq!(strict_code(1, Some(Stop::Exit(1))), 5);
-    }
-
-    #[test]
-    fn signal_is_not_a_failure_but_earlier_errors_are() {
-        after("kafka-verifiable-producer", count_success);
-        assert_eq!(strict_code(TERMINATED, Some(Stop::Exit(TERMINATED))), 0);
-        after("kafka-verifiable-producer", || {
-            count_success();
-            missing("a record was refused");
-        });
-        assert_eq!(strict_code(INTERRUPTED, Some(Stop::Exit(INTERRUPTED))), 4);
-    }
-
-    #[test]
-    fn distinguishes_usage_errors_from_other_failures() {
-        after("kafka-topics", || ());
-        assert_eq!(strict_code(1, Some(Stop::Usage("two actions".into()))), 2);
-        after("kafka-topics", || ());
-        assert_eq!(strict_code(1, Some(Stop::Failure("--bootstrap-server must be specified".into()))), 2);
-        after("kafka-storage", || ());
-        assert_eq!(strict_code(1, Some(Stop::Failure("/x is formatted already".into()))), 1);
-        after("kafka-topics", started);
-        assert_eq!(strict_code(1, Some(Stop::Failure("no".into()))), 1);
-        after("kafka-topics", help_shown);
-        assert_eq!(strict_code(1, Some(Stop::Usage("about".into()))), 0);
-    }
-
-    #[test]
-    fn prints_one_document_and_one_error_object() {
-        after("kafka-topics", || {
-            action_done("create", "topic", "a");
-            refused("create", "topic", "b", "it exists");
-        });
-        let printed = json_output(1, Some(&Stop::Exit(1)), "Created topic a.\n", "");
-        assert_eq!(
-            printed.document,
-            Some(json!({"schema": 1, "kind": "actions", "data": [
-                {"action": "create", "resource": "topic", "name": "a", "done": true},
-                {"action": "create", "resource": "topic", "name": "b", "done": false, "error": "it exists"},
-            ]}))
-        );
-        let error = printed.error.unwrap();
-        assert_eq!((&error["kind"], &error["data"]["exit"]), (&json!("error"), &json!(4)));
-        assert_eq!(error["data"]["message"], "b: it exists");
-    }
-
-    #[test]
-    fn falls_back_to_text_lines_when_nothing_is_reported() {
-        after("zookeeper-shell", || ());
-        let printed = json_output(0, None, "Connecting\n[a, b]\n", "");
-        assert_eq!(printed.document, Some(json!({"schema": 1, "kind": "text", "data": ["Connecting", "[a, b]"]})));
-        assert_eq!(printed.error, None);
-    }
-
-    #[test]
-    fn records_nothing_in_default_mode() {
-        begin(crate::find("kafka-topics").unwrap(), Mode::default());
-        row("topics", || -> Value { unreachable!("rows must not be built in default mode") });
-        missing("x");
-        assert_eq!((super::exit_code(0, None), is_json()), (0, false));
-    }
 }

@@ -7,10 +7,9 @@ use std::io::Write;
 use std::path::Path;
 
 use self::indexes::{Findings, dump_index, dump_producer_snapshot, dump_time_index, dump_transaction_index};
-use crate::grammar::jopt::{Opt, Options, Type, parse};
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use logbus_kafka_common::report;
 use logbus_cli_common::dump_json::{self, partition_of};
 use logbus_offline::dump::{
     Batch, Control, DECOMPRESSED_LIMIT, Decoder, DumpError, Entries, Filter, Plain, RecordView, control_record,
@@ -18,16 +17,6 @@ use logbus_offline::dump::{
 use logbus_records::Part;
 use logbus_wire::batch::{BatchError, ControlRecordType};
 
-/// `kafka-dump-log`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-dump-log",
-    classes: &["org.apache.kafka.tools.DumpLogSegments", "kafka.tools.DumpLogSegments"],
-    grammar: Grammar::Jopt(OPTIONS),
-    kinds: &["batch", "record", "file"],
-    lines: true,
-    offline: true,
-    run,
-};
 
 const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 

@@ -10,11 +10,11 @@ use std::io::{self, Write};
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::cluster::load;
-use crate::grammar::argparse::{Namespace, ParseError, Parser};
-use crate::grammar::usage::{Stop, Streams};
-use crate::java::millis;
-use crate::report;
+use logbus_kafka_common::cluster::load;
+use logbus_kafka_common::grammar::argparse::{Namespace, ParseError, Parser};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::java::millis;
+use logbus_kafka_common::report;
 use logbus_client::Properties;
 
 /// Parses a tool's arguments. Without arguments, prints the help and exits with 0.

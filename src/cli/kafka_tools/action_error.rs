@@ -2,9 +2,9 @@
 
 use std::io;
 
-use crate::cluster::Failure;
-use crate::grammar::jopt::OptionError;
-use crate::grammar::usage::Stop;
+use logbus_kafka_common::cluster::Failure;
+use logbus_kafka_common::grammar::jopt::OptionError;
+use logbus_kafka_common::grammar::usage::Stop;
 
 /// The exception that Java futures wrap a failure in.
 pub(crate) const EXECUTION: &str = "java.util.concurrent.ExecutionException";

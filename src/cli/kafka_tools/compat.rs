@@ -285,7 +285,7 @@ pub(crate) mod groups {
 
 pub(crate) mod java {
     #[deprecated(note = "internal to the Kafka-named tools")]
-    pub use crate::java::datetime::parse_datetime;
+    pub use logbus_kafka_common::java::datetime::parse_datetime;
 
     #[deprecated(note = "use `read_reply`")]
     pub fn ask(out: &mut dyn std::io::Write) -> std::io::Result<Option<String>> {
@@ -330,24 +330,3 @@ pub(crate) mod report {
     }
 }
 
-impl crate::cluster::Failure {
-    #[deprecated(note = "use `new`")]
-    pub fn of(exception: &str, message: impl Into<String>) -> crate::cluster::Failure {
-        Self::new(exception, message)
-    }
-
-    #[deprecated(note = "use `from_code`")]
-    pub fn of_code(code: logbus_model::ErrorCode, message: Option<&str>) -> crate::cluster::Failure {
-        Self::from_code(code, message)
-    }
-
-    #[deprecated(note = "use `from_ops_error`")]
-    pub fn of_error(error: &logbus_ops::OpsError, call: &str) -> crate::cluster::Failure {
-        Self::from_ops_error(error, call)
-    }
-
-    #[deprecated(note = "use `from_config_error`")]
-    pub fn of_settings(error: &logbus_client::ClientError, context: &str) -> crate::cluster::Failure {
-        Self::from_config_error(error, context)
-    }
-}

@@ -1,5 +1,5 @@
 //! The Kafka-named tools, with the same parsers, output, streams and exit codes as Kafka's own. Each tool has its own
-//! file.
+//! file. What they share is in the crate `kafka_common`, and the tools that loop over records are in `kafka_records`.
 //!
 //! A tool parses its arguments, calls `ops` and prints the result. It has no logic that the native commands also need.
 
@@ -12,14 +12,13 @@ mod action_error;
 pub mod cluster;
 mod compat;
 pub mod console;
-pub mod grammar;
 pub mod groups;
-pub mod java;
 mod jvm_only;
 pub mod node;
+mod old_flags;
 pub mod partitions;
 pub mod perf;
-pub mod report;
+mod released;
 mod run_class;
 pub mod settings;
 mod tool;
@@ -29,10 +28,12 @@ use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use grammar::usage::{Stop, Streams};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use partitions::preferred_election;
+pub use released::{grammar, java, report};
 pub use tool::{Grammar, Tool};
 
+use logbus_kafka_common::report as reporting;
 use logbus_machine::profiles::{ProfileError, Profiles};
 
 pub use crate::compat::root::*;
@@ -147,7 +148,7 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
         note!("LOGBUS_PROFILE: {error}");
         return ExitCode::from(1);
     }
-    let mode = match report::Mode::from_env() {
+    let mode = match reporting::Mode::from_env() {
         Ok(mode) => mode,
         Err(message) => {
             note!("error: {message}\nhint: see docs/tools/kafka-tools.md for LOGBUS_OUTPUT and LOGBUS_STRICT");
@@ -155,8 +156,8 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
         }
     };
     let args: Vec<String> = args.into_iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
-    let args = grammar::old_flags::translate(tool, &args);
-    report::begin(tool, mode);
+    let args = old_flags::translate(tool, &args);
+    reporting::begin(tool.reporter(), mode);
     ExitCode::from(if mode.json { run_with_json_output(tool, &args) } else { run_with_text_output(tool, &args) })
 }
 
@@ -167,26 +168,26 @@ fn run_with_text_output(tool: &Tool, args: &[String]) -> u8 {
     let mut streams = Streams { out: &mut out, err: &mut io::stderr() };
     let result = (tool.run)(args, &mut streams);
     let stop = match (result, streams.out.flush()) {
-        (Ok(()), Ok(())) => return report::exit_code(0, None),
+        (Ok(()), Ok(())) => return reporting::exit_code(0, None),
         (Err(stop), _) => stop,
         (Ok(()), Err(error)) => Stop::Io(error),
     };
-    let stop = grammar::old_flags::with_hint(tool.name, args, stop);
-    report::exit_code(stop.finish(tool.options(), &mut streams), Some(&stop))
+    let stop = old_flags::with_hint(tool.name, args, stop);
+    reporting::exit_code(stop.finish(tool.options(), &mut streams), Some(&stop))
 }
 
 /// Runs a tool with JSON output: one document on stdout, and one error object on stderr if it fails.
 fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
     // For a streaming tool, the only text that is ever shown is the help, which comes first.
     let (mut out, mut err) =
-        (CappedBuffer { kept: Vec::new(), limit: report::is_lines().then_some(HELP_BYTES) }, Vec::new());
+        (CappedBuffer { kept: Vec::new(), limit: reporting::is_lines().then_some(HELP_BYTES) }, Vec::new());
     let stop = (tool.run)(args, &mut Streams { out: &mut out, err: &mut err }).err();
     let out = out.kept;
-    if report::is_help() {
+    if reporting::is_help() {
         let mut streams = Streams { out: &mut io::stdout(), err: &mut io::stderr() };
         let shown = streams.out.write_all(&out).and_then(|()| streams.out.flush());
         let code = stop.as_ref().map_or(0, |stop| stop.finish(tool.options(), &mut streams));
-        return if shown.is_ok() { report::exit_code(code, stop.as_ref()) } else { 1 };
+        return if shown.is_ok() { reporting::exit_code(code, stop.as_ref()) } else { 1 };
     }
     let code = match &stop {
         None => 0,
@@ -195,8 +196,8 @@ fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
         Some(_) => 1,
     };
     let (out, err) = (String::from_utf8_lossy(&out), String::from_utf8_lossy(&err));
-    let printed = report::json_output(code, stop.as_ref(), &out, &err);
-    report::flush();
+    let printed = reporting::json_output(code, stop.as_ref(), &out, &err);
+    reporting::flush();
     if let Some(document) = &printed.document
         && let Err(error) = print_document(document)
         && error.kind() != io::ErrorKind::BrokenPipe
@@ -208,7 +209,7 @@ fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
         None if err.trim().is_empty() => {}
         None => note!("{}", err.trim()),
     }
-    report::exit_code(code, stop.as_ref())
+    reporting::exit_code(code, stop.as_ref())
 }
 
 /// Upper bound on the size of any tool's help.

@@ -1,10 +1,11 @@
 //! The definition of a Kafka-named tool, which is a constant in the tool's file. Help, completions, `kafka-run-class`
 //! and JSON output are derived from it.
 
-use super::grammar::argparse::Parser;
-use super::grammar::commands::Commands;
-use super::grammar::jopt::Opt;
-use super::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::grammar::argparse::Parser;
+use logbus_kafka_common::grammar::commands::Commands;
+use logbus_kafka_common::grammar::jopt::Opt;
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::report::Reporter;
 
 /// A Kafka-named tool.
 #[derive(Debug)]
@@ -39,6 +40,10 @@ pub enum Grammar {
 }
 
 impl Tool {
+    pub(super) const fn reporter(&self) -> Reporter {
+ Reporter { kinds: self.kinds, lines: self.lines, offline: self.offline }
+ }
+
     /// Returns the jopt-simple option table, which is empty if the tool uses another parser.
     pub const fn options(&self) -> &'static [Opt] {
         match self.grammar {
@@ -52,12 +57,9 @@ impl Tool {
 impl Tool {
     /// Runs a command line, and returns the exit code, stdout and the first line of stderr.
     pub(super) fn run_captured(&self, line: &str) -> (u8, String, String) {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
-        let mut streams = Streams { out: &mut out, err: &mut err };
-        let ended = (self.run)(&args, &mut streams);
-        let code = ended.map_or_else(|stop| stop.finish(self.options(), &mut streams), |()| 0);
-        let err = String::from_utf8_lossy(&err).lines().next().unwrap_or_default().to_owned();
-        (code, String::from_utf8_lossy(&out).into_owned(), err)
+        logbus_kafka_common::captured::run(self.run, self.options(), line)
     }
 }
+
+#[cfg(test)]
+mod tests;

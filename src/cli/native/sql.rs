@@ -165,7 +165,7 @@ impl<'a> Session<'a> {
         };
         *self.running.lock() = None;
         let warned = std::mem::take(&mut printer.warned);
-        let printed = printer.finish(result.is_ok());
+        let printed = printer.finish(result.is_ok()).map_err(CliError::from);
         print_warnings(&self.engine.decoder);
         let mut summary = result?;
         summary.warnings.retain(|warning| !warned.contains(warning));

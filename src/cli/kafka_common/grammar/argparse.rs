@@ -398,4 +398,3 @@ impl Parser {
 #[cfg(test)]
 mod tests;
 
-pub use crate::compat::grammar_argparse::*;

@@ -3,32 +3,19 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Failure, block_on, load, resolved, subscribed};
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved, subscribed};
 use crate::console::formatter::Formatter;
 use crate::console::{options as reading, schemas};
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::options;
-use crate::grammar::usage::{
-    HELP, Stop, Streams, VERSION, exactly_one_of, help_or_version, key_values, log4j, name_in_use_old_first, require,
-};
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, exactly_one_of, help_or_version, key_values, log4j, name_in_use_old_first, require};
+use logbus_kafka_common::report;
 use logbus_client::{Cluster, Consumer, ConsumerConfig, Properties, StartAt};
 use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_ops::OpsError;
 use logbus_schema::SchemaType;
 use logbus_wire::batch::{TimestampType, batches};
 
-/// `kafka-console-consumer`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-console-consumer",
-    classes: &["org.apache.kafka.tools.consumer.ConsoleConsumer", "kafka.tools.ConsoleConsumer"],
-    grammar: Grammar::Jopt(OPTIONS),
-    kinds: &["record"],
-    lines: true,
-    offline: false,
-    run,
-};
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
@@ -91,7 +78,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Runs the tool, or Confluent's for a schema type. Each of those decodes all types.
-pub(super) fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+pub fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     let about = "This tool helps to read data from Kafka topics and outputs it to standard output";
     let about = if kind.is_some() { schemas::CONSUMER_ABOUT } else { about };
@@ -218,7 +205,7 @@ fn group_id(options: &Options, file: &Properties, pairs: &[(String, String)]) ->
     let mut named: Vec<&str> = [from_flag, file.get("group.id"), pair].into_iter().flatten().collect();
     named.sort_unstable();
     named.dedup();
-    crate::java::hash_map_order(&mut named, |group| group);
+    logbus_kafka_common::java::hash_map_order(&mut named, |group| group);
     if named.len() > 1 {
         let quoted: Vec<String> = named.iter().map(|group| format!("'{group}'")).collect();
         return Err(Stop::Usage(format!(

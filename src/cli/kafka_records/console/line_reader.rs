@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use crate::cluster::{Failure, Settings, settings_of};
-use crate::grammar::jopt::Options;
-use crate::grammar::usage::{Stop, key_values};
+use logbus_kafka_common::cluster::{Failure, Settings, settings_of};
+use logbus_kafka_common::grammar::jopt::Options;
+use logbus_kafka_common::grammar::usage::{Stop, key_values};
 use logbus_java_regex::JavaRegex;
 
 /// A header key and its optional value.

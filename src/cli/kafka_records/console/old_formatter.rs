@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::java::{hash_map_order, partition_map_order};
+use logbus_kafka_common::java::{hash_map_order, partition_map_order};
 use logbus_client::At;
 use logbus_offline::dump::{CoordinatorRecord, CoordinatorTopic, GROUP_METADATA};
 

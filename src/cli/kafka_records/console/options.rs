@@ -1,6 +1,6 @@
 //! Options shared by the console consumers.
 
-use crate::grammar::jopt::{Opt, Type};
+use logbus_kafka_common::grammar::jopt::{Opt, Type};
 
 pub(crate) const ENABLE_SYSTEST_EVENTS: Opt =
     Opt::flag("enable-systest-events", "Print an event when the consumer shuts down. Used by system tests.");

@@ -2,30 +2,19 @@
 
 use std::io::IsTerminal;
 
-use crate::cluster::{Failure, block_on, load, resolved};
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
 use crate::console::line_reader::{LineReader, ParsedLine};
 use crate::console::schemas::{self, LineSchemas};
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::options;
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use, require};
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use, require};
+use logbus_kafka_common::report;
 use logbus_cli_common::lines;
 use logbus_client::{ClientError, Cluster, Producer, ProducerConfig, ProducerRecord, Properties, parse_bootstrap};
 use logbus_ops::OpsError;
 use logbus_records::Part;
 use logbus_schema::SchemaType;
 
-/// `kafka-console-producer`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-console-producer",
-    classes: &["org.apache.kafka.tools.ConsoleProducer", "kafka.tools.ConsoleProducer"],
-    grammar: Grammar::Jopt(OPTIONS),
-    kinds: &["actions"],
-    lines: false,
-    offline: false,
-    run,
-};
 
 const READER: &str = "org.apache.kafka.tools.LineMessageReader";
 /// The same class before Kafka 4.0.
@@ -160,7 +149,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Runs the tool, or Confluent's for a schema type.
-pub(super) fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+pub fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     let about = "This tool helps to read data from standard input and publish it to Kafka.";
     let about = if kind.is_some() { schemas::PRODUCER_ABOUT } else { about };

@@ -3,10 +3,8 @@
 
 use std::io;
 
-use crate::cluster::{Failure, Settings};
-use crate::console::{consumer, producer};
-use crate::grammar::usage::Stop;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::cluster::{Failure, Settings};
+use logbus_kafka_common::grammar::usage::Stop;
 use logbus_client::{Properties, effective_properties};
 use logbus_records::{Decoder, Encoder, Part};
 use logbus_registry::{
@@ -27,33 +25,6 @@ Encodes JSON lines from standard input with a schema, and sends them to Kafka.
 --property also takes schema.registry.url, basic.auth.user.info, value.schema,
 value.schema.file, value.schema.id, the same for key, auto.register and
 use.latest.version.";
-
-macro_rules! tools {
-    ($consumer:ident, $producer:ident, $name:literal, $kind:ident) => {
-        pub(crate) const $consumer: Tool = Tool {
-            name: concat!("kafka-", $name, "-console-consumer"),
-            classes: &[],
-            grammar: Grammar::Jopt(consumer::OPTIONS),
-            kinds: &["record"],
-            lines: true,
-            offline: false,
-            run: |args, streams| consumer::run_with(Some(SchemaType::$kind), args, streams),
-        };
-        pub(crate) const $producer: Tool = Tool {
-            name: concat!("kafka-", $name, "-console-producer"),
-            classes: &[],
-            grammar: Grammar::Jopt(producer::OPTIONS),
-            kinds: &["actions"],
-            lines: false,
-            offline: false,
-            run: |args, streams| producer::run_with(Some(SchemaType::$kind), args, streams),
-        };
-    };
-}
-
-tools!(AVRO_CONSUMER, AVRO_PRODUCER, "avro", Avro);
-tools!(JSON_CONSUMER, JSON_PRODUCER, "json-schema", Json);
-tools!(PROTOBUF_CONSUMER, PROTOBUF_PRODUCER, "protobuf", Protobuf);
 
 /// Returns the schema type of one of Confluent's classes. `role` is `Formatter` or `Reader`.
 pub(super) fn type_of_class(class: &str, role: &str) -> Option<SchemaType> {
@@ -205,5 +176,5 @@ impl Source<'_> {
 
 /// Logs the decoder's new warnings. Their records were printed as bytes.
 pub(super) fn log_warnings(decoder: &Decoder, err: &mut dyn io::Write) -> io::Result<()> {
-    decoder.take_warnings().into_iter().try_for_each(|warning| crate::grammar::usage::log4j("WARN", warning, err))
+    decoder.take_warnings().into_iter().try_for_each(|warning| logbus_kafka_common::grammar::usage::log4j("WARN", warning, err))
 }

@@ -3,29 +3,16 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Failure, block_on, load};
+use logbus_kafka_common::cluster::{Failure, block_on, load};
 use crate::console::formatter::Formatter;
 use crate::console::options as reading;
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::options;
-use crate::grammar::usage::{
-    HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use_old_first, require,
-};
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use_old_first, require};
+use logbus_kafka_common::report;
 use logbus_client::{Acknowledge, ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
 use logbus_ops::OpsError;
 
-/// `kafka-console-share-consumer`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-console-share-consumer",
-    classes: &["org.apache.kafka.tools.consumer.ConsoleShareConsumer"],
-    grammar: Grammar::Jopt(OPTIONS),
-    kinds: &["record"],
-    lines: true,
-    offline: false,
-    run,
-};
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
@@ -176,7 +163,7 @@ fn group_id(options: &Options, file: &Properties, pairs: &[(String, String)]) ->
     let mut named: Vec<&str> = [from_flag, file.get("group.id"), pair].into_iter().flatten().collect();
     named.sort_unstable();
     named.dedup();
-    crate::java::hash_map_order(&mut named, |group| group);
+    logbus_kafka_common::java::hash_map_order(&mut named, |group| group);
     if named.len() > 1 {
         let quoted: Vec<String> = named.iter().map(|group| format!("'{group}'")).collect();
         return Err(Stop::Usage(format!(
@@ -358,7 +345,7 @@ mod tests {
             ),
             ("--topic t --bootstrap-server a:1 --formatter x", "x"),
         ] {
-            let (code, _, err) = TOOL.run_captured(line);
+            let (code, _, err) = logbus_kafka_common::captured::run(run, OPTIONS, line);
             assert_eq!((code, err.as_str()), (1, expected), "{line}");
         }
     }

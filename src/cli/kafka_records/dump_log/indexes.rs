@@ -5,10 +5,10 @@ use std::io::Write;
 use std::path::Path;
 
 use super::{absolute, base_offset, optional_long, sibling_path, uncaught};
-use crate::grammar::jopt::Options;
-use crate::grammar::usage::{Stop, Streams};
-use crate::java::hash_map_order;
-use crate::report;
+use logbus_kafka_common::grammar::jopt::Options;
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::java::hash_map_order;
+use logbus_kafka_common::report;
 use logbus_offline::dump::{
     Batch, DECOMPRESSED_LIMIT, DumpError, Entries, OffsetIndexFile, TimeIndexFile, read_producer_snapshot,
     read_transaction_index,

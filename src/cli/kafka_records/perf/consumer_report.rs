@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::java::date_format::DateFormat;
-use crate::java::{fixed, millis};
-use crate::report;
+use logbus_kafka_common::java::date_format::DateFormat;
+use logbus_kafka_common::java::{fixed, millis};
+use logbus_kafka_common::report;
 
 /// The document kind of its JSON output.
 const KIND: &str = "consumer-perf";

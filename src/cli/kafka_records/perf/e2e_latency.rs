@@ -6,13 +6,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Failure, block_on, load, resolved};
-use crate::grammar::jopt::{Opt, Options, Type, parse};
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::java::fixed;
-use crate::java::random::Random;
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
+use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use logbus_kafka_common::java::fixed;
+use logbus_kafka_common::java::random::Random;
+use logbus_kafka_common::report;
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, Properties,
     StartAt, Topics,
@@ -21,16 +20,6 @@ use logbus_ops::OpsError;
 use logbus_ops::topics::{NewTopic, create};
 use logbus_wire::batch::Record;
 
-/// `kafka-e2e-latency`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-e2e-latency",
-    classes: &["org.apache.kafka.tools.EndToEndLatency", "kafka.tools.EndToEndLatency"],
-    grammar: Grammar::Jopt(OPTIONS),
-    kinds: &["e2e-latency"],
-    lines: false,
-    offline: false,
-    run,
-};
 
 /// Maximum time to wait for a produced record to be consumed.
 const POLL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -417,16 +406,16 @@ mod tests {
                 "Cannot parse argument 'x' of option num-records",
             ),
         ] {
-            assert_eq!(TOOL.run_captured(line), (1, String::new(), expected.to_owned()), "{line}");
+            assert_eq!(logbus_kafka_common::captured::run(run, OPTIONS, line), (1, String::new(), expected.to_owned()), "{line}");
         }
     }
 
     #[test]
     fn accepts_deprecated_positional_arguments() {
-        let (code, out, err) = TOOL.run_captured("a:1 t 1 2 1");
+        let (code, out, err) = logbus_kafka_common::captured::run(run, OPTIONS, "a:1 t 1 2 1");
         assert!(out.starts_with("WARNING: Positional argument usage is deprecated"), "{out}");
         assert!(code == 1 && err.starts_with("Invalid value for --producer-acks."), "{err}");
-        assert_eq!(TOOL.run_captured("a:1 t 1 1 1 /nowhere").2, "/nowhere");
+        assert_eq!(logbus_kafka_common::captured::run(run, OPTIONS, "a:1 t 1 1 1 /nowhere").2, "/nowhere");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Options shared by the consumer performance tools.
 
-use crate::grammar::jopt::{Opt, Type};
+use logbus_kafka_common::grammar::jopt::{Opt, Type};
 
 pub(crate) const HIDE_HEADER: Opt = Opt::flag("hide-header", "Do not print the header line.");
 pub(crate) const PRINT_METRICS: Opt =

@@ -3,29 +3,19 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use crate::cluster::{Failure, block_on, is_coordinator_unavailable, resolved};
-use crate::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
-use crate::grammar::usage::{Stop, Streams};
-use crate::java::millis;
+use logbus_kafka_common::cluster::{Failure, block_on, is_coordinator_unavailable, resolved};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::java::millis;
 use crate::perf::producer_plan::Plan;
 use crate::perf::producer_stats::Stats;
-use crate::tool::{Grammar, Tool};
 use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 
-/// `kafka-producer-perf-test`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-producer-perf-test",
-    classes: &["org.apache.kafka.tools.ProducerPerformance"],
-    grammar: Grammar::Options(&PARSER),
-    kinds: &["producer-perf"],
-    lines: true,
-    offline: false,
-    run,
-};
 
-pub(crate) const PARSER: Parser = Parser {
+/// The options of the tool.
+pub const PARSER: Parser = Parser {
     prog: "kafka-producer-perf-test",
     description: "This tool is used to verify the producer performance. To enable transactions, you can specify a transactional id or set a transaction duration using --transaction-duration-ms. There are three ways to specify the transactional id: set transactional.id=<id> via --command-property, set transactional.id=<id> in the config file via --command-config, or use --transactional-id <id>.",
     arguments: ARGUMENTS,

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::cluster::load;
-use crate::grammar::argparse::{Namespace, ParseError, double};
-use crate::grammar::usage::{Stop, Streams};
-use crate::java::random::SplittableRandom;
+use logbus_kafka_common::cluster::load;
+use logbus_kafka_common::grammar::argparse::{Namespace, ParseError, double};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::java::random::SplittableRandom;
 use logbus_client::text_file::reason;
 use logbus_client::{Properties, read_text};
 use logbus_java_regex::JavaRegex;

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::java::{fixed, millis};
-use crate::report;
+use logbus_kafka_common::java::{fixed, millis};
+use logbus_kafka_common::report;
 
 /// Target number of latency samples for the percentiles.
 const SAMPLES: i64 = 500_000;

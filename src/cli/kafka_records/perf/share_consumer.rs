@@ -12,32 +12,19 @@ use tokio::task::JoinSet;
 
 use serde_json::json;
 
-use crate::cluster::{Failure, block_on, load};
+use logbus_kafka_common::cluster::{Failure, block_on, load};
 use crate::console::options as reading;
-use crate::grammar::jopt::{Opt, Options, Type, parse};
-use crate::grammar::options;
-use crate::grammar::usage::{
-    HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, key_values, require,
-};
-use crate::java::date_format::DateFormat;
-use crate::java::{fixed, millis};
+use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, key_values, require};
+use logbus_kafka_common::java::date_format::DateFormat;
+use logbus_kafka_common::java::{fixed, millis};
 use crate::perf::options as measuring;
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::report;
 use logbus_client::{ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer};
 use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
 
-/// `kafka-share-consumer-perf-test`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-share-consumer-perf-test",
-    classes: &["org.apache.kafka.tools.ShareConsumerPerformance"],
-    grammar: Grammar::Jopt(OPTIONS),
-    kinds: &["share-consumer-perf"],
-    lines: true,
-    offline: false,
-    run,
-};
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
@@ -427,7 +414,7 @@ mod tests {
                 "java.lang.IllegalArgumentException: Illegal pattern character 'b'",
             ),
         ] {
-            let (code, _, err) = TOOL.run_captured(line);
+            let (code, _, err) = logbus_kafka_common::captured::run(run, OPTIONS, line);
             assert_eq!((code, err.as_str()), (1, expected), "{line}");
         }
     }

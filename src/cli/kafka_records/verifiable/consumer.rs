@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Failure, block_on};
-use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use crate::grammar::usage::{Stop, Streams, log4j};
-use crate::java::{millis, parse_duration};
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::cluster::{Failure, block_on};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
+use logbus_kafka_common::grammar::usage::{Stop, Streams, log4j};
+use logbus_kafka_common::java::{millis, parse_duration};
+use logbus_kafka_common::report;
 use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
 use logbus_client::assignor::Assignor;
 use logbus_client::{
@@ -16,18 +15,9 @@ use logbus_client::{
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 
-/// `kafka-verifiable-consumer`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-verifiable-consumer",
-    classes: &["org.apache.kafka.tools.VerifiableConsumer"],
-    grammar: Grammar::Options(&PARSER),
-    kinds: &["event"],
-    lines: true,
-    offline: false,
-    run,
-};
 
-pub(crate) const PARSER: Parser = Parser {
+/// The options of the tool.
+pub const PARSER: Parser = Parser {
     prog: "verifiable-consumer",
     description: "This tool consumes messages from a specific topic and emits consumer events (e.g. group rebalances, received messages, and offsets committed) as JSON objects to STDOUT.",
     arguments: ARGUMENTS,

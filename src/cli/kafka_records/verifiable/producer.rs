@@ -5,30 +5,20 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::cluster::{Failure, block_on};
-use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use crate::grammar::usage::{Stop, Streams};
-use crate::java::{double, millis};
+use logbus_kafka_common::cluster::{Failure, block_on};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::java::{double, millis};
 use crate::perf::producer::Throttle;
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::report;
 use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
 use logbus_client::{ClientConfig, ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 
-/// `kafka-verifiable-producer`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-verifiable-producer",
-    classes: &["org.apache.kafka.tools.VerifiableProducer"],
-    grammar: Grammar::Options(&PARSER),
-    kinds: &["event"],
-    lines: true,
-    offline: false,
-    run,
-};
 
-pub(crate) const PARSER: Parser = Parser {
+/// The options of the tool.
+pub const PARSER: Parser = Parser {
     prog: "verifiable-producer",
     description: "This tool produces increasing integers to the specified topic and prints JSON metadata to stdout on each \"send\" request, making externally visible which messages have been acked and which have not.",
     arguments: ARGUMENTS,
@@ -346,7 +336,7 @@ mod tests {
         let refused = |line: &str| {
             let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             match PARSER.parse(&words) {
-                Err(crate::grammar::argparse::ParseError::Error(text, _)) => text,
+                Err(logbus_kafka_common::grammar::argparse::ParseError::Error(text, _)) => text,
                 other => panic!("{other:?}"),
             }
         };

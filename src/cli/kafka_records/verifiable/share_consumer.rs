@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::cluster::{Failure, block_on, load};
-use crate::grammar::argparse::{Argument, Group, Namespace, ParseError, Parser, Type};
-use crate::grammar::usage::{Stop, Streams, log4j};
-use crate::java::{hash_map_order, millis};
-use crate::report;
-use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::cluster::{Failure, block_on, load};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, ParseError, Parser, Type};
+use logbus_kafka_common::grammar::usage::{Stop, Streams, log4j};
+use logbus_kafka_common::java::{hash_map_order, millis};
+use logbus_kafka_common::report;
 use crate::verifiable::{ShutdownSignals, print};
 use logbus_client::{
     Acknowledge, Acknowledged, ClientConfig, ClientError, Cluster, Properties, ShareConfig, ShareConsumer,
@@ -20,18 +19,9 @@ use logbus_client::{
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Change, Resource, ResourceType};
 
-/// `kafka-verifiable-share-consumer`.
-pub(crate) const TOOL: Tool = Tool {
-    name: "kafka-verifiable-share-consumer",
-    classes: &["org.apache.kafka.tools.VerifiableShareConsumer"],
-    grammar: Grammar::Options(&PARSER),
-    kinds: &["event"],
-    lines: true,
-    offline: false,
-    run,
-};
 
-pub(crate) const PARSER: Parser = Parser {
+/// The options of the tool.
+pub const PARSER: Parser = Parser {
     prog: "verifiable-share-consumer",
     description: "This tool creates a share group and consumes messages from a specific topic and emits share consumer events (e.g. share consumer startup, received messages, and offsets acknowledged) as JSON objects to STDOUT.",
     arguments: ARGUMENTS,

@@ -1,9 +1,9 @@
 //! Shared code for argparse4j tools that connect to a cluster: bootstrap options and error output.
 
-use crate::cluster::{Failure, client_config, load};
-use crate::grammar::argparse::{Argument, Type};
-use crate::grammar::commands::Line;
-use crate::grammar::usage::Stop;
+use logbus_kafka_common::cluster::{Failure, client_config, load};
+use logbus_kafka_common::grammar::argparse::{Argument, Type};
+use logbus_kafka_common::grammar::commands::Line;
+use logbus_kafka_common::grammar::usage::Stop;
 use logbus_client::{Cluster, Properties};
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
@@ -52,7 +52,7 @@ pub fn connect_admin(line: &Line) -> Result<AdminTarget, Failure> {
 /// # Errors
 /// See [`connect_admin`].
 pub fn connect_admin_with(
-    options: &crate::grammar::argparse::Namespace,
+    options: &logbus_kafka_common::grammar::argparse::Namespace,
     file: Option<&str>,
 ) -> Result<AdminTarget, Failure> {
     let properties = match file {

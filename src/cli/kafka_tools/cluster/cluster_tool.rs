@@ -5,12 +5,12 @@ use std::io::Write;
 use serde_json::json;
 
 use crate::cluster::admin::{AdminTarget, admin_error, connect_admin_with};
-use crate::cluster::block_on;
+use logbus_kafka_common::cluster::block_on;
 use crate::cluster::broker_api_versions;
-use crate::grammar::argparse::{Argument, Group, Parser, Type};
-use crate::grammar::commands::{Command, Commands, Line};
-use crate::grammar::usage::{Stop, Streams};
-use crate::report;
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Parser, Type};
+use logbus_kafka_common::grammar::commands::{Command, Commands, Line};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Capability, ErrorKind};
 use logbus_ops::brokers;

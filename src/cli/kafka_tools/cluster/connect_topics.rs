@@ -1,11 +1,11 @@
 //! `connect-internal-topics.sh` (`org.apache.kafka.tools.ConnectInternalTopics`): creates the three internal topics of
 //! a Kafka Connect cluster before any worker starts (KIP-1209).
 
-use crate::cluster::{Failure, block_on, client_config, properties_of};
-use crate::grammar::argparse::{Argument, Group, Parser, Type};
-use crate::grammar::commands::{Command, Commands};
-use crate::grammar::usage::{Stop, Streams};
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, block_on, client_config, properties_of};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Parser, Type};
+use logbus_kafka_common::grammar::commands::{Command, Commands};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties};
 use logbus_model::ErrorCode;

@@ -4,12 +4,12 @@ use std::io::Write;
 use std::path::Path;
 
 use crate::cluster::admin::{AdminTarget, CONTROLLER, SERVER, admin_error, connect_admin, tabbed};
-use crate::cluster::{Failure, block_on};
-use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use crate::grammar::commands::{Command, Commands};
-use crate::grammar::usage::{Stop, Streams};
-use crate::java::millis;
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, block_on};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
+use logbus_kafka_common::grammar::commands::{Command, Commands};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::java::millis;
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, ErrorKind};
 use logbus_model::Uuid;

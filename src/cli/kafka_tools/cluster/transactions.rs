@@ -6,12 +6,12 @@ use std::io::Write;
 
 pub(crate) use self::commands::COMMANDS;
 use crate::cluster::admin::{connect_admin, tabbed};
-use crate::cluster::{Failure, block_on, is_coordinator_unavailable};
-use crate::grammar::argparse::Namespace;
-use crate::grammar::commands::Line;
-use crate::grammar::usage::{KAFKA_COMMIT, KAFKA_VERSION, Stop, Streams};
-use crate::java::{hash_map_order_of_longs, millis};
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, block_on, is_coordinator_unavailable};
+use logbus_kafka_common::grammar::argparse::Namespace;
+use logbus_kafka_common::grammar::commands::Line;
+use logbus_kafka_common::grammar::usage::{KAFKA_COMMIT, KAFKA_VERSION, Stop, Streams};
+use logbus_kafka_common::java::{hash_map_order_of_longs, millis};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
@@ -153,7 +153,7 @@ async fn describe(cluster: &Cluster, id: &str, out: &mut dyn Write) -> Result<()
         "TopicPartitions",
     ];
     let mut partitions: Vec<At> = t.partitions;
-    crate::java::partition_map_order(&mut partitions, |at| at);
+    logbus_kafka_common::java::partition_map_order(&mut partitions, |at| at);
     let partitions: Vec<String> = partitions.iter().map(|(topic, partition)| format!("{topic}-{partition}")).collect();
     let row = [
         t.coordinator.to_string(),
@@ -398,7 +398,7 @@ async fn terminate(cluster: &Cluster, id: &str) -> Result<(), Stop> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grammar::commands::CommandLineError;
+    use logbus_kafka_common::grammar::commands::CommandLineError;
 
     fn parsed(line: &str) -> Result<Line, CommandLineError> {
         COMMANDS.parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use crate::grammar::usage::Streams;
+use logbus_kafka_common::grammar::usage::Streams;
 use logbus_client::At;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member, PartitionLag};

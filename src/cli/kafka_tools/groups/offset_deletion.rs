@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use crate::cluster::Failure;
+use logbus_kafka_common::cluster::Failure;
 use crate::groups::consumer_text::print_deleted;
-use crate::report;
+use logbus_kafka_common::report;
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::{OpsError, Refusal, groups};

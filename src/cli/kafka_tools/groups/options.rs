@@ -1,6 +1,6 @@
 //! Options shared by the consumer, share and streams group tools.
 
-use crate::grammar::jopt::{Opt, Type};
+use logbus_kafka_common::grammar::jopt::{Opt, Type};
 
 pub(crate) const DELETE: Opt =
     Opt::flag("delete", "Delete groups and their committed offsets, as in --group g1 --group g2");

@@ -5,12 +5,12 @@ mod positions;
 use std::time::Duration;
 
 use crate::action_error::ActionError;
-use crate::cluster::{Failure, block_on, client_config, load};
-use crate::grammar::jopt::{Opt, Options, Type, parse};
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
+use logbus_kafka_common::cluster::{Failure, block_on, client_config, load};
+use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
 use crate::groups::options as of_groups;
-use crate::java::{hash_map_order, partition_map_order};
-use crate::report;
+use logbus_kafka_common::java::{hash_map_order, partition_map_order};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, Cluster, Properties, Topics};
 use logbus_model::ErrorCode;

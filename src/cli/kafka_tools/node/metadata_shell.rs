@@ -5,8 +5,8 @@
 
 use std::path::Path;
 
-use crate::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
-use crate::grammar::usage::{KAFKA_VERSION, Stop, Streams};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
+use logbus_kafka_common::grammar::usage::{KAFKA_VERSION, Stop, Streams};
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::prompt::run_shell;
 use logbus_offline::dump::DumpError;

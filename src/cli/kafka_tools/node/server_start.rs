@@ -7,9 +7,9 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Map, json};
 
-use crate::grammar::jopt::{Opt, Type, parse};
-use crate::grammar::usage::{KAFKA_VERSION, Stop, Streams, key_values, log4j};
-use crate::report;
+use logbus_kafka_common::grammar::jopt::{Opt, Type, parse};
+use logbus_kafka_common::grammar::usage::{KAFKA_VERSION, Stop, Streams, key_values, log4j};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 
 /// `kafka-server-start`.

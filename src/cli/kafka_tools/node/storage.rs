@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use crate::cluster::features::{DEPENDENCIES_HELP, VERSION_MAPPING_HELP, dependencies, version_mapping};
-use crate::grammar::argparse::{Argument, Group, Parser, Type};
-use crate::grammar::commands::{Command, Commands};
-use crate::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Parser, Type};
+use logbus_kafka_common::grammar::commands::{Command, Commands};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use crate::node::storage_format::{self, parse_level};
-use crate::report;
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::read_text;
 use logbus_client::text_file::{how_to_save, not_text, reason};

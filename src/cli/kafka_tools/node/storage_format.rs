@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use crate::grammar::argparse::Namespace;
-use crate::grammar::usage::Stop;
-use crate::java::{hash_map_order, hash_map_order_copied};
+use logbus_kafka_common::grammar::argparse::Namespace;
+use logbus_kafka_common::grammar::usage::Stop;
+use logbus_kafka_common::java::{hash_map_order, hash_map_order_copied};
 use crate::node::storage_scram;
-use crate::report;
+use logbus_kafka_common::report;
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_log::storage::{FormatError, FormatRequest, InitialVoter, VoterEndpoint, format_with_voters};
@@ -261,7 +261,7 @@ pub(crate) fn parse_level(word: &str) -> Result<(String, i16), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grammar::usage::Streams;
+    use logbus_kafka_common::grammar::usage::Streams;
     use logbus_log::LogError;
     use logbus_log::storage::{CheckpointRecord, read_checkpoint};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Failure, block_on, connect, unreadable_file_message};
-use crate::grammar::jopt::{Opt, Type, parse};
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::java::{partition_map_order, partition_map_order_sized};
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, block_on, connect, unreadable_file_message};
+use logbus_kafka_common::grammar::jopt::{Opt, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use logbus_kafka_common::java::{partition_map_order, partition_map_order_sized};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, read_text};
 use logbus_ops::records;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Failure, block_on, connect, warn_if_incomplete};
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::java::{hash_map_order, partition_map_order};
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, block_on, connect, warn_if_incomplete};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use logbus_kafka_common::java::{hash_map_order, partition_map_order};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::Topics;
 use logbus_ops::log_dirs::{self, LogDirDescription};

@@ -9,12 +9,12 @@ use serde_json::json;
 
 use self::execute::{cancel, execute};
 use self::generate::generate;
-use crate::cluster::{self, Failure, block_on, resolved};
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::java::{hash_map_order, number_set_order};
+use logbus_kafka_common::cluster::{self, Failure, block_on, resolved};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use logbus_kafka_common::java::{hash_map_order, number_set_order};
 use crate::partitions::reassign_text as text;
-use crate::report;
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::text_file::reason;
 use logbus_client::{At, ClientError, Cluster, Properties, Target, Topics, read_text};

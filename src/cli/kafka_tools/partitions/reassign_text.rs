@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::Failure;
+use logbus_kafka_common::cluster::Failure;
 use logbus_client::At;
 use logbus_model::SortRows as _;
 use logbus_ops::reassign::file::PlanFileError;

@@ -9,12 +9,12 @@ use serde_json::json;
 
 use self::describe::describe;
 use crate::action_error::ActionError;
-use crate::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, warn_if_incomplete};
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::options;
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
-use crate::java::TopicPattern;
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, warn_if_incomplete};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
+use logbus_kafka_common::java::TopicPattern;
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Topics};
 use logbus_model::{ErrorCode, SortRows as _, TopicName};

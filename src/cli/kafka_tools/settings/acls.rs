@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
-use crate::cluster::{Failure, block_on, load, resolved};
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
-use crate::java::read_reply;
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
+use logbus_kafka_common::java::read_reply;
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties};
 use logbus_ops::OpsError;

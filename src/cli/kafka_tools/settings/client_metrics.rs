@@ -5,11 +5,11 @@ use std::io::Write;
 
 use serde_json::json;
 
-use crate::cluster::{Failure, block_on, connect};
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::options;
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, block_on, connect};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::Cluster;
 use logbus_model::{ErrorCode, Uuid};

@@ -4,10 +4,10 @@ use std::io::{self, Write};
 
 use jiff::tz::TimeZone;
 
-use crate::cluster::{Failure, block_on, connect};
-use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
-use crate::report;
+use logbus_kafka_common::cluster::{Failure, block_on, connect};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
+use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::Cluster;
 use logbus_model::base64_decode;

@@ -2,8 +2,8 @@
 
 use super::Candidate;
 use super::line::{CompletionContext, NameKind, Values};
-use logbus_kafka_tools::grammar::argparse::{Argument, Parser, Takes};
-use logbus_kafka_tools::grammar::commands::Command;
+use logbus_kafka_common::grammar::argparse::{Argument, Parser, Takes};
+use logbus_kafka_common::grammar::commands::Command;
 use logbus_model::SortRows as _;
 
 /// Works out what to complete. `words` has at least two elements and starts with the tool's name.

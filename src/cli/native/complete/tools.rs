@@ -2,7 +2,7 @@
 
 use super::Candidate;
 use super::line::{CompletionContext, NameKind, Values};
-use logbus_kafka_tools::grammar::jopt::{Arg, Opt};
+use logbus_kafka_common::grammar::jopt::{Arg, Opt};
 use logbus_model::SortRows as _;
 
 /// Works out what to complete. `words` has at least two elements and starts with the tool's name.

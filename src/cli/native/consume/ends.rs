@@ -17,6 +17,40 @@ pub struct Ends {
     pub offsets: BTreeMap<At, i64>,
     held_back: BTreeMap<At, Range<i64>>,
     hides_committed_records: bool,
+    pub deleted: BTreeMap<At, u64>,
+}
+
+impl Ends {
+    pub async fn find(cluster: &Cluster, all: &[At], until: Until, isolation: Isolation) -> Result<Ends, CliError> {
+        if let Until::Offset(offset) = until {
+            return Ok(Ends { offsets: all.iter().map(|at| (at.clone(), offset)).collect(), ..Ends::default() });
+        }
+        let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?;
+        let extents = match extents.require_all() {
+            Ok(extents) => extents,
+            Err(error) => return Err(read_error(cluster.check_way_to_leaders(all).await.err().unwrap_or(error))),
+        };
+        let mut timed = BTreeMap::new();
+        if let Until::Time(ms) = until {
+            let wanted: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(TimestampMs(ms)))).collect();
+            // Uncommitted records count, because they tell whether the time lies before those that are held back.
+            timed = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
+        }
+        let mut ends = Ends::default();
+        for (at, extent) in extents.known() {
+            let failed = |code| read_error(lookup_error(&format!("{}-{}", at.0, at.1), code));
+            let found = timed.get(at).copied().transpose().map_err(failed)?;
+            let by_time = found.map(|found| found.offset).filter(|offset| *offset >= 0);
+            let wanted = 0..by_time.unwrap_or(i64::MAX);
+            ends.offsets.insert(at.clone(), wanted.end.min(extent.end));
+            ends.held_back.extend(extent.held_back_in(&wanted).map(|held| (at.clone(), held)));
+        }
+        for (at, held) in &ends.held_back {
+            ends.hides_committed_records =
+                ends.hides_committed_records || hides_committed_records(cluster, at, held).await;
+        }
+        Ok(ends)
+    }
 
 
 

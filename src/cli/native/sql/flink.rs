@@ -76,7 +76,7 @@ pub fn run(args: &Args, runtime: &Handle) -> Result<Exit, CliError> {
     for (index, statement) in script.statements.iter().enumerate() {
         let mut printer = args.format.printer();
         let result = session.run(statement, &mut printer);
-        let printed = printer.finish(result.is_ok());
+        let printed = printer.finish(result.is_ok()).map_err(CliError::from);
         // Ctrl-C is the normal end of a streaming query.
         let is_open_ended = !options.batch && statement.is_read_only() && index + 1 == script.statements.len();
         match result {

@@ -1,7 +1,7 @@
 //! The subcommands and their arguments.
 
-use crate::grammar::argparse::{Argument, Group, Parser, Type};
-use crate::grammar::commands::{Command, Commands};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Parser, Type};
+use logbus_kafka_common::grammar::commands::{Command, Commands};
 
 const PROG: &str = "kafka-transactions.sh";
 const SERVER: &str = "--bootstrap-server host:port";

@@ -6,11 +6,11 @@ use serde_json::{Map, json};
 
 use super::{NULL_OFFSET_MESSAGE, Reset, consumer_error, failed};
 use crate::action_error::ActionError;
-use crate::grammar::usage::Streams;
+use logbus_kafka_common::grammar::usage::Streams;
 use crate::groups::resets::last_offsets;
-use crate::java::datetime::parse_datetime;
-use crate::java::{parse_duration, partition_map_order, partition_map_order_sized};
-use crate::report;
+use logbus_kafka_common::java::datetime::parse_datetime;
+use logbus_kafka_common::java::{parse_duration, partition_map_order, partition_map_order_sized};
+use logbus_kafka_common::report;
 use logbus_client::text_file::{how_to_save, reason};
 use logbus_client::{At, read_text};
 use logbus_model::TimestampMs;

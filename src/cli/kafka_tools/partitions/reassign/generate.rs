@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{ReassignError, assignments, command_failed, execution_error, log_dirs, read};
-use crate::cluster::Failure;
-use crate::grammar::jopt::Options;
-use crate::grammar::usage::Streams;
-use crate::report;
+use logbus_kafka_common::cluster::Failure;
+use logbus_kafka_common::grammar::jopt::Options;
+use logbus_kafka_common::grammar::usage::Streams;
+use logbus_kafka_common::report;
 use logbus_client::{At, Cluster};
 use logbus_ops::reassign::file;
 use logbus_ops::reassign::requests::LogDirs;

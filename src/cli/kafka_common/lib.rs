@@ -1,0 +1,9 @@
+//! What all Kafka-named tools share: the parsers of Kafka's command lines, Java's formats and errors, and the report for
+//! JSON output.
+
+pub mod captured;
+pub mod cluster;
+mod compat;
+pub mod grammar;
+pub mod java;
+pub mod report;
