@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
+use tokio::sync::oneshot;
 
 use crate::access::audit::{DenialLimiter, RecentReads};
 use crate::access::{AuditSink, Authenticator, Identity, Sessions};
@@ -17,6 +18,7 @@ use crate::http::server::{self, Limits};
 use crate::metrics::MetricsSource;
 use crate::queries::{QueryLimits, QueryRunner};
 use crate::{AllowedHosts, ClusterConfig, PublicUrl, TlsProvider, router};
+use logbus_client::BoxFuture;
 
 /// The configuration of a daemon.
 #[derive(Clone, Default)]
@@ -146,14 +148,27 @@ impl Daemon {
         registry_listener: Option<TcpListener>,
         shutdown: impl Future<Output = ()>,
     ) -> io::Result<()> {
+        let (stop, stopped) = oneshot::channel();
+        let mut serving = self.serve_until(listener, registry_listener, stopped);
+        tokio::select! {
+            biased;
+            served = &mut serving => return served,
+            () = shutdown => drop(stop),
+        }
+        serving.await
+    }
+
+    /// Serves until the sender of `stopped` is dropped. The future is boxed, so that the daemon is compiled in this crate.
+    fn serve_until(self, listener: TcpListener, registry_listener: Option<TcpListener>, stopped: oneshot::Receiver<()>) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(async move {
         if let Some(table) = self.config().authenticator.as_ref().and_then(|authenticator| authenticator.grant_table())
         {
             self.clusters().iter().for_each(|cluster| cluster.prepare_views(table));
         }
         self.clusters().iter().for_each(ManagedCluster::start);
-        let (stop_registry, registry_stopped) = tokio::sync::oneshot::channel::<()>();
+        let (stop_registry, registry_stopped) = oneshot::channel::<()>();
         let shutdown = async {
-            shutdown.await;
+            _ = stopped.await;
             drop(stop_registry);
             self.queries().stop();
             for cluster in self.clusters() {
@@ -170,5 +185,6 @@ impl Daemon {
             .await
         };
         tokio::try_join!(server::run(listener, self.router(), tls(), limits, shutdown), registry).map(drop)
+})
     }
 }

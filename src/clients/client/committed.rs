@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::offsets::At;
 use super::routing::is_transient;
+use crate::BoxFuture;
 use super::{ClientError, Cluster, ErrorKind, Permission, Result, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::offset_commit::{
@@ -160,46 +161,52 @@ impl Cluster {
         coordinator: i32,
         groups: &[String],
     ) -> Result<Vec<(String, Result<Committed>)>> {
-        let connection = self.connection(Target::Broker(coordinator)).await?;
-        let mut results = Vec::with_capacity(groups.len());
-        let mut one_by_one: Vec<String> = Vec::new();
-        let permission = |group: &String| Permission::DescribeGroup(group.clone());
-        let (denied, groups): (Vec<String>, Vec<String>) =
-            groups.iter().cloned().partition(|group| self.was_denied(&permission(group)));
-        for group in denied {
-            let what = format!("cannot read the offsets of group {group}");
-            results.push((group, Err(ClientError::refused(what, ErrorCode::GroupAuthorizationFailed, None))));
-        }
-        if groups.is_empty() {
-            return Ok(results);
-        }
-        if connection.version_of::<OffsetFetchRequest>()? >= 8 {
-            let group =
-                |id: &String| OffsetFetchRequestGroup { group_id: id.clone(), topics: None, ..Default::default() };
-            let request = OffsetFetchRequest { groups: groups.iter().map(group).collect(), ..Default::default() };
-            for group in connection.send(&request).await?.groups {
-                match ErrorCode::from_code(group.error_code) {
-                    ErrorCode::None => results.push((group.group_id, Ok(flatten_topics(group.topics).collect()))),
-                    code if is_transient(code) => one_by_one.push(group.group_id),
-                    code => {
-                        let what = format!("cannot read the offsets of group {}", group.group_id);
-                        results.push((group.group_id, Err(ClientError::refused(what, code, None))));
+        self.committed_by_many_boxed(coordinator, groups).await
+    }
+
+    fn committed_by_many_boxed<'f>(&'f self, coordinator: i32, groups: &'f [String]) -> BoxFuture<'f, Result<Vec<(String, Result<Committed>)>>> {
+        Box::pin(async move {
+            let connection = self.connection(Target::Broker(coordinator)).await?;
+            let mut results = Vec::with_capacity(groups.len());
+            let mut one_by_one: Vec<String> = Vec::new();
+            let permission = |group: &String| Permission::DescribeGroup(group.clone());
+            let (denied, groups): (Vec<String>, Vec<String>) =
+                groups.iter().cloned().partition(|group| self.was_denied(&permission(group)));
+            for group in denied {
+                let what = format!("cannot read the offsets of group {group}");
+                results.push((group, Err(ClientError::refused(what, ErrorCode::GroupAuthorizationFailed, None))));
+            }
+            if groups.is_empty() {
+                return Ok(results);
+            }
+            if connection.version_of::<OffsetFetchRequest>()? >= 8 {
+                let group =
+                    |id: &String| OffsetFetchRequestGroup { group_id: id.clone(), topics: None, ..Default::default() };
+                let request = OffsetFetchRequest { groups: groups.iter().map(group).collect(), ..Default::default() };
+                for group in connection.send(&request).await?.groups {
+                    match ErrorCode::from_code(group.error_code) {
+                        ErrorCode::None => results.push((group.group_id, Ok(flatten_topics(group.topics).collect()))),
+                        code if is_transient(code) => one_by_one.push(group.group_id),
+                        code => {
+                            let what = format!("cannot read the offsets of group {}", group.group_id);
+                            results.push((group.group_id, Err(ClientError::refused(what, code, None))));
+                        }
                     }
                 }
+            } else {
+                one_by_one = groups;
             }
-        } else {
-            one_by_one = groups;
-        }
-        for group in one_by_one {
-            let result = fetch(self, &group, None).await;
-            results.push((group, result));
-        }
-        for (group, result) in &results {
-            if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied) {
-                self.record_denial(permission(group));
+            for group in one_by_one {
+                let result = fetch(self, &group, None).await;
+                results.push((group, result));
             }
-        }
-        Ok(results)
+            for (group, result) in &results {
+                if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied) {
+                    self.record_denial(permission(group));
+                }
+            }
+            Ok(results)
+        })
     }
 
     /// Fetches a group's committed offsets for the given partitions, or for all.

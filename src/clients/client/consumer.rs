@@ -26,6 +26,7 @@ use super::group_member::{GroupMember, Timing};
 use super::offsets::At;
 use super::outage::Outage;
 use super::records::{AbortedTransactions, for_each_record};
+use crate::BoxFuture;
 use super::{ClientError, Cluster, CommittedOffset, Result};
 use logbus_model::ErrorCode;
 use logbus_wire::batch::Record;
@@ -127,9 +128,15 @@ impl Consumer {
     /// # Errors
     /// [`ClientError`] if a partition does not exist or an offset lookup fails.
     pub async fn assign(cluster: Cluster, config: ConsumerConfig, at: Vec<(At, StartAt)>) -> Result<Consumer> {
-        let mut consumer = Consumer::empty(cluster, config);
-        consumer.positions = consumer.resolve(at).await?;
-        Ok(consumer)
+        Self::assign_boxed(cluster, config, at).await
+    }
+
+    fn assign_boxed(cluster: Cluster, config: ConsumerConfig, at: Vec<(At, StartAt)>) -> BoxFuture<'static, Result<Consumer>> {
+        Box::pin(async move {
+            let mut consumer = Consumer::empty(cluster, config);
+            consumer.positions = consumer.resolve(at).await?;
+            Ok(consumer)
+        })
     }
 
     /// Creates a consumer that subscribes to these topics as a member of the configured group.
@@ -216,39 +223,45 @@ impl Consumer {
     /// Waits up to `timeout` for records. The result is empty if none arrived in time or the group is temporarily
     /// unreachable. Group members must poll more often than the session timeout.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<PartitionRecords>> {
-        if let Some(error) = self.failed.take() {
-            return Err(error);
-        }
-        let deadline = Instant::now() + timeout;
-        loop {
-            let result = self.prepare_poll().await;
-            if self.member.is_none() {
-                result?;
-            } else if self.outage.should_retry(result, Instant::now())? {
-                tokio::time::sleep(self.cluster.config().retry_backoff).await;
-                return Ok(Vec::new());
+        self.poll_boxed(timeout).await
+    }
+
+    fn poll_boxed(&mut self, timeout: Duration) -> BoxFuture<'_, Result<Vec<PartitionRecords>>> {
+        Box::pin(async move {
+            if let Some(error) = self.failed.take() {
+                return Err(error);
             }
-            if !self.rebalances.is_empty() {
-                return Ok(Vec::new());
-            }
-            let wake = self.wake_at(deadline);
-            let done = tokio::select! {
-                Some(done) = self.fetches.join_next(), if !self.fetches.is_empty() => Some(done),
-                () = tokio::time::sleep(wake.saturating_duration_since(Instant::now())) => None,
-            };
-            if let Some(Ok(fetched)) = done {
-                let records = self.handle_fetch_response(fetched).await?;
-                if !records.is_empty() {
-                    // Prefetch while the caller processes these records. They already count as consumed, so an error
-                    // must not replace them. The next poll hits the error again.
-                    let _ = self.send_fetches().await;
-                    return Ok(records);
+            let deadline = Instant::now() + timeout;
+            loop {
+                let result = self.prepare_poll().await;
+                if self.member.is_none() {
+                    result?;
+                } else if self.outage.should_retry(result, Instant::now())? {
+                    tokio::time::sleep(self.cluster.config().retry_backoff).await;
+                    return Ok(Vec::new());
+                }
+                if !self.rebalances.is_empty() {
+                    return Ok(Vec::new());
+                }
+                let wake = self.wake_at(deadline);
+                let done = tokio::select! {
+                    Some(done) = self.fetches.join_next(), if !self.fetches.is_empty() => Some(done),
+                    () = tokio::time::sleep(wake.saturating_duration_since(Instant::now())) => None,
+                };
+                if let Some(Ok(fetched)) = done {
+                    let records = self.handle_fetch_response(fetched).await?;
+                    if !records.is_empty() {
+                        // Prefetch while the caller processes these records. They already count as consumed, so an error
+                        // must not replace them. The next poll hits the error again.
+                        let _ = self.send_fetches().await;
+                        return Ok(records);
+                    }
+                }
+                if Instant::now() >= deadline {
+                    return Ok(Vec::new());
                 }
             }
-            if Instant::now() >= deadline {
-                return Ok(Vec::new());
-            }
-        }
+        })
     }
 
     /// Does any due group maintenance, then sends fetches unless a rebalance must be reported first.
@@ -364,61 +377,67 @@ impl Consumer {
     /// # Errors
     /// [`ClientError`] if the coordinator rejects the commit, including during a rebalance. The next poll then rejoins.
     pub async fn commit_at(&mut self, offsets: &[(At, i64)]) -> Result<()> {
-        let Some(member) = &mut self.member else { return Ok(()) };
-        if offsets.is_empty() {
-            return Ok(());
-        }
-        let offsets: Vec<(At, CommittedOffset)> =
-            offsets.iter().map(|(at, offset)| (at.clone(), CommittedOffset::at(*offset))).collect();
-        let mut tries = 3;
-        let codes = loop {
-            let (group, identity) = match &*member {
-                Member::Classic(member) => (
-                    &member.group,
-                    Committer {
-                        member_id: &member.member_id,
-                        generation: member.generation,
-                        instance_id: member.instance_id.as_deref(),
-                    },
-                ),
-                Member::Consumer(member) => (
-                    &member.group,
-                    Committer {
-                        member_id: &member.id,
-                        generation: member.epoch,
-                        instance_id: member.instance_id.as_deref(),
-                    },
-                ),
-            };
-            let codes = super::committed::commit(&self.cluster, group, Some(identity), &offsets).await?;
-            tries -= 1;
-            match member {
-                // The member is still in the group, but its epoch is stale. A heartbeat returns the current epoch.
-                Member::Consumer(member)
-                    if tries > 0
-                        && member.has_joined()
-                        && codes.values().any(|c| *c == ErrorCode::StaleMemberEpoch) =>
-                {
-                    member.heartbeat().await?;
-                }
-                _ => break codes,
+        self.commit_at_boxed(offsets).await
+    }
+
+    fn commit_at_boxed<'f>(&'f mut self, offsets: &'f [(At, i64)]) -> BoxFuture<'f, Result<()>> {
+        Box::pin(async move {
+            let Some(member) = &mut self.member else { return Ok(()) };
+            if offsets.is_empty() {
+                return Ok(());
             }
-        };
-        for (at, code) in codes {
-            if code != ErrorCode::None {
+            let offsets: Vec<(At, CommittedOffset)> =
+                offsets.iter().map(|(at, offset)| (at.clone(), CommittedOffset::at(*offset))).collect();
+            let mut tries = 3;
+            let codes = loop {
+                let (group, identity) = match &*member {
+                    Member::Classic(member) => (
+                        &member.group,
+                        Committer {
+                            member_id: &member.member_id,
+                            generation: member.generation,
+                            instance_id: member.instance_id.as_deref(),
+                        },
+                    ),
+                    Member::Consumer(member) => (
+                        &member.group,
+                        Committer {
+                            member_id: &member.id,
+                            generation: member.epoch,
+                            instance_id: member.instance_id.as_deref(),
+                        },
+                    ),
+                };
+                let codes = super::committed::commit(&self.cluster, group, Some(identity), &offsets).await?;
+                tries -= 1;
                 match member {
-                    Member::Classic(member) if is_rebalance(code) => member.handle_error(code)?,
+                    // The member is still in the group, but its epoch is stale. A heartbeat returns the current epoch.
                     Member::Consumer(member)
-                        if matches!(code, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) =>
+                        if tries > 0
+                            && member.has_joined()
+                            && codes.values().any(|c| *c == ErrorCode::StaleMemberEpoch) =>
                     {
-                        member.fence();
+                        member.heartbeat().await?;
                     }
-                    _ => {}
+                    _ => break codes,
                 }
-                return Err(ClientError::refused(format!("cannot commit {}-{}", at.0, at.1), code, None));
+            };
+            for (at, code) in codes {
+                if code != ErrorCode::None {
+                    match member {
+                        Member::Classic(member) if is_rebalance(code) => member.handle_error(code)?,
+                        Member::Consumer(member)
+                            if matches!(code, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) =>
+                        {
+                            member.fence();
+                        }
+                        _ => {}
+                    }
+                    return Err(ClientError::refused(format!("cannot commit {}-{}", at.0, at.1), code, None));
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Commits if auto commit is enabled, and leaves the group.

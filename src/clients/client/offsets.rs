@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::routing::is_leader_error;
+use crate::BoxFuture;
 use super::{Cluster, Result, Target};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::list_offsets::{
@@ -90,46 +91,52 @@ impl Cluster {
         wanted: impl IntoIterator<Item = (At, OffsetAt)>,
         isolation: Isolation,
     ) -> Result<BTreeMap<At, Result<FoundOffset, ErrorCode>>> {
-        let mut pending: BTreeMap<At, OffsetAt> = wanted.into_iter().collect();
-        // Sort once at the end, which is cheaper than tens of thousands of map insertions.
-        let mut found = Vec::with_capacity(pending.len());
-        let mut backoff = self.backoff();
-        let (_, unknown) = self.by_leader(pending.keys(), |(topic, p)| (topic, *p));
-        let unknown: BTreeSet<String> = unknown.into_iter().map(|(topic, _)| topic.clone()).collect();
-        self.refresh_leaders(&unknown.into_iter().collect::<Vec<_>>()).await?;
-        for attempt in 0.. {
-            let (by_leader, leaderless) = self.by_leader(std::mem::take(&mut pending), |((topic, p), _)| (topic, *p));
-            let mut retry: Vec<((At, OffsetAt), ErrorCode)> =
-                leaderless.into_iter().map(|item| (item, ErrorCode::LeaderNotAvailable)).collect();
-            let mut requests = tokio::task::JoinSet::new();
-            for (leader, items) in by_leader {
-                let cluster = self.clone();
-                requests.spawn(async move {
-                    let result = cluster.list_offsets_from(leader, &items, isolation).await;
-                    (items, result)
-                });
-            }
-            while let Some(done) = requests.join_next().await {
-                let Ok((items, result)) = done else { continue };
-                match result {
-                    Ok(response) => collect_results(items, &response, &mut found, &mut retry),
-                    Err(e) if e.is_unreachable() => {
-                        retry.extend(items.into_iter().map(|item| (item, ErrorCode::BrokerNotAvailable)));
-                    }
-                    Err(e) => return Err(e),
+        self.list_offsets_boxed(wanted.into_iter().collect(), isolation).await
+    }
+
+    fn list_offsets_boxed(&self, wanted: Vec<(At, OffsetAt)>, isolation: Isolation) -> BoxFuture<'_, Result<BTreeMap<At, Result<FoundOffset, ErrorCode>>>> {
+        Box::pin(async move {
+            let mut pending: BTreeMap<At, OffsetAt> = wanted.into_iter().collect();
+            // Sort once at the end, which is cheaper than tens of thousands of map insertions.
+            let mut found = Vec::with_capacity(pending.len());
+            let mut backoff = self.backoff();
+            let (_, unknown) = self.by_leader(pending.keys(), |(topic, p)| (topic, *p));
+            let unknown: BTreeSet<String> = unknown.into_iter().map(|(topic, _)| topic.clone()).collect();
+            self.refresh_leaders(&unknown.into_iter().collect::<Vec<_>>()).await?;
+            for attempt in 0.. {
+                let (by_leader, leaderless) = self.by_leader(std::mem::take(&mut pending), |((topic, p), _)| (topic, *p));
+                let mut retry: Vec<((At, OffsetAt), ErrorCode)> =
+                    leaderless.into_iter().map(|item| (item, ErrorCode::LeaderNotAvailable)).collect();
+                let mut requests = tokio::task::JoinSet::new();
+                for (leader, items) in by_leader {
+                    let cluster = self.clone();
+                    requests.spawn(async move {
+                        let result = cluster.list_offsets_from(leader, &items, isolation).await;
+                        (items, result)
+                    });
                 }
+                while let Some(done) = requests.join_next().await {
+                    let Ok((items, result)) = done else { continue };
+                    match result {
+                        Ok(response) => collect_results(items, &response, &mut found, &mut retry),
+                        Err(e) if e.is_unreachable() => {
+                            retry.extend(items.into_iter().map(|item| (item, ErrorCode::BrokerNotAvailable)));
+                        }
+                        Err(e) => return Err(e),
+                    }
+                }
+                // Two metadata refreshes are enough to cover an election. A partition that still has no leader is reported
+                // as an error.
+                if retry.is_empty() || attempt >= 2 || !backoff.pause().await {
+                    found.extend(retry.into_iter().map(|((at, _), code)| (at, Err(code))));
+                    break;
+                }
+                pending.extend(retry.into_iter().map(|(item, _)| item));
+                let topics: BTreeSet<&String> = pending.keys().map(|(topic, _)| topic).collect();
+                self.refresh_leaders(&topics.into_iter().cloned().collect::<Vec<_>>()).await?;
             }
-            // Two metadata refreshes are enough to cover an election. A partition that still has no leader is reported
-            // as an error.
-            if retry.is_empty() || attempt >= 2 || !backoff.pause().await {
-                found.extend(retry.into_iter().map(|((at, _), code)| (at, Err(code))));
-                break;
-            }
-            pending.extend(retry.into_iter().map(|(item, _)| item));
-            let topics: BTreeSet<&String> = pending.keys().map(|(topic, _)| topic).collect();
-            self.refresh_leaders(&topics.into_iter().cloned().collect::<Vec<_>>()).await?;
-        }
-        Ok(found.into_iter().collect())
+            Ok(found.into_iter().collect())
+        })
     }
 
     async fn list_offsets_from(

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::offsets::At;
+use crate::BoxFuture;
 use super::{Cluster, Target};
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, TimestampType};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
@@ -32,23 +33,29 @@ impl Cluster {
     /// This relies on the broker returning the start of a batch that exceeds the fetch size, as Apache Kafka does. A
     /// broker that sends only whole batches yields one partition per response.
     pub async fn peek_times(&self, wanted: &[(At, i64)]) -> BTreeMap<At, Peeked> {
-        let (by_leader, _) = self.by_leader(wanted.iter().cloned(), |((topic, partition), _)| (topic, *partition));
-        let mut requests = JoinSet::new();
-        for (leader, items) in by_leader {
-            for chunk in items.chunks(MAX_PARTITIONS_PER_REQUEST) {
-                let (cluster, request, chunk) = (self.clone(), request(chunk), chunk.to_vec());
-                requests.spawn(async move {
-                    let connection = cluster.connection(Target::Broker(leader)).await.ok()?;
-                    let response = connection.send_within(&request, REQUEST_TIMEOUT).await.ok()?;
-                    Some(times(&chunk, &response))
-                });
+        self.peek_times_boxed(wanted).await
+    }
+
+    fn peek_times_boxed<'f>(&'f self, wanted: &'f [(At, i64)]) -> BoxFuture<'f, BTreeMap<At, Peeked>> {
+        Box::pin(async move {
+            let (by_leader, _) = self.by_leader(wanted.iter().cloned(), |((topic, partition), _)| (topic, *partition));
+            let mut requests = JoinSet::new();
+            for (leader, items) in by_leader {
+                for chunk in items.chunks(MAX_PARTITIONS_PER_REQUEST) {
+                    let (cluster, request, chunk) = (self.clone(), request(chunk), chunk.to_vec());
+                    requests.spawn(async move {
+                        let connection = cluster.connection(Target::Broker(leader)).await.ok()?;
+                        let response = connection.send_within(&request, REQUEST_TIMEOUT).await.ok()?;
+                        Some(times(&chunk, &response))
+                    });
+                }
             }
-        }
-        let mut found = BTreeMap::new();
-        while let Some(done) = requests.join_next().await {
-            found.extend(done.ok().flatten().unwrap_or_default());
-        }
-        found
+            let mut found = BTreeMap::new();
+            while let Some(done) = requests.join_next().await {
+                found.extend(done.ok().flatten().unwrap_or_default());
+            }
+            found
+        })
     }
 }
 

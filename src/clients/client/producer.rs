@@ -21,6 +21,7 @@ pub use settings::ProducerConfig;
 use transaction::{MAX_EXPLICIT_PRODUCE_VERSION, Protocol, Transaction};
 
 use super::backoff::{next_random, seed};
+use crate::BoxFuture;
 use super::{ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs, partition_for_key};
 use logbus_wire::batch::{BuilderOptions, RecordToWrite};
@@ -139,35 +140,41 @@ impl Producer {
     /// # Errors
     /// [`ClientError`] if the topic does not exist or the cluster does not respond.
     pub async fn prepare(&mut self, topic: &str) -> Result<()> {
-        if self.transaction.is_some() && self.identity.is_none() {
-            return Err(ClientError::Config(
-                "a producer with a transactional.id must call init_transactions first".into(),
-            ));
-        }
-        if self.config.idempotent && self.identity.is_none() {
-            let request = InitProducerIdRequest {
-                transactional_id: None,
-                transaction_timeout_ms: i32::MAX,
-                ..Default::default()
-            };
-            let response = self.cluster.request(Target::Any, &request).await?;
-            ClientError::check(response.error_code, None, || "cannot get a producer id".into())?;
-            self.identity = Some((ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch)));
-        }
-        if !self.topics.contains_key(topic) {
-            let names = [topic.to_owned()];
-            let metadata = self.cluster.metadata(Topics::NamedOrCreated(&names)).await?;
-            let found = metadata.topics.into_values().next();
-            let error = found.as_ref().map_or(ErrorCode::UnknownTopicOrPartition, |t| t.error);
-            if !error.is_ok() {
-                return Err(ClientError::refused(format!("cannot produce to {topic}"), error, None));
+        self.prepare_boxed(topic).await
+    }
+
+    fn prepare_boxed<'f>(&'f mut self, topic: &'f str) -> BoxFuture<'f, Result<()>> {
+        Box::pin(async move {
+            if self.transaction.is_some() && self.identity.is_none() {
+                return Err(ClientError::Config(
+                    "a producer with a transactional.id must call init_transactions first".into(),
+                ));
             }
-            let queues = found.map_or(0, |t| t.partitions.len());
-            let sticky = (next_random(&mut self.rng_state) as usize) % queues.max(1);
-            let queues = (0..queues).map(|_| PartitionQueue::default()).collect();
-            self.topics.insert(topic.to_owned(), TopicQueues { queues, sticky, sticky_bytes: 0 });
-        }
-        Ok(())
+            if self.config.idempotent && self.identity.is_none() {
+                let request = InitProducerIdRequest {
+                    transactional_id: None,
+                    transaction_timeout_ms: i32::MAX,
+                    ..Default::default()
+                };
+                let response = self.cluster.request(Target::Any, &request).await?;
+                ClientError::check(response.error_code, None, || "cannot get a producer id".into())?;
+                self.identity = Some((ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch)));
+            }
+            if !self.topics.contains_key(topic) {
+                let names = [topic.to_owned()];
+                let metadata = self.cluster.metadata(Topics::NamedOrCreated(&names)).await?;
+                let found = metadata.topics.into_values().next();
+                let error = found.as_ref().map_or(ErrorCode::UnknownTopicOrPartition, |t| t.error);
+                if !error.is_ok() {
+                    return Err(ClientError::refused(format!("cannot produce to {topic}"), error, None));
+                }
+                let queues = found.map_or(0, |t| t.partitions.len());
+                let sticky = (next_random(&mut self.rng_state) as usize) % queues.max(1);
+                let queues = (0..queues).map(|_| PartitionQueue::default()).collect();
+                self.topics.insert(topic.to_owned(), TopicQueues { queues, sticky, sticky_bytes: 0 });
+            }
+            Ok(())
+        })
     }
 
     /// Appends a record to its batch and returns its partition. Waits while the buffer is full.
@@ -316,38 +323,40 @@ impl Producer {
     }
 
     /// Sends the ready batches in one request per leader, up to the in-flight limit.
-    async fn dispatch(&mut self) -> Result<()> {
-        // Handle finished requests first to free capacity, even if the caller only ever calls `send`.
-        while let Some(done) = self.in_flight.try_join_next() {
-            if let Ok(sent) = done {
-                self.complete(sent);
+    fn dispatch(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            // Handle finished requests first to free capacity, even if the caller only ever calls `send`.
+            while let Some(done) = self.in_flight.try_join_next() {
+                if let Ok(sent) = done {
+                    self.complete(sent);
+                }
             }
-        }
-        if let Some(failure) = &self.failure {
-            return Err(failure.clone());
-        }
-        if self.retry_at.is_some_and(|at| at > Instant::now()) {
-            return Ok(());
-        }
-        if self.stale {
-            let names: Vec<String> = self.topics.keys().cloned().collect();
-            match self.cluster.refresh_or_create(&names).await {
-                Err(e) if !e.is_unreachable() => return Err(e),
-                _ => self.stale = false,
+            if let Some(failure) = &self.failure {
+                return Err(failure.clone());
             }
-        }
-        self.retry_at = None;
-        self.add_partitions_to_txn().await?;
-        let mut any = false;
-        while self.dispatch_round() {
-            any = true;
-        }
-        if any {
-            // On a single-threaded runtime, a caller that never yields would block the socket writer.
-            tokio::task::yield_now().await;
-        }
-        self.expire();
-        self.failure.clone().map_or(Ok(()), Err)
+            if self.retry_at.is_some_and(|at| at > Instant::now()) {
+                return Ok(());
+            }
+            if self.stale {
+                let names: Vec<String> = self.topics.keys().cloned().collect();
+                match self.cluster.refresh_or_create(&names).await {
+                    Err(e) if !e.is_unreachable() => return Err(e),
+                    _ => self.stale = false,
+                }
+            }
+            self.retry_at = None;
+            self.add_partitions_to_txn().await?;
+            let mut any = false;
+            while self.dispatch_round() {
+                any = true;
+            }
+            if any {
+                // On a single-threaded runtime, a caller that never yields would block the socket writer.
+                tokio::task::yield_now().await;
+            }
+            self.expire();
+            self.failure.clone().map_or(Ok(()), Err)
+        })
     }
 
     fn dispatch_round(&mut self) -> bool {

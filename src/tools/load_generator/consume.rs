@@ -11,7 +11,7 @@ use super::meter::{Meter, ResourceUsage};
 use super::socket::{Frame, Socket};
 use super::targets::assign_partitions;
 use super::{Progress, thread_panicked};
-use logbus_client::{ClientError, Cluster, Isolation, OffsetAt, Result};
+use logbus_client::{BoxFuture, ClientError, Cluster, Isolation, OffsetAt, Result};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchError, BatchHeader, batches};
 use logbus_wire::codec::DecodeError;
@@ -61,60 +61,66 @@ pub struct ConsumeReport {
 /// # Errors
 /// Returns [`ClientError`] if the topic cannot be read.
 pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progress) -> Result<ConsumeReport> {
-    let mut assignments = assign_partitions(cluster, &bench.topic, bench.connections.max(1)).await?;
-    // With more connections than partitions, the extra connections would read the same records again.
-    let mut taken = HashSet::new();
-    assignments.retain(|assignment| assignment.partitions.iter().all(|&partition| taken.insert(partition)));
-    let all = || assignments.iter().flat_map(|s| &s.partitions).map(|&p| (bench.topic.clone(), p));
-    let from = cluster.list_offsets(all().map(|at| (at, OffsetAt::Earliest)), Isolation::ReadUncommitted).await?;
-    let to = cluster.list_offsets(all().map(|at| (at, OffsetAt::Latest)), Isolation::ReadUncommitted).await?;
-    let mut fetchers = Vec::new();
-    for assignment in &assignments {
-        let mut positions = Vec::new();
-        for &partition in &assignment.partitions {
-            let at = (bench.topic.clone(), partition);
-            let offset =
-                |found: &std::collections::BTreeMap<_, Result<logbus_client::FoundOffset, _>>| match found.get(&at) {
-                    Some(Ok(found)) => Ok(found.offset),
-                    Some(Err(code)) => Err(ClientError::refused(&bench.topic, *code, None)),
-                    None => Ok(0),
-                };
-            positions.push(Position { partition, offset: offset(&from)?, end: offset(&to)? });
-        }
-        let socket = Socket::open(&assignment.address, ApiKey::Fetch, cluster.config())?;
-        fetchers.push(Fetcher::new(socket, &bench.topic, positions, bench.partition_bytes, Duration::from_millis(500)));
-    }
-    let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
-    let client = Meter::current_process()?;
-    let (records, wire_bytes) = (AtomicU64::new(0), AtomicU64::new(0));
-    let started = Instant::now();
-    std::thread::scope(|scope| {
-        let read = |mut fetcher: Fetcher| {
-            while !fetcher.is_done() && bench.records.is_none_or(|max| records.load(Ordering::Relaxed) < max) {
-                let (mut count, mut bytes) = (0, 0);
-                fetcher.fetch(|size, header| {
-                    count += header.record_count.max(0) as u64;
-                    bytes += size as u64;
-                })?;
-                records.fetch_add(count, Ordering::Relaxed);
-                wire_bytes.fetch_add(bytes, Ordering::Relaxed);
-                progress.add(count);
+    consume_boxed(cluster, bench, progress).await
+}
+
+fn consume_boxed<'f>(cluster: &'f Cluster, bench: &'f ConsumeBench, progress: &'f Progress) -> BoxFuture<'f, Result<ConsumeReport>> {
+    Box::pin(async move {
+        let mut assignments = assign_partitions(cluster, &bench.topic, bench.connections.max(1)).await?;
+        // With more connections than partitions, the extra connections would read the same records again.
+        let mut taken = HashSet::new();
+        assignments.retain(|assignment| assignment.partitions.iter().all(|&partition| taken.insert(partition)));
+        let all = || assignments.iter().flat_map(|s| &s.partitions).map(|&p| (bench.topic.clone(), p));
+        let from = cluster.list_offsets(all().map(|at| (at, OffsetAt::Earliest)), Isolation::ReadUncommitted).await?;
+        let to = cluster.list_offsets(all().map(|at| (at, OffsetAt::Latest)), Isolation::ReadUncommitted).await?;
+        let mut fetchers = Vec::new();
+        for assignment in &assignments {
+            let mut positions = Vec::new();
+            for &partition in &assignment.partitions {
+                let at = (bench.topic.clone(), partition);
+                let offset =
+                    |found: &std::collections::BTreeMap<_, Result<logbus_client::FoundOffset, _>>| match found.get(&at) {
+                        Some(Ok(found)) => Ok(found.offset),
+                        Some(Err(code)) => Err(ClientError::refused(&bench.topic, *code, None)),
+                        None => Ok(0),
+                    };
+                positions.push(Position { partition, offset: offset(&from)?, end: offset(&to)? });
             }
-            Ok::<_, ClientError>(())
-        };
-        let threads: Vec<_> = fetchers.into_iter().map(|fetcher| scope.spawn(move || read(fetcher))).collect();
-        threads.into_iter().try_for_each(|thread| thread.join().map_err(thread_panicked)?)
-    })?;
-    let seconds = started.elapsed().as_secs_f64().max(1e-9);
-    let (records, wire_bytes) = (records.into_inner(), wire_bytes.into_inner());
-    Ok(ConsumeReport {
-        records,
-        wire_bytes,
-        seconds,
-        records_per_second: records as f64 / seconds,
-        bytes_per_second: wire_bytes as f64 / seconds,
-        client_cpu_seconds: client.cpu()?,
-        broker: broker.map(|meter| meter.usage(wire_bytes, records)).transpose()?,
+            let socket = Socket::open(&assignment.address, ApiKey::Fetch, cluster.config())?;
+            fetchers.push(Fetcher::new(socket, &bench.topic, positions, bench.partition_bytes, Duration::from_millis(500)));
+        }
+        let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
+        let client = Meter::current_process()?;
+        let (records, wire_bytes) = (AtomicU64::new(0), AtomicU64::new(0));
+        let started = Instant::now();
+        std::thread::scope(|scope| {
+            let read = |mut fetcher: Fetcher| {
+                while !fetcher.is_done() && bench.records.is_none_or(|max| records.load(Ordering::Relaxed) < max) {
+                    let (mut count, mut bytes) = (0, 0);
+                    fetcher.fetch(|size, header| {
+                        count += header.record_count.max(0) as u64;
+                        bytes += size as u64;
+                    })?;
+                    records.fetch_add(count, Ordering::Relaxed);
+                    wire_bytes.fetch_add(bytes, Ordering::Relaxed);
+                    progress.add(count);
+                }
+                Ok::<_, ClientError>(())
+            };
+            let threads: Vec<_> = fetchers.into_iter().map(|fetcher| scope.spawn(move || read(fetcher))).collect();
+            threads.into_iter().try_for_each(|thread| thread.join().map_err(thread_panicked)?)
+        })?;
+        let seconds = started.elapsed().as_secs_f64().max(1e-9);
+        let (records, wire_bytes) = (records.into_inner(), wire_bytes.into_inner());
+        Ok(ConsumeReport {
+            records,
+            wire_bytes,
+            seconds,
+            records_per_second: records as f64 / seconds,
+            bytes_per_second: wire_bytes as f64 / seconds,
+            client_cpu_seconds: client.cpu()?,
+            broker: broker.map(|meter| meter.usage(wire_bytes, records)).transpose()?,
+        })
     })
 }
 

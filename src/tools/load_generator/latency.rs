@@ -14,7 +14,7 @@ use super::produce::{batch, frame, read_produce_response, sleep_until};
 use super::socket::{Socket, bench_client_id};
 use super::targets::ready_topic;
 use super::{Latencies, Percentiles, Progress, thread_panicked};
-use logbus_client::{ClientError, Cluster, OffsetAt, Result, Target};
+use logbus_client::{BoxFuture, ClientError, Cluster, OffsetAt, Result, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::compression::Compression;
@@ -67,62 +67,68 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// Returns [`ClientError`] on the first error response, or if another producer writes to the partition during the run.
 pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progress) -> Result<LatencyReport> {
-    let topic = ready_topic(cluster, &bench.topic).await?;
-    let Some(first) = topic.partitions.first() else {
-        return Err(ClientError::refused(&bench.topic, ErrorCode::UnknownTopicOrPartition, None));
-    };
-    let (partition, leader) = (first.index, first.leader);
-    let address = cluster.connection(Target::Broker(leader)).await?.address().to_owned();
-    // Record n gets offset `base + n`, which lets consumers identify it.
-    let base = if bench.consumers > 0 { log_end_offset(cluster, &bench.topic, partition).await? } else { 0 };
-    let per_batch = bench.batch_records.max(1);
-    let batches = ((bench.rate * bench.duration.as_secs_f64()).round() as u64).div_ceil(per_batch).max(1);
-    let total = batches * per_batch;
-    let built = batch(bench.record_size, per_batch as usize, Compression::NONE)?;
-    let mut frame = frame(&bench_client_id(cluster.config()), &bench.topic, partition, bench.acks, built);
-    let mut writer = Socket::open(&address, ApiKey::Produce, cluster.config())?;
-    let acks = writer.try_clone()?;
-    let readers = (0..bench.consumers).map(|_| Socket::open(&address, ApiKey::Fetch, cluster.config()));
-    let readers = readers.collect::<Result<Vec<_>>>()?;
-    let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
-    // Start after a delay, so that the consumers' first fetches are already waiting when the first record arrives.
-    let started = Instant::now() + Duration::from_millis(50);
-    let due = |batch: u64| started + Duration::from_secs_f64((batch * per_batch) as f64 / bench.rate);
-    let all_acked = AtomicBool::new(false);
-    let layout = BatchLayout { base, batches, per_batch };
-    let (acked, received, arrived) = std::thread::scope(|scope| {
-        let acks = scope.spawn(|| {
-            let acked = read_acks(acks, layout, bench.consumers > 0, due, progress);
-            all_acked.store(true, Ordering::Release);
-            acked
-        });
-        let reading = readers.into_iter().map(|socket| {
-            let position = Position { partition, offset: base, end: i64::MAX };
-            let fetcher = Fetcher::new(socket, &bench.topic, vec![position], 1 << 20, Duration::from_millis(100));
-            scope.spawn(|| read_back(fetcher, layout, due, &all_acked))
-        });
-        let reading: Vec<_> = reading.collect();
-        logbus_platform::process::sleep_precisely();
-        for n in 0..batches {
-            sleep_until(due(n));
-            writer.send(&mut frame, n as i32)?;
-        }
-        let acked = acks.join().map_err(thread_panicked)??;
-        let (mut received, mut arrived) = (0, Latencies::new()?);
-        for reader in reading {
-            let (records, times) = reader.join().map_err(thread_panicked)??;
-            received += records;
-            arrived.merge(&times);
-        }
-        Ok::<_, ClientError>((acked, received, arrived))
-    })?;
-    Ok(LatencyReport {
-        sent: total,
-        received,
-        consumers: bench.consumers,
-        ack: acked.percentiles(),
-        end_to_end: arrived.percentiles(),
-        broker: broker.map(|meter| meter.usage(total * bench.record_size as u64, total)).transpose()?,
+    latency_boxed(cluster, bench, progress).await
+}
+
+fn latency_boxed<'f>(cluster: &'f Cluster, bench: &'f LatencyBench, progress: &'f Progress) -> BoxFuture<'f, Result<LatencyReport>> {
+    Box::pin(async move {
+        let topic = ready_topic(cluster, &bench.topic).await?;
+        let Some(first) = topic.partitions.first() else {
+            return Err(ClientError::refused(&bench.topic, ErrorCode::UnknownTopicOrPartition, None));
+        };
+        let (partition, leader) = (first.index, first.leader);
+        let address = cluster.connection(Target::Broker(leader)).await?.address().to_owned();
+        // Record n gets offset `base + n`, which lets consumers identify it.
+        let base = if bench.consumers > 0 { log_end_offset(cluster, &bench.topic, partition).await? } else { 0 };
+        let per_batch = bench.batch_records.max(1);
+        let batches = ((bench.rate * bench.duration.as_secs_f64()).round() as u64).div_ceil(per_batch).max(1);
+        let total = batches * per_batch;
+        let built = batch(bench.record_size, per_batch as usize, Compression::NONE)?;
+        let mut frame = frame(&bench_client_id(cluster.config()), &bench.topic, partition, bench.acks, built);
+        let mut writer = Socket::open(&address, ApiKey::Produce, cluster.config())?;
+        let acks = writer.try_clone()?;
+        let readers = (0..bench.consumers).map(|_| Socket::open(&address, ApiKey::Fetch, cluster.config()));
+        let readers = readers.collect::<Result<Vec<_>>>()?;
+        let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
+        // Start after a delay, so that the consumers' first fetches are already waiting when the first record arrives.
+        let started = Instant::now() + Duration::from_millis(50);
+        let due = |batch: u64| started + Duration::from_secs_f64((batch * per_batch) as f64 / bench.rate);
+        let all_acked = AtomicBool::new(false);
+        let layout = BatchLayout { base, batches, per_batch };
+        let (acked, received, arrived) = std::thread::scope(|scope| {
+            let acks = scope.spawn(|| {
+                let acked = read_acks(acks, layout, bench.consumers > 0, due, progress);
+                all_acked.store(true, Ordering::Release);
+                acked
+            });
+            let reading = readers.into_iter().map(|socket| {
+                let position = Position { partition, offset: base, end: i64::MAX };
+                let fetcher = Fetcher::new(socket, &bench.topic, vec![position], 1 << 20, Duration::from_millis(100));
+                scope.spawn(|| read_back(fetcher, layout, due, &all_acked))
+            });
+            let reading: Vec<_> = reading.collect();
+            logbus_platform::process::sleep_precisely();
+            for n in 0..batches {
+                sleep_until(due(n));
+                writer.send(&mut frame, n as i32)?;
+            }
+            let acked = acks.join().map_err(thread_panicked)??;
+            let (mut received, mut arrived) = (0, Latencies::new()?);
+            for reader in reading {
+                let (records, times) = reader.join().map_err(thread_panicked)??;
+                received += records;
+                arrived.merge(&times);
+            }
+            Ok::<_, ClientError>((acked, received, arrived))
+        })?;
+        Ok(LatencyReport {
+            sent: total,
+            received,
+            consumers: bench.consumers,
+            ack: acked.percentiles(),
+            end_to_end: arrived.percentiles(),
+            broker: broker.map(|meter| meter.usage(total * bench.record_size as u64, total)).transpose()?,
+        })
     })
 }
 

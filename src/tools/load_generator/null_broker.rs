@@ -17,6 +17,7 @@ use logbus_wire::messages::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use logbus_wire::messages::produce::{PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse};
+use logbus_client::BoxFuture;
 use logbus_wire::schema::Message;
 
 /// Node ID of the null broker.
@@ -59,14 +60,20 @@ impl NullBroker {
     /// # Errors
     /// Returns an error if accepting a connection fails.
     pub async fn serve(self) -> io::Result<()> {
-        loop {
-            let (stream, _) = self.socket.accept().await?;
-            // On macOS, this fails if the client has already reset the connection.
-            let _ = stream.set_nodelay(true);
-            let connection = Connection { address: self.address, partitions: self.partitions, written: 0 };
-            // A disconnect or an unsupported request affects only this connection.
-            tokio::spawn(async move { drop(connection.serve(stream).await) });
-        }
+        self.serve_boxed().await
+    }
+
+    fn serve_boxed(self) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(async move {
+            loop {
+                let (stream, _) = self.socket.accept().await?;
+                // On macOS, this fails if the client has already reset the connection.
+                let _ = stream.set_nodelay(true);
+                let connection = Connection { address: self.address, partitions: self.partitions, written: 0 };
+                // A disconnect or an unsupported request affects only this connection.
+                tokio::spawn(async move { drop(connection.serve(stream).await) });
+            }
+        })
     }
 }
 

@@ -8,7 +8,7 @@ use super::Progress;
 use super::meter::{Growth, Meter};
 use logbus_ops::topics::{NewTopic, create, delete};
 use logbus_ops::{Refusal, Result};
-use logbus_client::{Backoff, ClientError, Cluster, Topics};
+use logbus_client::{BoxFuture, Backoff, ClientError, Cluster, Topics};
 
 /// Options for the idle partitions benchmark.
 #[derive(Clone, Debug)]
@@ -78,50 +78,56 @@ fn requests(mut topics: &[NewTopic]) -> Vec<&[NewTopic]> {
 /// # Errors
 /// Returns [`logbus_ops::OpsError`] on the first error response.
 pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &Progress) -> Result<PartitionsReport> {
-    let before = bench.broker_pid.map(Meter::start).transpose()?.map(|meter| meter.resident()).transpose()?;
-    let count = bench.topics.clamp(1, bench.partitions.max(1));
-    let share = |i: u64| bench.partitions / count + u64::from(i < bench.partitions % count);
-    let wanted: Vec<NewTopic> = (0..count)
-        .map(|i| NewTopic {
-            name: format!("{}{i}", bench.prefix),
-            partitions: Some(i32::try_from(share(i)).unwrap_or(i32::MAX)),
-            replication_factor: Some(bench.replication_factor),
-            ..Default::default()
-        })
-        .collect();
-    let started = Instant::now();
-    for chunk in requests(&wanted) {
-        for outcome in create(cluster, chunk, false).await? {
-            outcome.result.map_err(|refusal| refusal.about(outcome.name))?;
+    partitions_boxed(cluster, bench, progress).await
+}
+
+fn partitions_boxed<'f>(cluster: &'f Cluster, bench: &'f PartitionsBench, progress: &'f Progress) -> BoxFuture<'f, Result<PartitionsReport>> {
+    Box::pin(async move {
+        let before = bench.broker_pid.map(Meter::start).transpose()?.map(|meter| meter.resident()).transpose()?;
+        let count = bench.topics.clamp(1, bench.partitions.max(1));
+        let share = |i: u64| bench.partitions / count + u64::from(i < bench.partitions % count);
+        let wanted: Vec<NewTopic> = (0..count)
+            .map(|i| NewTopic {
+                name: format!("{}{i}", bench.prefix),
+                partitions: Some(i32::try_from(share(i)).unwrap_or(i32::MAX)),
+                replication_factor: Some(bench.replication_factor),
+                ..Default::default()
+            })
+            .collect();
+        let started = Instant::now();
+        for chunk in requests(&wanted) {
+            for outcome in create(cluster, chunk, false).await? {
+                outcome.result.map_err(|refusal| refusal.about(outcome.name))?;
+            }
+            progress.add(chunk.iter().filter_map(|t| t.partitions).map(|n| n as u64).sum());
         }
-        progress.add(chunk.iter().filter_map(|t| t.partitions).map(|n| n as u64).sum());
-    }
-    let names: Vec<String> = wanted.into_iter().map(|topic| topic.name).collect();
-    let partitions = count_partitions(cluster, &names).await?;
-    let seconds = started.elapsed().as_secs_f64();
-    let idle = bench.broker_pid.map(Meter::start).transpose()?;
-    tokio::time::sleep(bench.hold).await;
-    let growth = match (idle, before) {
-        (Some(meter), Some(rss_before_bytes)) => {
-            let (rss_after_bytes, cpu_seconds) = (meter.resident()?, meter.cpu()?);
-            Some(Growth { rss_before_bytes, rss_after_bytes, cpu_seconds })
-        }
-        _ => None,
-    };
-    if !bench.keep {
-        for chunk in names.chunks(MAX_TOPICS_PER_REQUEST) {
-            for outcome in delete(cluster, chunk).await? {
-                outcome.result.map_err(|refusal: Refusal| refusal.about(outcome.name))?;
+        let names: Vec<String> = wanted.into_iter().map(|topic| topic.name).collect();
+        let partitions = count_partitions(cluster, &names).await?;
+        let seconds = started.elapsed().as_secs_f64();
+        let idle = bench.broker_pid.map(Meter::start).transpose()?;
+        tokio::time::sleep(bench.hold).await;
+        let growth = match (idle, before) {
+            (Some(meter), Some(rss_before_bytes)) => {
+                let (rss_after_bytes, cpu_seconds) = (meter.resident()?, meter.cpu()?);
+                Some(Growth { rss_before_bytes, rss_after_bytes, cpu_seconds })
+            }
+            _ => None,
+        };
+        if !bench.keep {
+            for chunk in names.chunks(MAX_TOPICS_PER_REQUEST) {
+                for outcome in delete(cluster, chunk).await? {
+                    outcome.result.map_err(|refusal: Refusal| refusal.about(outcome.name))?;
+                }
             }
         }
-    }
-    Ok(PartitionsReport {
-        partitions,
-        topics: names.len() as u64,
-        seconds,
-        held_seconds: bench.hold.as_secs_f64(),
-        broker: growth,
-        bytes_per_partition: growth.map(|g| g.bytes_per_item(partitions)),
+        Ok(PartitionsReport {
+            partitions,
+            topics: names.len() as u64,
+            seconds,
+            held_seconds: bench.hold.as_secs_f64(),
+            broker: growth,
+            bytes_per_partition: growth.map(|g| g.bytes_per_item(partitions)),
+        })
     })
 }
 

@@ -11,7 +11,7 @@ use super::meter::{Meter, ResourceUsage};
 use super::socket::{Frame, Socket};
 use super::targets::{Assignment, assign_partitions};
 use super::{Latencies, Percentiles, Progress, filler, thread_panicked};
-use logbus_client::{ClientError, Cluster, Result};
+use logbus_client::{BoxFuture, ClientError, Cluster, Result};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
@@ -80,60 +80,66 @@ pub struct ProduceReport {
 /// # Errors
 /// Returns [`ClientError`] on the first error response.
 pub async fn produce(cluster: &Cluster, bench: &ProduceBench, progress: &Progress) -> Result<ProduceReport> {
-    let assignments = assign_partitions(cluster, &bench.topic, bench.connections.max(1)).await?;
-    let batch = batch(bench.record_size, bench.batch_records, bench.compression)?;
-    let mut sockets = Vec::new();
-    for assignment in &assignments {
-        sockets.push(Socket::open(&assignment.address, ApiKey::Produce, cluster.config())?);
-    }
-    let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
-    let client = Meter::current_process()?;
-    let started = Instant::now();
-    let plan = Plan {
-        per_batch: bench.batch_records.max(1) as u64,
-        batches: bench.records.div_ceil(bench.batch_records.max(1) as u64),
-        next: AtomicU64::new(0),
-        started,
-        deadline: bench.duration.map(|duration| started + duration),
-        progress,
-    };
-    let (mut sent, mut latencies) = (0, Latencies::new()?);
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = sockets
-            .into_iter()
-            .zip(&assignments)
-            .enumerate()
-            .map(|(lane, (socket, assignment))| {
-                let (plan, batch, lanes) = (&plan, &batch, assignments.len());
-                scope.spawn(move || {
-                    let mut frames = frames(&socket.client_id, bench, assignment, batch);
-                    match bench.rate {
-                        Some(rate) if bench.acks != 0 => open_loop(socket, &mut frames, plan, lane, lanes, rate),
-                        rate => closed_loop(socket, &mut frames, plan, bench, rate.map(|all| all / lanes as f64)),
-                    }
-                })
-            })
-            .collect();
-        for thread in threads {
-            let (batches, thread_latencies) = thread.join().map_err(thread_panicked)??;
-            sent += batches;
-            latencies.merge(&thread_latencies);
+    produce_boxed(cluster, bench, progress).await
+}
+
+fn produce_boxed<'f>(cluster: &'f Cluster, bench: &'f ProduceBench, progress: &'f Progress) -> BoxFuture<'f, Result<ProduceReport>> {
+    Box::pin(async move {
+        let assignments = assign_partitions(cluster, &bench.topic, bench.connections.max(1)).await?;
+        let batch = batch(bench.record_size, bench.batch_records, bench.compression)?;
+        let mut sockets = Vec::new();
+        for assignment in &assignments {
+            sockets.push(Socket::open(&assignment.address, ApiKey::Produce, cluster.config())?);
         }
-        Ok::<_, ClientError>(())
-    })?;
-    let seconds = started.elapsed().as_secs_f64().max(1e-9);
-    let records = sent * plan.per_batch;
-    let (bytes, wire_bytes) = (records * bench.record_size as u64, sent * batch.len() as u64);
-    Ok(ProduceReport {
-        records,
-        bytes,
-        wire_bytes,
-        seconds,
-        records_per_second: records as f64 / seconds,
-        bytes_per_second: bytes as f64 / seconds,
-        latency: latencies.percentiles(),
-        client_cpu_seconds: client.cpu()?,
-        broker: broker.map(|meter| meter.usage(wire_bytes, records)).transpose()?,
+        let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
+        let client = Meter::current_process()?;
+        let started = Instant::now();
+        let plan = Plan {
+            per_batch: bench.batch_records.max(1) as u64,
+            batches: bench.records.div_ceil(bench.batch_records.max(1) as u64),
+            next: AtomicU64::new(0),
+            started,
+            deadline: bench.duration.map(|duration| started + duration),
+            progress,
+        };
+        let (mut sent, mut latencies) = (0, Latencies::new()?);
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = sockets
+                .into_iter()
+                .zip(&assignments)
+                .enumerate()
+                .map(|(lane, (socket, assignment))| {
+                    let (plan, batch, lanes) = (&plan, &batch, assignments.len());
+                    scope.spawn(move || {
+                        let mut frames = frames(&socket.client_id, bench, assignment, batch);
+                        match bench.rate {
+                            Some(rate) if bench.acks != 0 => open_loop(socket, &mut frames, plan, lane, lanes, rate),
+                            rate => closed_loop(socket, &mut frames, plan, bench, rate.map(|all| all / lanes as f64)),
+                        }
+                    })
+                })
+                .collect();
+            for thread in threads {
+                let (batches, thread_latencies) = thread.join().map_err(thread_panicked)??;
+                sent += batches;
+                latencies.merge(&thread_latencies);
+            }
+            Ok::<_, ClientError>(())
+        })?;
+        let seconds = started.elapsed().as_secs_f64().max(1e-9);
+        let records = sent * plan.per_batch;
+        let (bytes, wire_bytes) = (records * bench.record_size as u64, sent * batch.len() as u64);
+        Ok(ProduceReport {
+            records,
+            bytes,
+            wire_bytes,
+            seconds,
+            records_per_second: records as f64 / seconds,
+            bytes_per_second: bytes as f64 / seconds,
+            latency: latencies.percentiles(),
+            client_cpu_seconds: client.cpu()?,
+            broker: broker.map(|meter| meter.usage(wire_bytes, records)).transpose()?,
+        })
     })
 }
 

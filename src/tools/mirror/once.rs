@@ -5,6 +5,7 @@ mod left_behind;
 use std::sync::atomic::AtomicBool;
 
 use logbus_transfer::copy::{self, CopyProgress, Outcome, Translation};
+use logbus_client::LocalBoxFuture;
 use logbus_transfer::transfer::TransferError;
 
 use crate::{Plan, Preflight, Result};
@@ -33,33 +34,39 @@ pub async fn copy_once(
     stop: &AtomicBool,
     on_progress: &mut dyn FnMut(CopyProgress),
 ) -> Result<Finished> {
-    let (mut finished, is_dry_run) = (Finished::default(), plan.template.dry_run);
-    let is_unprepared =
-        |to: &String| preflight.created.contains(to) || preflight.grown.iter().any(|(name, _)| name == to);
-    for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && is_unprepared(&pair.to))) {
-        match copy::run_with(&plan.job(&pair.from, &pair.to), &plan.options, stop, &mut *on_progress).await {
-            Ok(outcome) if outcome.report.interrupted => {
-                finished.outcomes.push(outcome);
-                return Ok(finished);
-            }
-            Ok(outcome) => finished.outcomes.push(outcome),
-            Err(error) => {
-                // Every other topic would wait for its timeout too.
-                let is_outage = error.is_retriable() && plan.cluster_ids().await.is_err();
-                finished.failures.push((pair.from.clone(), error));
-                if is_outage {
-                    break;
+    copy_once_boxed(plan, preflight, stop, on_progress).await
+}
+
+fn copy_once_boxed<'f>(plan: &'f Plan, preflight: &'f Preflight, stop: &'f AtomicBool, on_progress: &'f mut dyn FnMut(CopyProgress)) -> LocalBoxFuture<'f, Result<Finished>> {
+    Box::pin(async move {
+        let (mut finished, is_dry_run) = (Finished::default(), plan.template.dry_run);
+        let is_unprepared =
+            |to: &String| preflight.created.contains(to) || preflight.grown.iter().any(|(name, _)| name == to);
+        for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && is_unprepared(&pair.to))) {
+            match copy::run_with(&plan.job(&pair.from, &pair.to), &plan.options, stop, &mut *on_progress).await {
+                Ok(outcome) if outcome.report.interrupted => {
+                    finished.outcomes.push(outcome);
+                    return Ok(finished);
+                }
+                Ok(outcome) => finished.outcomes.push(outcome),
+                Err(error) => {
+                    // Every other topic would wait for its timeout too.
+                    let is_outage = error.is_retriable() && plan.cluster_ids().await.is_err();
+                    finished.failures.push((pair.from.clone(), error));
+                    if is_outage {
+                        break;
+                    }
                 }
             }
         }
-    }
-    let is_whole = finished.failures.is_empty() && finished.outcomes.iter().all(|outcome| outcome.held_back.is_empty());
-    if let Some(groups) = plan.groups.as_ref().filter(|_| is_whole && !is_dry_run) {
-        let copies: Vec<_> = finished.outcomes.iter().map(|outcome| outcome.copied.clone()).collect();
-        let translation = copy::translate_copied(&copies, groups).await?;
-        finished.left_behind = left_behind::find(plan, &preflight.pairs, &copies, &translation).await?;
-        finished.translation = Some(translation);
-        finished.left_behind.extend_from_slice(&preflight.losses);
-    }
-    Ok(finished)
+        let is_whole = finished.failures.is_empty() && finished.outcomes.iter().all(|outcome| outcome.held_back.is_empty());
+        if let Some(groups) = plan.groups.as_ref().filter(|_| is_whole && !is_dry_run) {
+            let copies: Vec<_> = finished.outcomes.iter().map(|outcome| outcome.copied.clone()).collect();
+            let translation = copy::translate_copied(&copies, groups).await?;
+            finished.left_behind = left_behind::find(plan, &preflight.pairs, &copies, &translation).await?;
+            finished.translation = Some(translation);
+            finished.left_behind.extend_from_slice(&preflight.losses);
+        }
+        Ok(finished)
+    })
 }

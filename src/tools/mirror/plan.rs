@@ -1,6 +1,6 @@
 //! What to copy, and the checks before the first record moves.
 
-use logbus_client::Topics;
+use logbus_client::{BoxFuture, Topics};
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
@@ -86,18 +86,24 @@ impl Plan {
     /// # Errors
     /// Fails if the copy is refused, and then has changed nothing, or if a topic cannot be created.
     pub async fn preflight(&self) -> Result<Preflight> {
-        let (names, [source, destination]) = (self.topics().await?, self.cluster_ids().await?);
-        let is_same_cluster = source.is_some() && source == destination;
-        if is_same_cluster && self.from == self.to {
-            return Err(OpsError::Invalid(format!("cannot copy topic {} into itself", self.from)).into());
-        }
-        for (from, to) in &names {
-            copy::check_progress(&self.job(from, to), [&source, &destination]).await?;
-        }
-        if !is_same_cluster || self.template.until == Until::Never {
-            Origins::read(self, &names).await?.refuse_loops()?;
-        }
-        self.prepare(copy::describe_pairs(&self.template, &names).await?).await
+        self.preflight_boxed().await
+    }
+
+    fn preflight_boxed(&self) -> BoxFuture<'_, Result<Preflight>> {
+        Box::pin(async move {
+            let (names, [source, destination]) = (self.topics().await?, self.cluster_ids().await?);
+            let is_same_cluster = source.is_some() && source == destination;
+            if is_same_cluster && self.from == self.to {
+                return Err(OpsError::Invalid(format!("cannot copy topic {} into itself", self.from)).into());
+            }
+            for (from, to) in &names {
+                copy::check_progress(&self.job(from, to), [&source, &destination]).await?;
+            }
+            if !is_same_cluster || self.template.until == Until::Never {
+                Origins::read(self, &names).await?.refuse_loops()?;
+            }
+            self.prepare(copy::describe_pairs(&self.template, &names).await?).await
+        })
     }
 
     /// Prepares the destinations of some topics.

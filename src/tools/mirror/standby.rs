@@ -25,6 +25,7 @@ use tokio::task::{JoinSet, LocalSet};
 pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
 use crate::{Finished, Plan, Preflight, Result};
 use logbus_transfer::copy::{Copied, Outcome, TopicPair};
+use logbus_client::BoxFuture;
 use logbus_transfer::transfer::TransferError;
 
 /// Maximum number of topics whose records are in memory at once.
@@ -107,47 +108,53 @@ impl Standby {
 
 /// Runs a plan until `stop` is set, or every topic has failed or reached its limit. It waits out outages.
 pub async fn follow(
-    mut plan: Plan,
+    plan: Plan,
     preflight: &Preflight,
     interval: Duration,
     status: Arc<Mutex<Status>>,
     stop: Arc<AtomicBool>,
 ) -> Finished {
-    // Each checkpoint of each topic syncs a file.
-    plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;
-    (plan.options.patience, plan.options.on_warning) = (Some(PATIENCE), None);
-    let (topics, tasks, refusal, stopping) = Default::default();
-    let standby = Rc::new(Standby {
-        plan,
-        interval,
-        topics,
-        tasks,
-        rounds: Semaphore::new(MAX_ROUNDS),
-        refusal,
-        status,
-        stop,
-        stopping,
-    });
-    let run = async {
-        preflight.pairs.iter().for_each(|pair| standby.start(pair));
-        tokio::select! {
-            () = standby.ended() => {}
-            never = polls::run(&standby) => match never {},
-            never = topics::run(&standby, preflight) => match never {},
-            never = offsets::run(&standby) => match never {},
-        }
-        standby.stopping.send_replace(true);
-        let mut ended = standby.tasks.take().join_all().await;
-        ended.sort_by(|one, other| one.0.cmp(&other.0));
-        let mut finished = Finished::default();
-        for (name, result) in ended {
-            match result {
-                Ok(outcome) => finished.outcomes.push(outcome),
-                Err(error) => finished.failures.push((name, error)),
+    follow_boxed(plan, preflight, interval, status, stop).await
+}
+
+fn follow_boxed(mut plan: Plan, preflight: &Preflight, interval: Duration, status: Arc<Mutex<Status>>, stop: Arc<AtomicBool>) -> BoxFuture<'_, Finished> {
+    Box::pin(async move {
+        // Each checkpoint of each topic syncs a file.
+        plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;
+        (plan.options.patience, plan.options.on_warning) = (Some(PATIENCE), None);
+        let (topics, tasks, refusal, stopping) = Default::default();
+        let standby = Rc::new(Standby {
+            plan,
+            interval,
+            topics,
+            tasks,
+            rounds: Semaphore::new(MAX_ROUNDS),
+            refusal,
+            status,
+            stop,
+            stopping,
+        });
+        let run = async {
+            preflight.pairs.iter().for_each(|pair| standby.start(pair));
+            tokio::select! {
+                () = standby.ended() => {}
+                never = polls::run(&standby) => match never {},
+                never = topics::run(&standby, preflight) => match never {},
+                never = offsets::run(&standby) => match never {},
             }
-        }
-        finished.failures.extend(standby.refusal.take().map(|error| (standby.plan.from.clone(), error)));
-        finished
-    };
-    LocalSet::new().run_until(run).await
+            standby.stopping.send_replace(true);
+            let mut ended = standby.tasks.take().join_all().await;
+            ended.sort_by(|one, other| one.0.cmp(&other.0));
+            let mut finished = Finished::default();
+            for (name, result) in ended {
+                match result {
+                    Ok(outcome) => finished.outcomes.push(outcome),
+                    Err(error) => finished.failures.push((name, error)),
+                }
+            }
+            finished.failures.extend(standby.refusal.take().map(|error| (standby.plan.from.clone(), error)));
+            finished
+        };
+        LocalSet::new().run_until(run).await
+    })
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use self::comparison::{Comparison, Remaining};
 use self::entries::{Entries, Side};
 use crate::{Plan, Result};
-use logbus_client::{At, Cluster, Isolation};
+use logbus_client::{LocalBoxFuture, At, Cluster, Isolation};
 use logbus_model::{format, plural};
 use logbus_ops::OpsError;
 use logbus_transfer::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
@@ -65,48 +65,54 @@ struct Verifier<'a> {
 /// # Errors
 /// Fails if a cluster or a registry does not respond.
 pub async fn verify(plan: &Plan, on_topic: &mut dyn FnMut(&str)) -> Result<Verification> {
-    let (job, names) = (&plan.template, plan.topics().await?);
-    let [source, destination] = plan.cluster_ids().await?;
-    if source.is_some() && source == destination && plan.from == plan.to {
-        return Err(OpsError::Invalid(format!("cannot compare topic {} with itself", plan.from)).into());
-    }
-    let mut verifier = Verifier {
-        plan,
-        schemas: plan.options.schemas.as_deref(),
-        offsets: Default::default(),
-        result: Default::default(),
-    };
-    if let Some(patterns) = &plan.groups {
-        for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
-            *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
-            verifier.result.unverified.extend_from_slice(&offsets.failures);
+    verify_boxed(plan, on_topic).await
+}
+
+fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&'f str)) -> LocalBoxFuture<'f, Result<Verification>> {
+    Box::pin(async move {
+        let (job, names) = (&plan.template, plan.topics().await?);
+        let [source, destination] = plan.cluster_ids().await?;
+        if source.is_some() && source == destination && plan.from == plan.to {
+            return Err(OpsError::Invalid(format!("cannot compare topic {} with itself", plan.from)).into());
         }
-    }
-    if let Some(schemas) = verifier.schemas {
-        let topics: Vec<String> = names.iter().map(|(from, _)| from.clone()).collect();
-        let transferred = schemas.transfer_subjects(Some(&topics[..]).filter(|_| plan.from != "*")).await;
-        verifier.tolerate_conflict(transferred)?;
-    }
-    for pair in copy::describe_pairs(job, &names).await? {
-        on_topic(&pair.from);
-        let compared = verifier.compare_topic(&pair).await;
-        if verifier.schemas.is_none() {
-            compared?;
-        } else if verifier.tolerate_conflict(compared)? {
-            verifier.compare_topic(&pair).await?;
+        let mut verifier = Verifier {
+            plan,
+            schemas: plan.options.schemas.as_deref(),
+            offsets: Default::default(),
+            result: Default::default(),
+        };
+        if let Some(patterns) = &plan.groups {
+            for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
+                *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
+                verifier.result.unverified.extend_from_slice(&offsets.failures);
+            }
         }
-    }
-    let mut result = verifier.result;
-    if let Some(schemas) = &plan.options.schemas {
-        let describe = |(subject, version)| format!("the destination's registry lacks version {version} of {subject}");
-        result.differences.extend(schemas.missing_versions().await.into_iter().map(describe));
-    }
-    for glob in plan.groups.iter().flatten().filter(|glob| *glob != "*") {
-        if !result.groups.iter().any(|group| logbus_client::glob_matches(glob, group)) {
-            result.unverified.push(format!("no group that matches {glob} has offsets that could be compared"));
+        if let Some(schemas) = verifier.schemas {
+            let topics: Vec<String> = names.iter().map(|(from, _)| from.clone()).collect();
+            let transferred = schemas.transfer_subjects(Some(&topics[..]).filter(|_| plan.from != "*")).await;
+            verifier.tolerate_conflict(transferred)?;
         }
-    }
-    Ok(result)
+        for pair in copy::describe_pairs(job, &names).await? {
+            on_topic(&pair.from);
+            let compared = verifier.compare_topic(&pair).await;
+            if verifier.schemas.is_none() {
+                compared?;
+            } else if verifier.tolerate_conflict(compared)? {
+                verifier.compare_topic(&pair).await?;
+            }
+        }
+        let mut result = verifier.result;
+        if let Some(schemas) = &plan.options.schemas {
+            let describe = |(subject, version)| format!("the destination's registry lacks version {version} of {subject}");
+            result.differences.extend(schemas.missing_versions().await.into_iter().map(describe));
+        }
+        for glob in plan.groups.iter().flatten().filter(|glob| *glob != "*") {
+            if !result.groups.iter().any(|group| logbus_client::glob_matches(glob, group)) {
+                result.unverified.push(format!("no group that matches {glob} has offsets that could be compared"));
+            }
+        }
+        Ok(result)
+    })
 }
 
 async fn extents(cluster: &Cluster, topic: &str, partitions: impl Iterator<Item = i32>) -> Result<Extents> {

@@ -26,7 +26,7 @@ use self::requests::Reply;
 use self::scan::{MAX_FETCH_BYTES, Scan};
 use crate::bounded::{Extent, Outage};
 use logbus_ops::{OpsError, Result};
-use logbus_client::{ClientError, Cluster, StartAt, Topic};
+use logbus_client::{BoxFuture, ClientError, Cluster, StartAt, Topic};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::fetch::FetchResponse;
 
@@ -83,21 +83,27 @@ pub enum Position {
 /// [`OpsError`] if the topic or partition does not exist, the cursor belongs to another topic, the caller is not
 /// authorized, or no broker responds.
 pub async fn page(cluster: &Cluster, topic: &str, position: Position, limits: Limits, view: &View) -> Result<Page> {
-    let requested_at = TimestampMs::now();
-    let topic = cluster.topic(topic, true).await?;
-    let cursor = match position {
-        Position::First { partition, start } => Cursor::new(&topic, partition, view.start(start)),
-        Position::After(cursor) => cursor.resume(&topic).map_err(OpsError::Invalid)?,
-    };
-    // Searching takes CPU time, and the decoder blocks while it fetches a schema.
-    let (cluster, view, runtime) = (cluster.clone(), view.clone(), tokio::runtime::Handle::current());
-    let page = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &topic, cursor, limits, view)));
-    let mut page = page.await.map_err(|error| OpsError::Invalid(format!("cannot read records: {error}")))??;
-    if let Some(cursor) = page.cursor.as_mut().filter(|cursor| cursor.start == Start::At(StartAt::Latest)) {
-        // A partition that is unreachable now must not skip the records that arrive before it is next read.
-        cursor.start = Start::At(StartAt::Time(requested_at));
-    }
-    Ok(page)
+    page_boxed(cluster, topic, position, limits, view).await
+}
+
+fn page_boxed<'f>(cluster: &'f Cluster, topic: &'f str, position: Position, limits: Limits, view: &'f View) -> BoxFuture<'f, Result<Page>> {
+    Box::pin(async move {
+        let requested_at = TimestampMs::now();
+        let topic = cluster.topic(topic, true).await?;
+        let cursor = match position {
+            Position::First { partition, start } => Cursor::new(&topic, partition, view.start(start)),
+            Position::After(cursor) => cursor.resume(&topic).map_err(OpsError::Invalid)?,
+        };
+        // Searching takes CPU time, and the decoder blocks while it fetches a schema.
+        let (cluster, view, runtime) = (cluster.clone(), view.clone(), tokio::runtime::Handle::current());
+        let page = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &topic, cursor, limits, view)));
+        let mut page = page.await.map_err(|error| OpsError::Invalid(format!("cannot read records: {error}")))??;
+        if let Some(cursor) = page.cursor.as_mut().filter(|cursor| cursor.start == Start::At(StartAt::Latest)) {
+            // A partition that is unreachable now must not skip the records that arrive before it is next read.
+            cursor.start = Start::At(StartAt::Time(requested_at));
+        }
+        Ok(page)
+    })
 }
 
 async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits, view: View) -> Result<Page> {

@@ -15,7 +15,7 @@ pub use self::batches::Batch;
 pub(crate) use self::batches::append_record;
 use crate::transfer::Position;
 use logbus_ops::{OpsError, Result};
-use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, READ_HINT, lookup_error};
+use logbus_client::{BoxFuture, At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, READ_HINT, lookup_error};
 use logbus_model::ErrorCode;
 use logbus_wire::batch::{BatchError, BatchHeader, Record};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
@@ -88,36 +88,42 @@ impl Fetcher {
     /// Returns the chunks of the next response, or `None` after the last one. Fails if nothing arrives within the
     /// client's API timeout.
     pub async fn next(&mut self) -> Result<Option<Vec<Chunk>>> {
-        let timeout = self.cluster.config().api_timeout;
-        let mut deadline = Instant::now() + timeout;
-        loop {
-            self.retry_waiting().await?;
-            self.send_requests();
-            let mut chunks = Vec::new();
-            match self.in_flight.join_next().await {
-                Some(joined) => {
-                    let (leader, cursors, result) = joined.map_err(|e| OpsError::task_failed(&e))?;
-                    self.busy_leaders.remove(&leader);
-                    // A quota slows the fetch down, but does not stall it.
-                    if result.as_ref().is_ok_and(|response| response.throttle_time_ms > 0) {
-                        deadline = Instant::now() + timeout;
-                    }
-                    chunks = self.handle_response(leader, cursors, result).await?;
-                }
-                None if self.waiting.is_empty() => return Ok(None),
-                None => tokio::time::sleep_until(self.retry_at.into()).await,
-            }
-            if !chunks.is_empty() {
-                // Let the next request go out before these chunks are checked and used.
+        self.next_boxed().await
+    }
+
+    fn next_boxed(&mut self) -> BoxFuture<'_, Result<Option<Vec<Chunk>>>> {
+        Box::pin(async move {
+            let timeout = self.cluster.config().api_timeout;
+            let mut deadline = Instant::now() + timeout;
+            loop {
+                self.retry_waiting().await?;
                 self.send_requests();
-                tokio::task::yield_now().await;
-                chunks.iter().try_for_each(|chunk| batches::verify(&chunk.at, &chunk.batches))?;
-                return Ok(Some(chunks));
+                let mut chunks = Vec::new();
+                match self.in_flight.join_next().await {
+                    Some(joined) => {
+                        let (leader, cursors, result) = joined.map_err(|e| OpsError::task_failed(&e))?;
+                        self.busy_leaders.remove(&leader);
+                        // A quota slows the fetch down, but does not stall it.
+                        if result.as_ref().is_ok_and(|response| response.throttle_time_ms > 0) {
+                            deadline = Instant::now() + timeout;
+                        }
+                        chunks = self.handle_response(leader, cursors, result).await?;
+                    }
+                    None if self.waiting.is_empty() => return Ok(None),
+                    None => tokio::time::sleep_until(self.retry_at.into()).await,
+                }
+                if !chunks.is_empty() {
+                    // Let the next request go out before these chunks are checked and used.
+                    self.send_requests();
+                    tokio::task::yield_now().await;
+                    chunks.iter().try_for_each(|chunk| batches::verify(&chunk.at, &chunk.batches))?;
+                    return Ok(Some(chunks));
+                }
+                if Instant::now() >= deadline && self.in_flight.is_empty() {
+                    return Err(self.stall_error());
+                }
             }
-            if Instant::now() >= deadline && self.in_flight.is_empty() {
-                return Err(self.stall_error());
-            }
-        }
+        })
     }
 
     fn stall_error(&mut self) -> OpsError {

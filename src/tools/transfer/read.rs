@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use logbus_ops::{OpsError, Result, times};
-use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
+use logbus_client::{BoxFuture, At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format};
 
 /// The memory that a header takes in addition to its bytes, in the result and in a response made from it.
@@ -75,7 +75,13 @@ pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> 
 /// # Errors
 /// As for [`read`], and if the first record is larger than that.
 pub async fn read_within(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
-    read_records(cluster, at, from, bounds, true).await
+    read_within_boxed(cluster, at, from, bounds).await
+}
+
+fn read_within_boxed<'f>(cluster: &'f Cluster, at: &'f At, from: StartAt, bounds: Bounds) -> BoxFuture<'f, Result<Read>> {
+    Box::pin(async move {
+        read_records(cluster, at, from, bounds, true).await
+    })
 }
 
 fn too_large((topic, partition): &At, offset: i64, max_bytes: usize) -> OpsError {

@@ -20,7 +20,7 @@ use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Si
 use super::search::{self, Progress, SearchRequest};
 use super::tiers::TierPoller;
 use super::waiting::WaitingPoller;
-use logbus_client::{ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
+use logbus_client::{BoxFuture, ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
 use logbus_findings::notices::Notices;
 use logbus_load::LoadSource;
@@ -434,6 +434,31 @@ impl Source for ClusterSource {
     }
 
     async fn inventory(&self) -> Option<Inventory> {
+self.inventory_boxed().await
+    }
+
+    async fn notices(&self) -> Option<Arc<Notices>> {
+self.notices_boxed().await
+    }
+
+    async fn look(&self, part: Part) -> Result<PartData, String> {
+self.look_boxed(part).await
+    }
+
+    async fn inquire(&self, question: DetailsRequest) -> Result<DetailsResponse, String> {
+self.inquire_boxed(question).await
+    }
+
+    async fn search(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
+self.search_boxed(request, updates).await
+    }
+}
+
+
+/// The polls are boxed, so that they are compiled here and not in each frontend.
+impl ClusterSource {
+    fn inventory_boxed(&self, ) -> BoxFuture<'_, Option<Inventory>> {
+ Box::pin(async move {
         let mut poller = self.inventory.lock().await;
         poller.vanished.append(&mut self.vanished_topics.lock());
         let poll = async {
@@ -452,15 +477,19 @@ impl Source for ClusterSource {
         }
         let filling_disks = self.disk_trends.lock().forecasts(&poller.known, now_ms());
         Some(Inventory { filling_disks, notices: self.notices().await, ..poller.known.clone() })
+ })
     }
 
-    async fn notices(&self) -> Option<Arc<Notices>> {
+    fn notices_boxed(&self, ) -> BoxFuture<'_, Option<Arc<Notices>>> {
+ Box::pin(async move {
         let metadata = self.metadata.last()?;
         let silent = self.unreachable_nodes.lock().silent.clone();
         Some(Arc::new(logbus_findings::fetch_notices(&self.cluster, &metadata.brokers, silent).await))
+ })
     }
 
-    async fn look(&self, part: Part) -> Result<PartData, String> {
+    fn look_boxed(&self, part: Part) -> BoxFuture<'_, Result<PartData, String>> {
+ Box::pin(async move {
         let result = match part {
             // These parts depend on another part's data.
             Part::Ends | Part::Sizes | Part::Settings if self.metadata.get().await.is_none() => {
@@ -486,17 +515,22 @@ impl Source for ClusterSource {
             _ => {}
         }
         result.map_err(|e| e.to_string())
+ })
     }
 
-    async fn inquire(&self, question: DetailsRequest) -> Result<DetailsResponse, String> {
+    fn inquire_boxed(&self, question: DetailsRequest) -> BoxFuture<'_, Result<DetailsResponse, String>> {
+ Box::pin(async move {
         details::fetch(&self.cluster, Arc::clone(&self.decoder), question).await
+ })
     }
 
-    async fn search(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
+    fn search_boxed(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) -> BoxFuture<'_, ()> {
+ Box::pin(async move {
         search::run(&self.cluster, Arc::clone(&self.decoder), request, updates).await;
+ })
     }
-}
 
+}
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -58,7 +58,7 @@ impl RedriveArgs {
         options.since = None;
         let (job, _lock, bar) = (Job { partitioning, keeps_rest: true, ..job }, self.common.lock(false)?, Bar::new());
         let outcome = block_on(async {
-            copy::run_with(&job, &options, &stop_on_interrupt(), |progress| bar.show(&progress)).await
+            copy::run_with(&job, &options, &stop_on_interrupt(), &mut |progress| bar.show(&progress)).await
         })?;
         bar.finish();
         let outcome = outcome?;

@@ -7,7 +7,7 @@ use super::transaction::{
 use super::{Producer, TopicQueues};
 use crate::backoff::Backoff;
 use crate::routing::Routed;
-use crate::{ClientError, Cluster, CommittedOffset, Result, Target};
+use crate::{BoxFuture, ClientError, Cluster, CommittedOffset, Result, Target};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId};
 use logbus_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use logbus_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
@@ -94,40 +94,46 @@ impl Producer {
         topic: &str,
         offsets: &[(i32, CommittedOffset)],
     ) -> Result<()> {
-        let transaction = self.transaction()?;
-        transaction.add_offsets()?;
-        let (id, protocol) = (transaction.id().to_owned(), transaction.protocol());
-        let (ProducerId(producer_id), ProducerEpoch(producer_epoch)) =
-            self.identity.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
-        let subject = || format!("cannot commit the offsets of group {group}");
-        let mut cap = MAX_OFFSET_COMMIT_VERSION;
-        if protocol == Protocol::Explicit {
-            cap = MAX_EXPLICIT_OFFSET_COMMIT_VERSION;
-            let (transactional_id, group_id) = (id.clone(), group.to_owned());
-            let request = AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group_id };
-            let response =
-                send_to_coordinator(&self.cluster, Target::Transaction(&id), &request, i16::MAX, |r| r.error_code)
-                    .await?;
-            ClientError::check(response.error_code, None, subject)?;
-        }
-        let partition = |(index, committed): &(i32, CommittedOffset)| TxnOffsetCommitRequestPartition {
-            partition_index: *index,
-            committed_offset: committed.offset,
-            committed_leader_epoch: committed.leader_epoch,
-            committed_metadata: Some(committed.metadata.clone()),
-        };
-        let partitions = offsets.iter().map(partition).collect();
-        let request = TxnOffsetCommitRequest {
-            transactional_id: id,
-            group_id: group.to_owned(),
-            producer_id,
-            producer_epoch,
-            topics: vec![TxnOffsetCommitRequestTopic { name: topic.to_owned(), partitions, ..Default::default() }],
-            ..Default::default()
-        };
-        let first_error = |r: &_| TxnOffsetCommitRequest::codes(r).find(|&code| code != 0).unwrap_or_default();
-        let response = send_to_coordinator(&self.cluster, Target::Group(group), &request, cap, first_error).await?;
-        ClientError::check(first_error(&response), None, subject)
+        self.send_offsets_to_transaction_boxed(group, topic, offsets).await
+    }
+
+    fn send_offsets_to_transaction_boxed<'f>(&'f mut self, group: &'f str, topic: &'f str, offsets: &'f [(i32, CommittedOffset)]) -> BoxFuture<'f, Result<()>> {
+        Box::pin(async move {
+            let transaction = self.transaction()?;
+            transaction.add_offsets()?;
+            let (id, protocol) = (transaction.id().to_owned(), transaction.protocol());
+            let (ProducerId(producer_id), ProducerEpoch(producer_epoch)) =
+                self.identity.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
+            let subject = || format!("cannot commit the offsets of group {group}");
+            let mut cap = MAX_OFFSET_COMMIT_VERSION;
+            if protocol == Protocol::Explicit {
+                cap = MAX_EXPLICIT_OFFSET_COMMIT_VERSION;
+                let (transactional_id, group_id) = (id.clone(), group.to_owned());
+                let request = AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group_id };
+                let response =
+                    send_to_coordinator(&self.cluster, Target::Transaction(&id), &request, i16::MAX, |r| r.error_code)
+                        .await?;
+                ClientError::check(response.error_code, None, subject)?;
+            }
+            let partition = |(index, committed): &(i32, CommittedOffset)| TxnOffsetCommitRequestPartition {
+                partition_index: *index,
+                committed_offset: committed.offset,
+                committed_leader_epoch: committed.leader_epoch,
+                committed_metadata: Some(committed.metadata.clone()),
+            };
+            let partitions = offsets.iter().map(partition).collect();
+            let request = TxnOffsetCommitRequest {
+                transactional_id: id,
+                group_id: group.to_owned(),
+                producer_id,
+                producer_epoch,
+                topics: vec![TxnOffsetCommitRequestTopic { name: topic.to_owned(), partitions, ..Default::default() }],
+                ..Default::default()
+            };
+            let first_error = |r: &_| TxnOffsetCommitRequest::codes(r).find(|&code| code != 0).unwrap_or_default();
+            let response = send_to_coordinator(&self.cluster, Target::Group(group), &request, cap, first_error).await?;
+            ClientError::check(first_error(&response), None, subject)
+        })
     }
 
     /// Flushes all records and commits the transaction.

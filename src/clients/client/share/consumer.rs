@@ -13,7 +13,7 @@ use super::records::ShareRecords;
 use super::session::{Acknowledge, Acknowledgements, Session, SessionUpdate, TopicIdPartition, runs};
 use crate::outage::Outage;
 use crate::routing::is_leader_error;
-use crate::{At, ClientError, Cluster, Result, Target, Topics};
+use crate::{BoxFuture, At, ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch as AcknowledgeBatch, ShareAcknowledgeRequest,
@@ -91,32 +91,38 @@ impl ShareConsumer {
     /// Waits up to `timeout` for records. The result is empty if none arrived in time. In implicit acknowledgement
     /// mode, this accepts the records of the previous poll.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ShareRecords>> {
-        let deadline = Instant::now().checked_add(timeout);
-        self.accept_implicitly();
-        loop {
-            let result = self.maintain_membership().await;
-            if self.outage.should_retry(result, Instant::now())? {
-                tokio::time::sleep(self.cluster.config().retry_backoff).await;
-                return Ok(Vec::new());
+        self.poll_boxed(timeout).await
+    }
+
+    fn poll_boxed(&mut self, timeout: Duration) -> BoxFuture<'_, Result<Vec<ShareRecords>>> {
+        Box::pin(async move {
+            let deadline = Instant::now().checked_add(timeout);
+            self.accept_implicitly();
+            loop {
+                let result = self.maintain_membership().await;
+                if self.outage.should_retry(result, Instant::now())? {
+                    tokio::time::sleep(self.cluster.config().retry_backoff).await;
+                    return Ok(Vec::new());
+                }
+                let records = self.take_ready()?;
+                if !records.is_empty() {
+                    return Ok(records);
+                }
+                self.send_fetches().await?;
+                let wake =
+                    [deadline, self.pause_until].into_iter().flatten().fold(self.member.next_heartbeat, Instant::min);
+                let done = tokio::select! {
+                    Some(done) = self.fetches.join_next(), if !self.fetches.is_empty() => Some(done),
+                    () = tokio::time::sleep(wake.saturating_duration_since(Instant::now())) => None,
+                };
+                if let Some(Ok(fetched)) = done {
+                    self.handle_fetch_response(fetched)?;
+                }
+                if self.ready.is_empty() && deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                    return Ok(Vec::new());
+                }
             }
-            let records = self.take_ready()?;
-            if !records.is_empty() {
-                return Ok(records);
-            }
-            self.send_fetches().await?;
-            let wake =
-                [deadline, self.pause_until].into_iter().flatten().fold(self.member.next_heartbeat, Instant::min);
-            let done = tokio::select! {
-                Some(done) = self.fetches.join_next(), if !self.fetches.is_empty() => Some(done),
-                () = tokio::time::sleep(wake.saturating_duration_since(Instant::now())) => None,
-            };
-            if let Some(Ok(fetched)) = done {
-                self.handle_fetch_response(fetched)?;
-            }
-            if self.ready.is_empty() && deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                return Ok(Vec::new());
-            }
-        }
+        })
     }
 
     /// Acknowledges a record from the last poll. Returns `false` if there is no such record or it is already
@@ -158,20 +164,26 @@ impl ShareConsumer {
     /// Sends all pending acknowledgements and waits for the responses. [`ShareConsumer::take_acknowledged`] returns the
     /// results.
     pub async fn commit(&mut self) -> Result<()> {
-        self.accept_implicitly();
-        self.drain().await?;
-        let leaders: Vec<i32> = self.sessions.keys().copied().collect();
-        for leader in leaders {
-            let Some(session) = self.sessions.get_mut(&leader) else { continue };
-            match session.acknowledge() {
-                Some(update) => self.send_acknowledgements(leader, update).await?,
-                None => {
-                    let lost = std::mem::take(&mut session.pending_acks);
-                    self.fail_acknowledgements(lost, ErrorCode::InvalidShareSessionEpoch, None);
+        self.commit_boxed().await
+    }
+
+    fn commit_boxed(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.accept_implicitly();
+            self.drain().await?;
+            let leaders: Vec<i32> = self.sessions.keys().copied().collect();
+            for leader in leaders {
+                let Some(session) = self.sessions.get_mut(&leader) else { continue };
+                match session.acknowledge() {
+                    Some(update) => self.send_acknowledgements(leader, update).await?,
+                    None => {
+                        let lost = std::mem::take(&mut session.pending_acks);
+                        self.fail_acknowledgements(lost, ErrorCode::InvalidShareSessionEpoch, None);
+                    }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Sends pending acknowledgements, releases the remaining records and leaves the group.

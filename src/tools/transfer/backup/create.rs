@@ -21,7 +21,7 @@ use crate::fetch::Chunk;
 use logbus_ops::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
 use crate::transfer::SourceReader;
 use logbus_ops::{OpsError, Result};
-use logbus_client::{Cluster, Topics};
+use logbus_client::{LocalBoxFuture, Cluster, Topics};
 use logbus_model::TimestampMs;
 use logbus_registry::RegistryClient;
 
@@ -104,11 +104,17 @@ pub async fn create(
     stop: &AtomicBool,
     on_progress: OnProgress<'_>,
 ) -> Result<CreateReport, BackupError> {
-    let target = match destination {
-        Destination::Directory(path) => Target::Place(Location::directory(&path)),
-        Destination::Stream(file) => Target::Stream(file),
-    };
-    run(cluster, target, options, stop, on_progress).await
+    create_boxed(cluster, destination, options, stop, on_progress).await
+}
+
+fn create_boxed<'f>(cluster: &'f Cluster, destination: Destination, options: &'f CreateOptions, stop: &'f AtomicBool, on_progress: OnProgress<'f>) -> LocalBoxFuture<'f, Result<CreateReport, BackupError>> {
+    Box::pin(async move {
+        let target = match destination {
+            Destination::Directory(path) => Target::Place(Location::directory(&path)),
+            Destination::Stream(file) => Target::Stream(file),
+        };
+        run(cluster, target, options, stop, on_progress).await
+    })
 }
 
 /// Like [`create`], for a directory or a bucket. The thread blocks while the lock of a killed writer expires.
@@ -122,7 +128,13 @@ pub async fn create_at(
     stop: &AtomicBool,
     on_progress: OnProgress<'_>,
 ) -> Result<CreateReport, BackupError> {
-    run(cluster, Target::Place(location), options, stop, on_progress).await
+    create_at_boxed(cluster, location, options, stop, on_progress).await
+}
+
+fn create_at_boxed<'f>(cluster: &'f Cluster, location: Location, options: &'f CreateOptions, stop: &'f AtomicBool, on_progress: OnProgress<'f>) -> LocalBoxFuture<'f, Result<CreateReport, BackupError>> {
+    Box::pin(async move {
+        run(cluster, Target::Place(location), options, stop, on_progress).await
+    })
 }
 
 enum Target {

@@ -27,7 +27,7 @@ use crate::fetch::batch_error;
 use logbus_ops::groups::translated::{GroupTranslation, PositionKind, TranslatedOffset};
 use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, rename_all};
 use logbus_ops::{OpsError, Result};
-use logbus_client::Cluster;
+use logbus_client::{LocalBoxFuture, Cluster};
 use logbus_model::plural;
 use logbus_registry::RegistryClient;
 use logbus_registry::backup::Import;
@@ -124,36 +124,42 @@ impl<'a> Restore<'a> {
         options: &'a RestoreOptions,
         on_progress: OnProgress<'_>,
     ) -> Result<Restore<'a>, BackupError> {
-        let manifest = backup.manifest();
-        if !manifest.is_complete() && !options.allow_incomplete {
-            let hint =
-                "run `logbus backup create` again to finish it, or add --allow-incomplete to restore what it has";
-            return Err(OpsError::blocked("the last run of the backup did not finish", hint).into());
-        }
-        let names: Vec<&str> = manifest.topics.keys().map(String::as_str).collect();
-        let mut selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
-        let mut report = RestoreReport::default();
-        report.warnings.extend(guard_remote_log_metadata(&mut selected, options));
-        let pairs = rename_all(selected, &options.renames)?;
-        let mut topics = target::inspect(cluster, manifest, &pairs, options).await?;
-        let schemas = plan_schemas(manifest, options).await?;
-        survey_records(backup, &mut topics, on_progress)?;
+        Self::plan_boxed(cluster, backup, options, on_progress).await
+    }
 
-        for (from, topic) in &mut topics {
-            topic.check_existing_records(cluster, options).await?;
-            report.warnings.extend(topic.warnings(&manifest.topics[from]));
-            report.topics.push(topic.report(from, &manifest.topics[from]));
-        }
-        if options.groups {
-            for (group, (kind, offsets)) in translate_offsets(manifest, &topics) {
-                report.groups.push(GroupTranslation::plan(cluster, group, kind, offsets).await);
+    fn plan_boxed<'f>(cluster: &'a Cluster, backup: &'a Backup, options: &'a RestoreOptions, on_progress: OnProgress<'f>) -> LocalBoxFuture<'f, Result<Restore<'a>, BackupError>> where 'a: 'f {
+        Box::pin(async move {
+            let manifest = backup.manifest();
+            if !manifest.is_complete() && !options.allow_incomplete {
+                let hint =
+                    "run `logbus backup create` again to finish it, or add --allow-incomplete to restore what it has";
+                return Err(OpsError::blocked("the last run of the backup did not finish", hint).into());
             }
-        }
-        if options.acls {
-            report.acls = access::plan(cluster, manifest, &pairs, options).await?;
-        }
-        report.schema_versions = schemas.as_ref().map_or(0, |(_, import)| import.versions_by_subject().values().sum());
-        Ok(Restore { cluster, backup, options, topics, schemas, report })
+            let names: Vec<&str> = manifest.topics.keys().map(String::as_str).collect();
+            let mut selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
+            let mut report = RestoreReport::default();
+            report.warnings.extend(guard_remote_log_metadata(&mut selected, options));
+            let pairs = rename_all(selected, &options.renames)?;
+            let mut topics = target::inspect(cluster, manifest, &pairs, options).await?;
+            let schemas = plan_schemas(manifest, options).await?;
+            survey_records(backup, &mut topics, on_progress)?;
+
+            for (from, topic) in &mut topics {
+                topic.check_existing_records(cluster, options).await?;
+                report.warnings.extend(topic.warnings(&manifest.topics[from]));
+                report.topics.push(topic.report(from, &manifest.topics[from]));
+            }
+            if options.groups {
+                for (group, (kind, offsets)) in translate_offsets(manifest, &topics) {
+                    report.groups.push(GroupTranslation::plan(cluster, group, kind, offsets).await);
+                }
+            }
+            if options.acls {
+                report.acls = access::plan(cluster, manifest, &pairs, options).await?;
+            }
+            report.schema_versions = schemas.as_ref().map_or(0, |(_, import)| import.versions_by_subject().values().sum());
+            Ok(Restore { cluster, backup, options, topics, schemas, report })
+        })
     }
 
     /// Returns the plan.
@@ -166,32 +172,38 @@ impl<'a> Restore<'a> {
     /// # Errors
     /// Fails if the cluster or the registry does. Planning and executing the same restore again continues it.
     pub async fn execute(self, stop: &AtomicBool, on_progress: OnProgress<'_>) -> Result<RestoreReport, BackupError> {
-        let Restore { cluster, backup, options, topics, schemas, mut report } = self;
-        report.executed = true;
-        // Schemas come first, so that a consumer can decode every record that it sees.
-        if let Some((registry, import)) = &schemas {
-            import.run(registry).await?;
-        }
-        target::create(cluster, &topics).await?;
-        let pace = Pace::new(options.bytes_per_second);
-        let written = load::load(cluster, backup, &topics, pace, stop, on_progress).await?;
-        for topic in &mut report.topics {
-            let written = written.get(&topic.from).copied().unwrap_or(0);
-            report.interrupted |= written < topic.records;
-            topic.records = written;
-        }
-        if report.interrupted {
-            return Ok(report);
-        }
-        for group in &mut report.groups {
-            group.commit(cluster).await;
-        }
-        for topic in topics.values() {
-            topic.apply_final_configs(cluster).await?;
-        }
-        // ACLs come last, because they may lock out the principal that runs the restore.
-        access::create(cluster, &report.acls).await?;
-        Ok(report)
+        self.execute_boxed(stop, on_progress).await
+    }
+
+    fn execute_boxed<'f>(self, stop: &'f AtomicBool, on_progress: OnProgress<'f>) -> LocalBoxFuture<'f, Result<RestoreReport, BackupError>> where 'a: 'f {
+        Box::pin(async move {
+            let Restore { cluster, backup, options, topics, schemas, mut report } = self;
+            report.executed = true;
+            // Schemas come first, so that a consumer can decode every record that it sees.
+            if let Some((registry, import)) = &schemas {
+                import.run(registry).await?;
+            }
+            target::create(cluster, &topics).await?;
+            let pace = Pace::new(options.bytes_per_second);
+            let written = load::load(cluster, backup, &topics, pace, stop, on_progress).await?;
+            for topic in &mut report.topics {
+                let written = written.get(&topic.from).copied().unwrap_or(0);
+                report.interrupted |= written < topic.records;
+                topic.records = written;
+            }
+            if report.interrupted {
+                return Ok(report);
+            }
+            for group in &mut report.groups {
+                group.commit(cluster).await;
+            }
+            for topic in topics.values() {
+                topic.apply_final_configs(cluster).await?;
+            }
+            // ACLs come last, because they may lock out the principal that runs the restore.
+            access::create(cluster, &report.acls).await?;
+            Ok(report)
+        })
     }
 }
 

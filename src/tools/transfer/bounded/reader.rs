@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use logbus_ops::Result;
 use crate::fetch::{Chunk, Fetcher};
-use logbus_client::{At, Cluster};
+use logbus_client::{BoxFuture, At, Cluster};
 
 /// Reads ranges of many partitions as committed batches, each partition in offset order.
 pub struct Reader {
@@ -33,14 +33,20 @@ impl Reader {
     /// # Errors
     /// A retriable error comes only after all reachable partitions were read, and [`Reader::unread`] has the others.
     pub async fn next(&mut self) -> Result<Option<Vec<Chunk>>> {
-        let chunks = self.fetcher.next().await?;
-        for Chunk { at, offsets, .. } in chunks.iter().flatten() {
-            match self.unread.get_mut(at) {
-                Some(unread) if offsets.end < unread.end => unread.start = offsets.end,
-                _ => drop(self.unread.remove(at)),
+        self.next_boxed().await
+    }
+
+    fn next_boxed(&mut self) -> BoxFuture<'_, Result<Option<Vec<Chunk>>>> {
+        Box::pin(async move {
+            let chunks = self.fetcher.next().await?;
+            for Chunk { at, offsets, .. } in chunks.iter().flatten() {
+                match self.unread.get_mut(at) {
+                    Some(unread) if offsets.end < unread.end => unread.start = offsets.end,
+                    _ => drop(self.unread.remove(at)),
+                }
             }
-        }
-        Ok(chunks)
+            Ok(chunks)
+        })
     }
 
     /// Returns the ranges that have not been read.

@@ -10,7 +10,7 @@ use super::translate::Copied;
 use crate::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::transfer::TransferError;
 use logbus_ops::{OpsError, Result};
-use logbus_client::{At, Isolation};
+use logbus_client::{LocalBoxFuture, At, Isolation};
 use logbus_wire::compression::Codec;
 
 /// Time between two looks at the end offsets of a source that has no new records.
@@ -40,7 +40,7 @@ pub struct Outcome {
 /// saved progress no longer applies. The next run resumes from the last checkpoint.
 pub async fn run(job: &Job, stop: &AtomicBool, on_progress: impl FnMut(CopyProgress)) -> Result<Report> {
     let options = Options { keeps_codec: job.producer.compression.codec == Codec::None, ..Options::default() };
-    match run_with(job, &options, stop, on_progress).await {
+    match copy_all(job, &options, stop, on_progress).await {
         Ok(outcome) => Ok(outcome.report),
         Err(TransferError::Ops(error)) => Err(error),
         Err(error) => Err(OpsError::Invalid(error.to_string())),
@@ -51,7 +51,12 @@ pub async fn run(job: &Job, stop: &AtomicBool, on_progress: impl FnMut(CopyProgr
 ///
 /// # Errors
 /// As for [`run`], and if the schemas cannot be transferred.
-pub async fn run_with(
+pub fn run_with<'f>(job: &'f Job, options: &'f Options, stop: &'f AtomicBool, on_progress: &'f mut dyn FnMut(CopyProgress)) -> LocalBoxFuture<'f, Result<Outcome, TransferError>> {
+    Box::pin(copy_all(job, options, stop, on_progress))
+}
+
+/// Is generic so that the future of [`run`] is `Send` if its callback is.
+async fn copy_all(
     job: &Job,
     options: &Options,
     stop: &AtomicBool,

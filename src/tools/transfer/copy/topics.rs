@@ -11,7 +11,7 @@ use logbus_ops::log_size;
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
 use logbus_ops::{OpsError, Result};
 use crate::fetch;
-use logbus_client::{At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
+use logbus_client::{BoxFuture, At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
 use logbus_model::{ErrorCode, TimestampMs, plural};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
@@ -89,21 +89,27 @@ pub fn pairs_in(metadata: &Metadata, from: &str, to: &str, is_same_cluster: bool
 /// # Errors
 /// Fails if a cluster does not respond or hides a topic, or if a destination is `__remote_log_metadata`.
 pub async fn describe_pairs(job: &Job, pairs: &[(String, String)]) -> Result<Vec<TopicPair>> {
-    let (from, to): (Vec<String>, Vec<String>) = pairs.iter().cloned().unzip();
-    to.iter().try_for_each(|name| protection::check_destination(name))?;
-    let (sources, destinations) = tokio::try_join!(describe(&job.source, &from), describe(&job.destination, &to))?;
-    let pair = |(from, to): &(String, String)| {
-        let (source, destination) = (sources.get(from)?, destinations.get(to));
-        Some(TopicPair {
-            from: from.clone(),
-            to: to.clone(),
-            partitions: source.partitions.len(),
-            configs: (!source.configs.is_empty()).then(|| SourceConfigs::of(source)),
-            destination_partitions: destination.map(|topic| topic.partitions.len()),
-            destination_configs: destination.map(preflight::effective).unwrap_or_default(),
-        })
-    };
-    Ok(pairs.iter().filter_map(pair).collect())
+    describe_pairs_boxed(job, pairs).await
+}
+
+fn describe_pairs_boxed<'f>(job: &'f Job, pairs: &'f [(String, String)]) -> BoxFuture<'f, Result<Vec<TopicPair>>> {
+    Box::pin(async move {
+        let (from, to): (Vec<String>, Vec<String>) = pairs.iter().cloned().unzip();
+        to.iter().try_for_each(|name| protection::check_destination(name))?;
+        let (sources, destinations) = tokio::try_join!(describe(&job.source, &from), describe(&job.destination, &to))?;
+        let pair = |(from, to): &(String, String)| {
+            let (source, destination) = (sources.get(from)?, destinations.get(to));
+            Some(TopicPair {
+                from: from.clone(),
+                to: to.clone(),
+                partitions: source.partitions.len(),
+                configs: (!source.configs.is_empty()).then(|| SourceConfigs::of(source)),
+                destination_partitions: destination.map(|topic| topic.partitions.len()),
+                destination_configs: destination.map(preflight::effective).unwrap_or_default(),
+            })
+        };
+        Ok(pairs.iter().filter_map(pair).collect())
+    })
 }
 
 async fn describe(cluster: &Cluster, names: &[String]) -> Result<BTreeMap<String, DescribedTopic>> {
@@ -141,34 +147,40 @@ pub async fn prepare_destinations(job: &Job, pairs: &[(String, String)], create:
 /// # Errors
 /// As for [`prepare_destinations`].
 pub async fn create_destinations(job: &Job, pairs: &mut [TopicPair], create: bool) -> Result<Prepared> {
-    let mut prepared = Prepared::default();
-    let mut missing: Vec<&mut TopicPair> =
-        pairs.iter_mut().filter(|pair| pair.destination_partitions.is_none()).collect();
-    prepared.created = missing.iter().map(|pair| pair.to.clone()).collect();
-    if !create && !missing.is_empty() {
-        return Err(OpsError::Blocked {
-            message: format!("the destination lacks {}", plural(missing.len(), "topic")),
-            details: prepared.created,
-            hint: "add --create-topics to create them like their sources".to_owned(),
-        });
-    }
-    prepared.warnings = create_topics(job, &mut missing).await?;
-    let is_narrow = |pair: &&mut TopicPair| create && pair.needs_partitions(job);
-    for pair in pairs.iter_mut().filter(is_narrow) {
-        let grown = [NewPartitions { topic: pair.to.clone(), count: pair.partitions as i32, assignment: Vec::new() }];
-        for outcome in topics::create_partitions(&job.destination, &grown, job.dry_run).await? {
-            outcome.result.map_err(|refusal| refusal.about(format!("cannot add partitions to {}", pair.to)))?;
+    create_destinations_boxed(job, pairs, create).await
+}
+
+fn create_destinations_boxed<'f>(job: &'f Job, pairs: &'f mut [TopicPair], create: bool) -> BoxFuture<'f, Result<Prepared>> {
+    Box::pin(async move {
+        let mut prepared = Prepared::default();
+        let mut missing: Vec<&mut TopicPair> =
+            pairs.iter_mut().filter(|pair| pair.destination_partitions.is_none()).collect();
+        prepared.created = missing.iter().map(|pair| pair.to.clone()).collect();
+        if !create && !missing.is_empty() {
+            return Err(OpsError::Blocked {
+                message: format!("the destination lacks {}", plural(missing.len(), "topic")),
+                details: prepared.created,
+                hint: "add --create-topics to create them like their sources".to_owned(),
+            });
         }
-        pair.destination_partitions = Some(pair.partitions);
-        prepared.grown.push((pair.to.clone(), pair.partitions));
-    }
-    let is_changed =
-        |pair: &&TopicPair| prepared.created.contains(&pair.to) || prepared.grown.iter().any(|(to, _)| *to == pair.to);
-    let partitions = pairs.iter().filter(is_changed).flat_map(|pair| partitions_of(&pair.to, pair.partitions));
-    if !job.dry_run {
-        fetch::log_offsets(&job.destination, &partitions.collect::<Vec<_>>(), OffsetAt::Latest).await?;
-    }
-    Ok(prepared)
+        prepared.warnings = create_topics(job, &mut missing).await?;
+        let is_narrow = |pair: &&mut TopicPair| create && pair.needs_partitions(job);
+        for pair in pairs.iter_mut().filter(is_narrow) {
+            let grown = [NewPartitions { topic: pair.to.clone(), count: pair.partitions as i32, assignment: Vec::new() }];
+            for outcome in topics::create_partitions(&job.destination, &grown, job.dry_run).await? {
+                outcome.result.map_err(|refusal| refusal.about(format!("cannot add partitions to {}", pair.to)))?;
+            }
+            pair.destination_partitions = Some(pair.partitions);
+            prepared.grown.push((pair.to.clone(), pair.partitions));
+        }
+        let is_changed =
+            |pair: &&TopicPair| prepared.created.contains(&pair.to) || prepared.grown.iter().any(|(to, _)| *to == pair.to);
+        let partitions = pairs.iter().filter(is_changed).flat_map(|pair| partitions_of(&pair.to, pair.partitions));
+        if !job.dry_run {
+            fetch::log_offsets(&job.destination, &partitions.collect::<Vec<_>>(), OffsetAt::Latest).await?;
+        }
+        Ok(prepared)
+    })
 }
 
 /// Creates the destinations of these pairs, and returns warnings.

@@ -20,7 +20,7 @@ use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, Translated
 use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
 use logbus_ops::{OpsError, Result};
 use crate::fetch;
-use logbus_client::{At, OffsetAt, glob_matches};
+use logbus_client::{BoxFuture, At, OffsetAt, glob_matches};
 use logbus_model::{TimestampMs, plural};
 use logbus_wire::batch::Record;
 
@@ -137,50 +137,56 @@ pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) ->
 /// # Errors
 /// As for [`translate_offsets`].
 pub async fn translate_copied(copies: &[Copied], patterns: &[String]) -> Result<Translation> {
-    let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
-    let source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;
-    let mut result = Translation { failures: source.failures.clone(), ..Translation::default() };
-    let mut translated: BTreeMap<&String, Vec<TranslatedOffset>> = BTreeMap::new();
-    let mut seen = BTreeSet::new();
-    for copied in copies {
-        let (topic, to) = (&copied.job.from, copied.destination()?);
-        let is_read = |index: &&i32| source.of((topic.clone(), **index)).next().is_some();
-        let partitions: Vec<At> = copied.next.keys().filter(is_read).map(|index| (to.to_owned(), *index)).collect();
-        for (at, start) in fetch::log_offsets(&first.destination, &partitions, OffsetAt::Earliest).await? {
-            let committed = || source.of((topic.clone(), at.1));
-            let found = copied.translate(at.1, committed().map(|(_, each)| each.offset).collect(), start).await?;
-            for (group, committed) in committed() {
-                seen.insert(group);
-                let old = committed.offset;
-                match found.get(&old) {
-                    Some(&new) => {
-                        let offset = TranslatedOffset::new(at.clone(), old, new, &committed.metadata);
-                        translated.entry(group).or_default().push(offset);
+    translate_copied_boxed(copies, patterns).await
+}
+
+fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> BoxFuture<'f, Result<Translation>> {
+    Box::pin(async move {
+        let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
+        let source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;
+        let mut result = Translation { failures: source.failures.clone(), ..Translation::default() };
+        let mut translated: BTreeMap<&String, Vec<TranslatedOffset>> = BTreeMap::new();
+        let mut seen = BTreeSet::new();
+        for copied in copies {
+            let (topic, to) = (&copied.job.from, copied.destination()?);
+            let is_read = |index: &&i32| source.of((topic.clone(), **index)).next().is_some();
+            let partitions: Vec<At> = copied.next.keys().filter(is_read).map(|index| (to.to_owned(), *index)).collect();
+            for (at, start) in fetch::log_offsets(&first.destination, &partitions, OffsetAt::Earliest).await? {
+                let committed = || source.of((topic.clone(), at.1));
+                let found = copied.translate(at.1, committed().map(|(_, each)| each.offset).collect(), start).await?;
+                for (group, committed) in committed() {
+                    seen.insert(group);
+                    let old = committed.offset;
+                    match found.get(&old) {
+                        Some(&new) => {
+                            let offset = TranslatedOffset::new(at.clone(), old, new, &committed.metadata);
+                            translated.entry(group).or_default().push(offset);
+                        }
+                        None => result.failures.push(format!(
+                            "cannot translate offset {old} of group {group} in {topic}-{}: its record is not in {to}",
+                            at.1
+                        )),
                     }
-                    None => result.failures.push(format!(
-                        "cannot translate offset {old} of group {group} in {topic}-{}: its record is not in {to}",
-                        at.1
-                    )),
                 }
             }
         }
-    }
-    for glob in patterns.iter().filter(|glob| !seen.iter().any(|group| glob_matches(glob, group))) {
-        let messages = if glob == "*" { &mut result.warnings } else { &mut result.failures };
-        messages.push(format!("no group that matches {glob} has committed offsets for the copied partitions"));
-    }
-    let active: Vec<&str> = seen.iter().filter(|group| source.active.contains(**group)).map(|g| g.as_str()).collect();
-    if !active.is_empty() {
-        let (groups, names) = (plural(active.len(), "group"), active.join(", "));
-        result.warnings.push(format!("{groups} with members in the source may still move on: {names}"));
-    }
-    for (group, offsets) in translated {
-        let kind = source.kind(group);
-        let mut translation = GroupTranslation::plan(&first.destination, group.clone(), kind, offsets).await;
-        translation.commit(&first.destination).await;
-        result.groups.push(translation);
-    }
-    Ok(result)
+        for glob in patterns.iter().filter(|glob| !seen.iter().any(|group| glob_matches(glob, group))) {
+            let messages = if glob == "*" { &mut result.warnings } else { &mut result.failures };
+            messages.push(format!("no group that matches {glob} has committed offsets for the copied partitions"));
+        }
+        let active: Vec<&str> = seen.iter().filter(|group| source.active.contains(**group)).map(|g| g.as_str()).collect();
+        if !active.is_empty() {
+            let (groups, names) = (plural(active.len(), "group"), active.join(", "));
+            result.warnings.push(format!("{groups} with members in the source may still move on: {names}"));
+        }
+        for (group, offsets) in translated {
+            let kind = source.kind(group);
+            let mut translation = GroupTranslation::plan(&first.destination, group.clone(), kind, offsets).await;
+            translation.commit(&first.destination).await;
+            result.groups.push(translation);
+        }
+        Ok(result)
+    })
 }
 
 /// Consecutive copied records that mark a position.
