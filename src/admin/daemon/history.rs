@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use series::Points;
 
 use self::series::Series;
+use logbus_model::CollectRows as _;
 use logbus_watch::events::Incident;
 
 /// How long everything is kept, in milliseconds.
@@ -130,7 +131,7 @@ impl History {
     /// Returns each series of a subject over the `span_ms` before `now`.
     pub(crate) fn points(&self, subject: &Subject, span_ms: i64, now: i64) -> BTreeMap<Measure, Points> {
         let own = self.series.range((subject.clone(), Measure::RecordsIn)..).take_while(|((of, _), _)| of == subject);
-        own.map(|((_, measure), series)| (*measure, series.points(span_ms, now))).collect()
+        own.map(|((_, measure), series)| (*measure, series.points(span_ms, now))).to_map()
     }
 
     /// Returns whether some topics or groups have no history, because there are too many.

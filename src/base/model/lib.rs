@@ -29,7 +29,7 @@ pub use offset::{LeaderEpoch, Offset, TimestampMs};
 pub use plural::plural;
 pub use principal::Principal;
 pub use properties::Properties;
-pub use rows::SortRows;
+pub use rows::{CollectRows, SortRows};
 pub use scram::ScramMechanism;
 pub use suggested_command::{SuggestedCommand, shell_quoted, shell_word};
 pub use topic::{

@@ -1,7 +1,8 @@
-//! A shared sort that keeps the binary small. The standard library's sort is instantiated for every type and closure,
-//! at 7 KB each. This one is compiled once and sorts indexes.
+//! Sorts and collects that keep the binary small. The standard library's sort is instantiated for every type and closure,
+//! at 7 KB each. The one here is compiled once and sorts indexes.
 
 use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Stable sorts for code that is not on the request path.
 pub trait SortRows<T> {
@@ -29,6 +30,38 @@ impl<T> SortRows<T> for [T] {
     }
 }
 
+/// Builds B-trees by insertion, because each `collect` into one compiles a sort of its own. For a large input that is
+/// already sorted, `collect` is faster.
+#[doc(hidden)]
+#[expect(clippy::wrong_self_convention, reason = "an iterator is consumed")]
+pub trait CollectRows: Iterator + Sized {
+    /// Collects pairs into a map. The last value of a key is kept.
+    fn to_map<K: Ord, V>(self) -> BTreeMap<K, V>
+    where
+        Self: Iterator<Item = (K, V)>,
+    {
+        let mut map = BTreeMap::new();
+        for (key, value) in self {
+            map.insert(key, value);
+        }
+        map
+    }
+
+    /// Collects items into a set.
+    fn to_set(self) -> BTreeSet<Self::Item>
+    where
+        Self::Item: Ord,
+    {
+        let mut set = BTreeSet::new();
+        for item in self {
+            set.insert(item);
+        }
+        set
+    }
+}
+
+impl<I: Iterator> CollectRows for I {}
+
 /// Returns, for each position, the index of the row that belongs there.
 fn sorted_indexes(len: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
     let mut order: Vec<usize> = (0..len).collect();
@@ -54,6 +87,13 @@ fn permute(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn duplicates_are_collected_as_by_collect() {
+        let pairs = [(2, 'a'), (1, 'b'), (2, 'c'), (1, 'd'), (3, 'e')];
+        assert_eq!(pairs.into_iter().to_map(), BTreeMap::from_iter(pairs));
+        assert_eq!(pairs.iter().map(|pair| pair.0).to_set(), BTreeSet::from([1, 2, 3]));
+    }
 
     #[test]
     fn matches_the_stable_sort_for_all_short_lists() {

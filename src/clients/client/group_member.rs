@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::assignor::{self, Assignor, At};
 use super::{Backoff, ClientError, Cluster, Result, Target, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::heartbeat::HeartbeatRequest;
 use logbus_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
@@ -172,7 +172,7 @@ impl GroupMember {
             .members
             .iter()
             .map(|m| (m.member_id.clone(), assignor::decode_subscription(m.metadata.clone()).unwrap_or_default()))
-            .collect();
+            .to_map();
         let mut topics: Vec<String> = members.values().flatten().cloned().collect();
         topics.sort();
         topics.dedup();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, Uuid};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
 /// The topics to request metadata for.
@@ -129,8 +129,8 @@ impl Metadata {
         Metadata {
             cluster_id: response.cluster_id,
             controller: response.controller_id,
-            topics: topics.collect(),
-            brokers: response.brokers.into_iter().map(broker).collect(),
+            topics: topics.to_map(),
+            brokers: response.brokers.into_iter().map(broker).to_map(),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::routing::is_leader_error;
 use crate::BoxFuture;
 use super::{Cluster, Result, Target};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
     ListOffsetsTopicResponse,
@@ -101,7 +101,7 @@ impl Cluster {
             let mut found = Vec::with_capacity(pending.len());
             let mut backoff = self.backoff();
             let (_, unknown) = self.by_leader(pending.keys(), |(topic, p)| (topic, *p));
-            let unknown: BTreeSet<String> = unknown.into_iter().map(|(topic, _)| topic.clone()).collect();
+            let unknown: BTreeSet<String> = unknown.into_iter().map(|(topic, _)| topic.clone()).to_set();
             self.refresh_leaders(&unknown.into_iter().collect::<Vec<_>>()).await?;
             for attempt in 0.. {
                 let (by_leader, leaderless) = self.by_leader(std::mem::take(&mut pending), |((topic, p), _)| (topic, *p));
@@ -132,7 +132,7 @@ impl Cluster {
                     break;
                 }
                 pending.extend(retry.into_iter().map(|(item, _)| item));
-                let topics: BTreeSet<&String> = pending.keys().map(|(topic, _)| topic).collect();
+                let topics: BTreeSet<&String> = pending.keys().map(|(topic, _)| topic).to_set();
                 self.refresh_leaders(&topics.into_iter().cloned().collect::<Vec<_>>()).await?;
             }
             Ok(found.into_iter().collect())

@@ -26,6 +26,7 @@ use crate::table::TopicTable;
 use crate::table_ref::View;
 use crate::tokens::quote_name;
 use crate::{Result, Value, vtab};
+use logbus_model::CollectRows as _;
 
 /// A line of `EXPLAIN QUERY PLAN`.
 #[derive(Debug)]
@@ -63,7 +64,7 @@ pub fn query_plan(database: &Database, sql: &str) -> Result<Vec<PlanNode>> {
 
 /// Returns the tables that a plan scans more than once, and the tables that are joined with them.
 fn tables_to_copy(plan: &[PlanNode]) -> BTreeSet<usize> {
-    let by_id: BTreeMap<i64, &PlanNode> = plan.iter().map(|node| (node.id, node)).collect();
+    let by_id: BTreeMap<i64, &PlanNode> = plan.iter().map(|node| (node.id, node)).to_map();
     let (mut seen, mut tables) = (BTreeSet::new(), BTreeSet::new());
     for (position, node) in plan.iter().enumerate() {
         let Some((table, _)) = node.scan() else { continue };
@@ -84,7 +85,7 @@ fn misses_index(table: &TopicTable, plan: &[PlanNode]) -> bool {
     let scans = table.scans.lock();
     let joined = scans.iter().flat_map(|scan| &scan.join_columns).filter_map(|index| table.columns.get(*index));
     let lookups: BTreeSet<String> =
-        joined.filter(|column| !column.kind.is_numeric()).map(|column| format!("{}=?", column.name)).collect();
+        joined.filter(|column| !column.kind.is_numeric()).map(|column| format!("{}=?", column.name)).to_set();
     // The loop over a materialized view has only its alias, so any loop may be the one.
     let is_materialized = plan.iter().any(|node| node.detail.strip_prefix("MATERIALIZE ") == Some(&table.name));
     let rows = format!("rows of {} ", table.name);
@@ -155,7 +156,7 @@ pub fn literal_bounds(table: &TopicTable, id: usize, plan: &[PlanNode]) -> Bound
 
 fn index_join_columns(database: &Database, table: &TopicTable) -> Result<()> {
     // SQLite creates indexes by itself for joins, but not for every correlated subquery.
-    let keys: BTreeSet<Vec<usize>> = table.scans.lock().iter().map(|scan| scan.join_columns.clone()).collect();
+    let keys: BTreeSet<Vec<usize>> = table.scans.lock().iter().map(|scan| scan.join_columns.clone()).to_set();
     for (number, key) in keys.iter().filter(|key| !key.is_empty()).enumerate() {
         let columns: Vec<String> =
             key.iter().filter_map(|index| Some(quote_name(&table.columns.get(*index)?.name))).collect();

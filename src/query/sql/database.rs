@@ -22,6 +22,7 @@ use crate::{
     ColumnType, Result, ResultColumn, SqlError, TopicSchema, Value, functions, hidden_fields, memory, registry_outage,
     slow_functions, typing, value_type, vtab,
 };
+use logbus_model::CollectRows as _;
 use logbus_records::Part;
 
 /// Number of SQLite instructions between checks for cancellation.
@@ -228,7 +229,7 @@ fn is_read_only(action: &AuthAction<'_>) -> bool {
 /// Fails if a statement names two topics that differ only in case, which SQLite would take for one table.
 fn check_other_spellings(execution: &Execution, sql: &str, topic: &str) -> Result<()> {
     let names = tokenize(sql).into_iter().filter(|token| token.kind != Kind::String).map(|token| token.unquoted());
-    let others: BTreeSet<String> = names.filter(|name| name != topic && name.eq_ignore_ascii_case(topic)).collect();
+    let others: BTreeSet<String> = names.filter(|name| name != topic && name.eq_ignore_ascii_case(topic)).to_set();
     for other in others {
         if find_topic(execution, &other)?.is_some() {
             let message = format!("the names of the topics {topic} and {other} differ only in case");

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::columns::{Column, Source};
+use logbus_model::CollectRows as _;
 
 /// A column as it was when a query first used it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +27,7 @@ impl StoredColumns {
     pub fn apply(&self, mut columns: Vec<Column>) -> Vec<Column> {
         let is_field = |source: &Source| matches!(source, Source::Field(_));
         let mut taken: BTreeSet<String> =
-            columns.iter().filter(|column| !is_field(&column.source)).map(|c| c.name.to_ascii_lowercase()).collect();
+            columns.iter().filter(|column| !is_field(&column.source)).map(|c| c.name.to_ascii_lowercase()).to_set();
         let stored: Vec<&StoredColumn> = (self.columns.iter())
             .filter(|stored| !is_field(&stored.source) || taken.insert(stored.name.to_ascii_lowercase()))
             .collect();

@@ -5,6 +5,7 @@ mod merge;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use logbus_model::CollectRows as _;
 use logbus_schema::{Dependency, Schema};
 use serde::{Deserialize, Serialize};
 
@@ -139,7 +140,7 @@ pub async fn export(registry: &RegistryClient, mut names: Vec<String>) -> Result
         let found: Vec<Subject> = stream::iter(requests).buffered(CONCURRENCY).try_collect().await?;
         let references =
             found.iter().flat_map(|subject| &subject.versions).flat_map(|each| &each.definition.references);
-        let referenced: BTreeSet<String> = references.map(|reference| reference.subject.clone()).collect();
+        let referenced: BTreeSet<String> = references.map(|reference| reference.subject.clone()).to_set();
         subjects.extend(names.into_iter().zip(found));
         names = referenced.into_iter().filter(|name| !subjects.contains_key(name)).collect();
     }
@@ -315,7 +316,7 @@ async fn is_same(registry: &RegistryClient, existing: &Definition, wanted: &Defi
 
 /// Sorts versions so that each follows the earlier versions of its subject and the versions that it refers to.
 fn in_dependency_order<'a>(mut left: Vec<(&'a str, &'a Version)>) -> Result<Vec<(&'a str, &'a Version)>> {
-    let mut pending: BTreeSet<(&str, i32)> = left.iter().map(|(name, each)| (*name, each.version)).collect();
+    let mut pending: BTreeSet<(&str, i32)> = left.iter().map(|(name, each)| (*name, each.version)).to_set();
     let mut ordered = Vec::new();
     while let Some(&(first, _)) = left.first() {
         let count = left.len();

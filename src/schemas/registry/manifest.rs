@@ -6,6 +6,7 @@ use crate::client::{RegisterOptions, RegistryClient};
 use crate::compare::check_at_level;
 use crate::error::{RegistryError, Result};
 use crate::types::{Compatibility, Definition, Setting};
+use logbus_model::CollectRows as _;
 
 /// The state that a subject should have.
 #[derive(Clone, Debug)]
@@ -168,7 +169,7 @@ impl Change {
 
 /// Sorts subjects so that each follows those that it refers to.
 fn in_dependency_order(wanted: &BTreeMap<String, Wanted>) -> Result<Vec<&String>> {
-    let (mut left, mut ordered) = (wanted.iter().collect::<BTreeMap<_, _>>(), Vec::new());
+    let (mut left, mut ordered) = (wanted.iter().to_map(), Vec::new());
     while let Some((&first, _)) = left.first_key_value() {
         let is_ready = |wanted: &Wanted| {
             let mut references = wanted.definition.iter().flat_map(|definition| &definition.references);

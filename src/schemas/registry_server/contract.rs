@@ -6,6 +6,8 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use logbus_model::CollectRows as _;
+
 /// The property in which clients keep a schema's version number.
 pub const VERSION_PROPERTY: &str = "confluent:version";
 
@@ -84,7 +86,7 @@ impl RuleSet {
             (&mut self.domain_rules, upper.domain_rules),
             (&mut self.encoding_rules, upper.encoding_rules),
         ] {
-            let names: BTreeSet<&str> = added.iter().flatten().map(|rule| rule.name.as_str()).collect();
+            let names: BTreeSet<&str> = added.iter().flatten().map(|rule| rule.name.as_str()).to_set();
             rules.iter_mut().for_each(|rules| rules.retain(|rule| !names.contains(rule.name.as_str())));
             extend(rules, added);
         }

@@ -11,6 +11,7 @@ use crate::content::{Content, Guid};
 use crate::parser::{Fingerprints, Parser};
 use crate::record::{CHECKPOINT_KEY, Change, Checkpoint, Fields, Key, KeyFields, SchemaValue, salvage_id};
 use crate::subject::{self, DEFAULT_CONTEXT, context_of};
+use logbus_model::CollectRows as _;
 
 /// A version of a subject.
 #[derive(Debug)]
@@ -174,7 +175,7 @@ impl State {
         let at_risk = self.highest_ids.iter().filter(|(context, id)| {
             changed_contexts.contains(context.as_str()) || self.with_id(context, **id).next().is_none()
         });
-        let checkpoint = Checkpoint { highest_ids: at_risk.map(|(context, id)| (context.clone(), *id)).collect() };
+        let checkpoint = Checkpoint { highest_ids: at_risk.map(|(context, id)| (context.clone(), *id)).to_map() };
         records.push((CHECKPOINT_KEY.to_vec(), Some(serde_json::json!(checkpoint).to_string().into_bytes())));
         records
     }

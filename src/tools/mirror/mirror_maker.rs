@@ -10,6 +10,7 @@ use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_transfer::copy;
 use logbus_ops::groups::translated::STANDBY_GROUP;
+use logbus_model::CollectRows as _;
 use logbus_ops::topic_patterns::Rename;
 
 use crate::origins::Origins;
@@ -182,7 +183,7 @@ impl MirrorMaker {
         }
         let checkpoint = self.groups.as_ref().map(|groups| {
             // Connect rejects a list with duplicates.
-            let groups: BTreeSet<String> = groups.iter().map(|glob| glob_to_regex(glob)).collect();
+            let groups: BTreeSet<String> = groups.iter().map(|glob| glob_to_regex(glob)).to_set();
             connector(
                 "checkpoint",
                 "MirrorCheckpointConnector",

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use logbus_client::{At, ClientError, Cluster, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_ops::groups::translated::{STANDBY_GROUP, SourceOffsets};
+use logbus_model::CollectRows as _;
 use logbus_transfer::transfer::TopicIdentity;
 
 use crate::{Plan, Result, blocked};
@@ -104,5 +105,5 @@ async fn notes(cluster: &Cluster) -> Result<BTreeMap<String, Note>> {
         read => read.unwrap_or_default(),
     };
     let offsets = read.groups.into_values().flatten();
-    Ok(offsets.filter_map(|((topic, _), offset)| Some((topic, serde_json::from_str(&offset.metadata).ok()?))).collect())
+    Ok(offsets.filter_map(|((topic, _), offset)| Some((topic, serde_json::from_str(&offset.metadata).ok()?))).to_map())
 }

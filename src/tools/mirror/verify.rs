@@ -13,7 +13,7 @@ use self::comparison::{Comparison, Remaining};
 use self::entries::{Entries, Side};
 use crate::{Plan, Result};
 use logbus_client::{LocalBoxFuture, At, Cluster, Isolation};
-use logbus_model::{format, plural};
+use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::OpsError;
 use logbus_transfer::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use logbus_transfer::copy::{self, Filter, Partitioning, TopicPair};
@@ -182,7 +182,7 @@ impl Verifier<'_> {
             self.compare_unordered(&mut counts, sides, [&source, &copy]).await?;
         }
         let indexes: BTreeSet<i32> =
-            source.iter().chain(copy.iter()).map(|(at, _)| at.1).filter(|_| !is_by_key).collect();
+            source.iter().chain(copy.iter()).map(|(at, _)| at.1).filter(|_| !is_by_key).to_set();
         for index in indexes {
             let partitions = [(pair.from.clone(), index), (pair.to.clone(), index)];
             // A partition that one side lacks counts as empty.
@@ -259,7 +259,7 @@ impl Verifier<'_> {
     }
 
     fn compare_groups(&mut self, [from, to]: &[At; 2], name: &str, [source, copy]: &[Remaining; 2]) {
-        let copied: BTreeMap<_, _> = self.offsets[1].of(to.clone()).collect();
+        let copied: BTreeMap<_, _> = self.offsets[1].of(to.clone()).to_map();
         for (group, offsets) in &self.offsets[0].groups {
             // Without an offset in the source, the group may start at the first record.
             let Some(offset) = offsets.get(from).map(|each| each.offset).or(copied.get(group).map(|_| 0)) else {

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::evidence::{Evidence, Missing};
 use super::quorum::Quorum;
-use logbus_model::SortRows as _;
+use logbus_model::{CollectRows as _, SortRows as _};
 use logbus_model::plural;
 
 /// An unavailable broker and its impact.
@@ -116,7 +116,7 @@ pub fn find<'a>(
     }
     for (id, topics) in offline_topics {
         let stalled: BTreeSet<&str> =
-            readers.iter().filter(|(_, topic)| topics.contains(topic)).map(|(group, _)| *group).collect();
+            readers.iter().filter(|(_, topic)| topics.contains(topic)).map(|(group, _)| *group).to_set();
         if let Some(cause) = causes.get_mut(&id) {
             cause.groups = stalled.len();
         }

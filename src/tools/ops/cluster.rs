@@ -8,6 +8,7 @@ use crate::Result;
 use logbus_client::{Broker, Capability, ClientError, Cluster, ErrorKind, Metadata, Target, Topics};
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use logbus_wire::messages::unregister_broker::UnregisterBrokerRequest;
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
 
 /// The endpoint type of the bootstrap address (KIP-919).
@@ -108,8 +109,8 @@ pub(crate) async fn all_brokers(cluster: &Cluster, metadata: &Metadata) -> Resul
 /// Returns the brokers that hold replicas but are not listed, which means that they are down.
 #[doc(hidden)]
 pub fn unlisted_brokers(listed: impl Iterator<Item = i32>, replicas: impl Iterator<Item = i32>) -> BTreeSet<i32> {
-    let listed: BTreeSet<i32> = listed.collect();
-    replicas.filter(|id| !listed.contains(id)).collect()
+    let listed: BTreeSet<i32> = listed.to_set();
+    replicas.filter(|id| !listed.contains(id)).to_set()
 }
 
 async fn describe(cluster: &Cluster, side: Side, include_fenced: bool) -> Result<Nodes> {

@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::cluster::{self, Side};
 use crate::{Outcome, Refusal, Result};
 use logbus_client::{Capability, Cluster, Target};
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 /// The features of a cluster.
@@ -64,7 +65,7 @@ pub async fn levels_of_release(cluster: &Cluster, side: Side, metadata_version: 
     let known = describe(cluster, side).await?.features;
     let levels =
         levels_of(metadata_version).filter(|(name, level)| *level > 0 || known.iter().any(|f| f.name == *name));
-    Ok(levels.chain([(METADATA_VERSION, metadata_version)]).map(|(name, level)| (name.to_owned(), level)).collect())
+    Ok(levels.chain([(METADATA_VERSION, metadata_version)]).map(|(name, level)| (name.to_owned(), level)).to_map())
 }
 
 /// The allowed direction of a change (`UpgradeType`).
@@ -104,7 +105,7 @@ pub async fn update(
     let response = cluster.request(target, &request).await?;
     let top_level = Refusal::check(response.error_code, response.error_message);
     let mut each: BTreeMap<String, Result<(), Refusal>> =
-        response.results.into_iter().map(|r| (r.feature, Refusal::check(r.error_code, r.error_message))).collect();
+        response.results.into_iter().map(|r| (r.feature, Refusal::check(r.error_code, r.error_message))).to_map();
     let outcome = |name: &String| {
         let result = top_level.clone().and_then(|()| each.remove(name).unwrap_or(Ok(())));
         Outcome { name: name.clone(), result }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::reassign::requests::moving;
 use crate::configs;
+use logbus_model::CollectRows as _;
 use logbus_client::{At, Capability, ClientError, Cluster, Metadata, Partition};
 
 pub use crate::compat::in_sync::*;
@@ -67,7 +68,7 @@ pub async fn min_isrs(cluster: &Cluster, topics: &[&str]) -> Result<BTreeMap<Str
     let values = configs::topic_values(cluster, topics, "min.insync.replicas").await?;
     // A service that does not report the config does not enforce it.
     let parse = |value: Option<String>| value.and_then(|value| value.parse().ok()).unwrap_or(1);
-    Ok(values.into_iter().map(|(topic, value)| (topic, value.ok().map(parse))).collect())
+    Ok(values.into_iter().map(|(topic, value)| (topic, value.ok().map(parse))).to_map())
 }
 
 /// Serializes a `min.insync.replicas` of 0, which stands for an unknown one, as null.

@@ -17,6 +17,7 @@ use super::reassign::requests::moving;
 use super::topics::{self, DescribedTopic};
 use crate::Result;
 use logbus_client::{At, Cluster, Target, Topics};
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 pub use crate::compat::isr::*;
@@ -140,7 +141,7 @@ fn classify(live: &BTreeSet<i32>, fenced: &BTreeSet<i32>, offline: &[i32], repli
 }
 
 async fn brokers(cluster: &Cluster) -> Result<Brokers> {
-    let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().collect();
+    let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().to_set();
     // Neither the fenced brokers nor the quorum are needed to find out-of-sync replicas.
     let fenced = match cluster::listed_brokers(cluster).await {
         Ok(nodes) => nodes.nodes.into_iter().filter(|node| node.fenced).map(|node| node.id).collect(),
@@ -162,7 +163,7 @@ async fn brokers(cluster: &Cluster) -> Result<Brokers> {
 /// Fills in how far each replica is behind, from log end offsets and from sizes on disk.
 async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOfSync]) {
     let involved: BTreeSet<i32> =
-        found.iter().flat_map(|f| f.leader.into_iter().chain([f.replica])).filter(|id| live.contains(id)).collect();
+        found.iter().flat_map(|f| f.leader.into_iter().chain([f.replica])).filter(|id| live.contains(id)).to_set();
     let involved: Vec<i32> = involved.into_iter().collect();
     let sizes = log_dirs::describe(cluster, &involved).await;
     let mut requests = JoinSet::new();

@@ -31,7 +31,7 @@ use crate::transactions::HeldBack;
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::plural;
-use logbus_model::{SortRows as _, TimestampMs};
+use logbus_model::{CollectRows as _, SortRows as _, TimestampMs};
 
 pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 
@@ -196,7 +196,7 @@ pub async fn lag_with_deliveries(
     sample: Duration,
 ) -> Result<(Lags, TopicDeliveries)> {
     let (lags, groups) = measure(cluster, only, sample, true).await?;
-    let share_groups: BTreeSet<&str> = groups.iter().filter(|g| g.is_share()).map(|g| &*g.group).collect();
+    let share_groups: BTreeSet<&str> = groups.iter().filter(|g| g.is_share()).map(|g| &*g.group).to_set();
     let rows: Vec<&TopicLag> = lags.rows.iter().filter(|row| share_groups.contains(&*row.group)).collect();
     let mut wanted = Vec::new();
     for row in &rows {

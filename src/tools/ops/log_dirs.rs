@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use crate::Result;
 use logbus_client::{ClientError, Cluster, Permission, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
 pub use crate::compat::log_dirs::*;
@@ -77,7 +77,7 @@ pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Direc
         let cluster = cluster.clone();
         requests.spawn(async move { (id, describe_broker(&cluster, id).await) });
     }
-    requests.join_all().await.into_iter().collect()
+    requests.join_all().await.into_iter().to_map()
 }
 
 /// Sends DescribeLogDirs to a broker, and checks the response as a whole.

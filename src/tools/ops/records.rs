@@ -1,12 +1,12 @@
 //! Deletes old records from partitions (KIP-107).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap};
 
 use serde::Serialize;
 
 use crate::{OpsError, Result, offsets};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Target, Topics, lookup_error};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
 pub use crate::compat::records::*;
@@ -17,7 +17,7 @@ pub type Deleted = Result<i64, ErrorCode>;
 /// Deletes the records before the given offset in each partition.
 pub async fn delete(cluster: &Cluster, before: &BTreeMap<At, i64>) -> Result<BTreeMap<At, Deleted>> {
     let names: Vec<String> =
-        before.keys().map(|(topic, _)| topic.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+        before.keys().map(|(topic, _)| topic.clone()).to_set().into_iter().collect();
     let mut found: BTreeMap<At, Deleted> = BTreeMap::new();
     // Leaders may change, so retry twice with fresh metadata.
     let mut pending: Vec<(At, i64)> = before.iter().map(|(at, offset)| (at.clone(), *offset)).collect();

@@ -16,7 +16,7 @@ pub(crate) use self::batches::append_record;
 use crate::transfer::Position;
 use logbus_ops::{OpsError, Result};
 use logbus_client::{BoxFuture, At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, READ_HINT, lookup_error};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::batch::{BatchError, BatchHeader, Record};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 
@@ -150,7 +150,7 @@ impl Fetcher {
         if self.waiting.is_empty() || Instant::now() < self.retry_at {
             return Ok(());
         }
-        let topics: BTreeSet<String> = self.waiting.iter().map(|(at, _)| at.0.clone()).collect();
+        let topics: BTreeSet<String> = self.waiting.iter().map(|(at, _)| at.0.clone()).to_set();
         self.ready.extend(self.waiting.drain(..));
         match self.cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await {
             Err(e) if e.is_unreachable() => self.last_error = Some(e.into()),
@@ -297,7 +297,7 @@ pub(crate) async fn scan(
 
 /// Looks up the same kind of offset in many partitions. Waits for those that have no leader yet.
 pub(crate) async fn log_offsets(cluster: &Cluster, partitions: &[At], kind: OffsetAt) -> Result<BTreeMap<At, i64>> {
-    Ok(found_offsets(cluster, partitions, kind).await?.into_iter().map(|(at, found)| (at, found.offset)).collect())
+    Ok(found_offsets(cluster, partitions, kind).await?.into_iter().map(|(at, found)| (at, found.offset)).to_map())
 }
 
 /// Like [`log_offsets`], with timestamps and leader epochs.

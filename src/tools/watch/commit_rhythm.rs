@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use super::samples::GroupSample;
 use logbus_grants::{Grants, Resource};
-use logbus_model::SortRows as _;
+use logbus_model::{CollectRows as _, SortRows as _};
 use logbus_ops::lag::Activity;
 
 /// Number of recent waits that are kept for a group.
@@ -81,7 +81,7 @@ impl CommitRhythms {
     /// Returns what is worth keeping across a restart: the recent waits of the groups that commit rarely.
     pub fn export(&self) -> BTreeMap<String, Vec<i64>> {
         let known = self.0.iter().filter(|(_, rhythm)| rhythm.waits_ms.iter().any(|ms| *ms >= MIN_INTERVAL_MS));
-        known.map(|(group, rhythm)| (group.clone(), rhythm.waits_ms.iter().copied().collect())).collect()
+        known.map(|(group, rhythm)| (group.clone(), rhythm.waits_ms.iter().copied().collect())).to_map()
     }
 
     /// Restores the result of [`CommitRhythms::export`] at time `now`.

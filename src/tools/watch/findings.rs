@@ -12,7 +12,7 @@ use super::samples::{BrokerSample, BrokerStatus, Since};
 use super::snapshot::ClusterSnapshot;
 use logbus_findings::cluster::{DownBroker, Storage, UnhealthyPartition};
 use logbus_findings::{self as rules, Outage, Severity};
-use logbus_model::{OFFSETS_TOPIC, SortRows as _};
+use logbus_model::{CollectRows as _, OFFSETS_TOPIC, SortRows as _};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::health::Limits;
@@ -151,7 +151,7 @@ pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
     found.extend(cluster.notice_findings());
     // A broker that reports the loss itself has the exact offsets.
     let lost = found.iter().filter(|finding| finding.id.kind == rules::Kind::RecordsLost);
-    let lost: BTreeSet<_> = lost.map(|finding| finding.id.subject.clone()).collect();
+    let lost: BTreeSet<_> = lost.map(|finding| finding.id.subject.clone()).to_set();
     let rewound = cluster.history.rewinds.current(cluster.now).map(|(_, rewind)| rewind.finding());
     found.extend(rewound.filter(|finding| !lost.contains(&finding.id.subject)));
     found.sort_rows_by_key(rules::Finding::urgency);
@@ -207,13 +207,13 @@ fn broker_causes(cluster: &ClusterSnapshot) -> Vec<Cause> {
     let missing = |b: &BrokerSample| Missing::Broker { id: b.id, address: b.endpoint.clone(), why: why(b) };
     let evidence =
         Evidence { controller: snapshot.controller, missing: with_status(BrokerStatus::Silent).map(missing).collect() };
-    let fenced: BTreeSet<i32> = with_status(BrokerStatus::Fenced).map(|b| b.id).collect();
+    let fenced: BTreeSet<i32> = with_status(BrokerStatus::Fenced).map(|b| b.id).to_set();
     let placed = snapshot
         .topics
         .iter()
         .flat_map(|t| t.partitions.iter().map(|p| Placed { topic: &t.name, replicas: &p.replicas, leader: p.leader }));
     let readers = snapshot.groups.iter().flat_map(|g| g.offsets.iter().map(|o| (g.id.as_str(), o.topic.as_str())));
-    let readers: BTreeSet<(&str, &str)> = readers.collect();
+    let readers: BTreeSet<(&str, &str)> = readers.to_set();
     causes::find(&evidence, &fenced, None, placed, &readers.into_iter().collect::<Vec<_>>())
 }
 

@@ -7,6 +7,7 @@ use super::parts::Part;
 use super::samples::{BrokerSample, BrokerStatus, PartitionSample, Snapshot};
 use super::snapshot::ClusterSnapshot;
 use logbus_client::is_unreachable_from_here;
+use logbus_model::CollectRows as _;
 use logbus_ops::in_sync;
 
 /// The state of a partition, from best to worst.
@@ -60,7 +61,7 @@ impl Trust {
         let Snapshot { brokers, leaderless, .. } = &snapshot.snapshot;
         let is_up = |b: &BrokerSample| b.out.as_ref().is_some_and(|out| is_unreachable_from_here(&out.why));
         Trust {
-            away: brokers.iter().filter(|b| b.standing != BrokerStatus::Serves && !is_up(b)).map(|b| b.id).collect(),
+            away: brokers.iter().filter(|b| b.standing != BrokerStatus::Serves && !is_up(b)).map(|b| b.id).to_set(),
             is_vouched: leaderless.is_none() && is_fresh(Part::Brokers) && is_fresh(Part::Partitions),
         }
     }

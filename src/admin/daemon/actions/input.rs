@@ -18,7 +18,7 @@ use logbus_actions::quotas::{self, AlterQuotas};
 use logbus_actions::topics::{AddPartitions, CreateTopics, DeleteTopics};
 use logbus_actions::{ActionError, AnyAction, Result, Undo};
 use logbus_connect::{Restart, Transition};
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_ops::acls::{Acl, CLUSTER_NAME, Entry, Filter, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{Change, Resource};
@@ -60,7 +60,7 @@ pub(super) fn parse(
             });
             Box::new(AlterConfigs {
                 resource: resource(resource_type, name)?,
-                changes: changes.collect(),
+                changes: changes.to_map(),
                 measures_impact: true,
             })
         }
@@ -227,7 +227,7 @@ fn resource(kind: ConfigResource, name: Option<Scalar>) -> Result<Resource> {
 
 /// Merges the configs or quotas to set and to delete. `None` deletes.
 fn merge_changes(set: BTreeMap<String, Scalar>, delete: Vec<String>) -> Result<BTreeMap<String, Option<String>>> {
-    let mut changes: BTreeMap<_, _> = set.into_iter().map(|(name, value)| (name, Some(value.0))).collect();
+    let mut changes: BTreeMap<_, _> = set.into_iter().map(|(name, value)| (name, Some(value.0))).to_map();
     for name in BTreeSet::from_iter(delete) {
         if changes.insert(name.clone(), None).is_some() {
             return Err(ActionError::usage(format!("cannot both set and delete {name}")));

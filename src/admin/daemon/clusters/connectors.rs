@@ -8,6 +8,7 @@ use super::ClusterContext;
 use crate::{ApiResult, Problem};
 use logbus_actions::ActionError;
 use logbus_connect::{ConnectClient, ConnectClusters};
+use logbus_model::CollectRows as _;
 use logbus_model::acl::Operation;
 
 /// Maximum time for which the authorization check delays a verdict.
@@ -49,7 +50,7 @@ impl ClusterContext {
             .map(|client| {
                 (client.cluster().unwrap_or_default().to_owned(), self.managed.config.connect_options(client))
             })
-            .collect()
+            .to_map()
     }
 
     /// Returns the clients for Connect if the cluster has any, or the reason why the caller cannot use them.

@@ -16,6 +16,7 @@ use super::exporters::{
 use super::prometheus::Page;
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Topics};
 use logbus_ops::cluster::Side;
+use logbus_model::CollectRows as _;
 use logbus_ops::{features, log_dirs, offsets};
 
 /// Maximum time that a scrape waits. Values that are not available by then are omitted.
@@ -103,5 +104,5 @@ async fn end_offset_sums(cluster: &Cluster, metadata: &Metadata, local_id: i32) 
         let sum = sums.entry(partition.topic).or_insert(Some(0));
         *sum = sum.zip(partition.offset).map(|(sum, end)| sum + end);
     }
-    sums.into_iter().filter_map(|(topic, sum)| Some((topic, sum?))).collect()
+    sums.into_iter().filter_map(|(topic, sum)| Some((topic, sum?))).to_map()
 }

@@ -9,7 +9,7 @@ use crate::read_error::{fetch_error, no_records_error};
 use crate::records::{AbortedTransactions, batch_error};
 use crate::routing::is_leader_error;
 use crate::{ClientError, Isolation, Result, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::batch::{BatchError, batches};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
@@ -20,7 +20,7 @@ impl Consumer {
         }
         self.pause_until = None;
         if self.stale {
-            let topics: BTreeSet<String> = self.positions.keys().map(|(t, _)| t.clone()).collect();
+            let topics: BTreeSet<String> = self.positions.keys().map(|(t, _)| t.clone()).to_set();
             match self.cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await {
                 Err(e) if !e.is_transport() => return Err(e),
                 _ => self.stale = false,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::{Consumer, Member, Rebalance};
 use crate::capabilities::explain_disabled;
 use crate::{At, ClientError, Cluster, Result, Target, Topics};
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, Uuid};
 use logbus_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRequestTopicPartitions, ConsumerGroupHeartbeatResponse,
 };
@@ -123,7 +123,7 @@ impl ConsumerMember {
     fn owned_by_topic_id(&self) -> Vec<ConsumerGroupHeartbeatRequestTopicPartitions> {
         // A recreated topic has two ids. The one in the latest assignment wins.
         let given = self.assigned.iter().filter_map(|(id, _)| Some((self.names.get(id)?, *id)));
-        let ids: BTreeMap<&String, Uuid> = self.names.iter().map(|(id, name)| (name, *id)).chain(given).collect();
+        let ids: BTreeMap<&String, Uuid> = self.names.iter().map(|(id, name)| (name, *id)).chain(given).to_map();
         let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in &self.owned {
             if let Some(id) = ids.get(topic) {

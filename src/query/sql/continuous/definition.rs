@@ -11,6 +11,7 @@ use crate::columns::{Column, Source};
 use crate::statement::Times;
 use crate::stored_columns::{StoredColumn, StoredColumns};
 use crate::tokens::{Kind, tokenize};
+use logbus_model::CollectRows as _;
 use logbus_model::base64_encode;
 
 /// Maximum size as JSON. The rest of a checkpoint takes less than 500 of the 4096 bytes that a broker allows by default.
@@ -120,7 +121,7 @@ impl Definition {
     pub fn stored_columns(&self, statement: &str) -> StoredColumns {
         let names = names(statement);
         let lower_case = lower_case(&names);
-        let by_hash: BTreeMap<Vec<u8>, &String> = names.iter().map(|name| (name_hash(name).into(), name)).collect();
+        let by_hash: BTreeMap<Vec<u8>, &String> = names.iter().map(|name| (name_hash(name).into(), name)).to_map();
         let listed = self.columns.iter().flat_map(|(kind, names)| names.iter().map(move |name| (name, kind)));
         let hashed = self.hashed.iter().flat_map(|(kind, hashes)| {
             hashes.as_bytes().chunks(HASH_DIGITS).filter_map(|hash| by_hash.get(hash)).map(move |name| (*name, kind))
@@ -155,7 +156,7 @@ fn names(statement: &str) -> BTreeSet<String> {
 }
 
 fn lower_case(names: &BTreeSet<String>) -> BTreeSet<String> {
-    names.iter().map(|name| name.to_ascii_lowercase()).collect()
+    names.iter().map(|name| name.to_ascii_lowercase()).to_set()
 }
 
 /// Returns a hash that ignores whitespace and comments.

@@ -9,6 +9,7 @@ use crate::snapshot::{Offsets, list_offsets, require_topic, unavailable_reason};
 use crate::table::TopicTable;
 use crate::{Result, SqlError};
 use logbus_client::{Isolation, OffsetAt};
+use logbus_model::CollectRows as _;
 use logbus_transfer::fetch::{Chunk, Fetcher};
 
 /// Time between checks for new partitions.
@@ -40,7 +41,7 @@ impl<'a> Poller<'a> {
     ) -> Result<Poller<'a>> {
         let ranges = table.snapshot.ranges(&table.execution, &bounds)?.into_iter();
         let initial: BTreeMap<i32, i64> =
-            ranges.map(|(at, range)| (at.1, if is_from_start { range.start } else { range.end })).collect();
+            ranges.map(|(at, range)| (at.1, if is_from_start { range.start } else { range.end })).to_map();
         Ok(Poller {
             table,
             bounds,

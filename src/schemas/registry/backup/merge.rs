@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Backup, Subject, Version};
 use crate::types::Definition;
+use logbus_model::CollectRows as _;
 
 /// Returns whether two texts are one schema, although a new release of the registry may print it with other spacing.
 fn is_same_text(one: &Definition, other: &Definition) -> bool {
@@ -44,7 +45,7 @@ impl Backup {
         for (name, subject) in &earlier.subjects {
             let kept = self.subjects.entry(renames.get(name).unwrap_or(name).clone());
             let kept = kept.or_insert_with(|| Subject { versions: Vec::new(), ..subject.clone() });
-            let numbers: BTreeSet<i32> = kept.versions.iter().map(|each| each.version).collect();
+            let numbers: BTreeSet<i32> = kept.versions.iter().map(|each| each.version).to_set();
             for old in subject.versions.iter().filter(|old| !numbers.contains(&old.version)) {
                 let mut old = Version { deleted: old.deleted || !numbers.is_empty(), ..old.clone() };
                 for reference in &mut old.definition.references {

@@ -10,6 +10,7 @@ use crate::Response;
 use crate::content::Content;
 use crate::error::{Error, Result};
 use crate::state::Version;
+use logbus_model::CollectRows as _;
 use logbus_schema::{DataType, Schema};
 
 /// The compatibility levels.
@@ -98,7 +99,7 @@ impl Api<'_> {
 fn reserved_field_conflicts(schema: &Schema, content: &Content, previous: Option<&Version>) -> Vec<String> {
     fn reserved(content: &Content) -> BTreeSet<&str> {
         let names = content.property(RESERVED_PROPERTY).unwrap_or_default().split(',');
-        names.map(str::trim).filter(|name| !name.is_empty()).collect()
+        names.map(str::trim).filter(|name| !name.is_empty()).to_set()
     }
     let (names, mut messages) = (reserved(content), Vec::new());
     if let Some(Version { number, content, .. }) = previous {

@@ -11,6 +11,7 @@ use crate::record::Fields;
 use crate::route::{SchemaName, View};
 use crate::state::Version;
 use crate::subject::{self, ANY_CONTEXT, DEFAULT_CONTEXT, context_of, qualify};
+use logbus_model::CollectRows as _;
 
 impl<'a> Api<'a> {
     pub(super) fn cluster_id(self) -> Response {
@@ -20,7 +21,7 @@ impl<'a> Api<'a> {
 
     pub(super) fn list_contexts(self) -> Result<Response> {
         let declared = self.state.contexts.iter().map(String::as_str);
-        let names: BTreeSet<&str> = declared.chain(self.state.contexts_in_use()).chain([DEFAULT_CONTEXT]).collect();
+        let names: BTreeSet<&str> = declared.chain(self.state.contexts_in_use()).chain([DEFAULT_CONTEXT]).to_set();
         self.list(names)
     }
 
@@ -63,7 +64,7 @@ impl<'a> Api<'a> {
             View::Text => self.text(version),
             View::Referrers => {
                 let referrers = self.state.referrers(version).filter(self.deletion_filter());
-                self.list(referrers.map(|referrer| referrer.id).collect::<BTreeSet<_>>())
+                self.list(referrers.map(|referrer| referrer.id).to_set())
             }
             _ => self.describe(version).map(Response::json),
         }
@@ -92,11 +93,11 @@ impl<'a> Api<'a> {
         let uses = || self.state.with_id(context, version.id).filter(self.deletion_filter());
         match view {
             View::Text => self.text(version),
-            View::Subjects => self.list(uses().map(|version| &*version.subject).collect::<BTreeSet<_>>()),
+            View::Subjects => self.list(uses().map(|version| &*version.subject).to_set()),
             View::Versions => self.list(uses().map(|v| json!({ "subject": *v.subject, "version": v.number }))),
             View::Ids => {
                 let ids: BTreeSet<_> =
-                    self.state.with_guid(version.guid).map(|v| (context_of(&v.subject), v.id)).collect();
+                    self.state.with_guid(version.guid).map(|v| (context_of(&v.subject), v.id)).to_set();
                 self.list(ids.into_iter().map(|(context, id)| json!({ "context": context, "id": id })))
             }
             View::Whole | View::Referrers => {

@@ -6,6 +6,7 @@ use prost_reflect::{Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageD
 
 use super::lenient::written_name;
 use crate::Incompatibility;
+use logbus_model::CollectRows as _;
 
 pub fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
     let mut comparison = Comparison { reader, writer, imported: Vec::new(), seen: HashSet::new(), found: Vec::new() };
@@ -145,7 +146,7 @@ impl Comparison<'_> {
         for oneof in real_oneofs(reader) {
             // The reader loses data if the writer can set several of these fields at once.
             let written: Vec<_> = oneof.fields().filter_map(|field| writer.get_field(field.number())).collect();
-            let origins: BTreeSet<_> = written.iter().map(|field| oneof_name(field).ok_or(field.number())).collect();
+            let origins: BTreeSet<_> = written.iter().map(|field| oneof_name(field).ok_or(field.number())).to_set();
             if origins.len() < 2 {
                 continue;
             }

@@ -10,6 +10,7 @@ use super::lenient::{self, visit_options};
 use super::source::Source;
 use super::{builtin, wire};
 use crate::{Dependency, InvalidSchema, Strictness};
+use logbus_model::CollectRows as _;
 
 /// Maximum number of files in a schema, with all direct and indirect imports.
 const MAX_FILES: usize = 1000;
@@ -149,10 +150,10 @@ impl<'a> Linker<'a> {
         let written = &source.proto;
         let with_exports = |paths: &mut dyn Iterator<Item = &String>| -> BTreeSet<String> {
             let all = paths.flat_map(|path| self.exports.get(path).into_iter().flatten().chain([path]));
-            all.collect::<BTreeSet<_>>().into_iter().cloned().collect()
+            all.to_set().into_iter().cloned().collect()
         };
         let mut visible = with_exports(&mut written.dependency.iter());
-        let public: BTreeSet<usize> = written.public_dependency.iter().map(|&index| index as usize).collect();
+        let public: BTreeSet<usize> = written.public_dependency.iter().map(|&index| index as usize).to_set();
         let exports = with_exports(&mut public.iter().map(|&index| &written.dependency[index]));
 
         let mut proto = match source.encoded {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use logbus_client::{At, Isolation, Topics};
-use logbus_model::{format, plural};
+use logbus_model::{CollectRows as _, format, plural};
 use logbus_transfer::bounded::{Extents, Leaders};
 use logbus_transfer::copy::{Copied, TopicPair, Translation};
 use logbus_ops::groups::translated::SourceOffsets;
@@ -45,7 +45,7 @@ async fn uncopied(plan: &Plan, copies: &[Copied]) -> Result<Vec<String>> {
         partitions.filter(|at| job.partitions.as_ref().is_none_or(|p| p.contains(&at.1))).collect();
     let extents = Extents::take(Leaders::All(&job.source), &partitions, Isolation::ReadUncommitted, Default::default());
     let extents = extents.await?.require_all()?;
-    let copied: BTreeMap<&String, _> = copies.iter().map(|each| (&each.job.from, &each.next)).collect();
+    let copied: BTreeMap<&String, _> = copies.iter().map(|each| (&each.job.from, &each.next)).to_map();
     let mut offsets: BTreeMap<&String, i64> = BTreeMap::new();
     for ((topic, index), extent) in extents.known() {
         let next = copied.get(topic).and_then(|next| next.get(index)).copied().unwrap_or(extent.start);
@@ -97,7 +97,7 @@ async fn groups_ahead(plan: &Plan, translation: &Translation, destination: &Exte
     let mut reasons = Vec::new();
     for group in &translation.groups {
         let wanted: BTreeMap<At, i64> =
-            group.offsets.iter().map(|each| ((each.topic.clone(), each.partition), each.offset)).collect();
+            group.offsets.iter().map(|each| ((each.topic.clone(), each.partition), each.offset)).to_map();
         // Without an offset in the source, the group may start at the first record.
         let is_ahead =
             |at: &At, offset: i64| destination.of(at).is_ok_and(|log| offset > *wanted.get(at).unwrap_or(&log.start));

@@ -12,7 +12,7 @@ use super::rounds::with_hint;
 use super::{GroupCounts, Health, Notice, Standby};
 use crate::Result;
 use logbus_client::{At, Isolation, OffsetAt};
-use logbus_model::{SuggestedCommand, TimestampMs};
+use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs};
 use logbus_transfer::copy::Copied;
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
 use logbus_transfer::transfer::Translated;
@@ -110,7 +110,7 @@ impl Syncer<'_> {
             return Ok(());
         }
         let (mut wanted, pending) = self.translate(&source);
-        let partitions: BTreeSet<&At> = wanted.values().flat_map(BTreeMap::keys).collect();
+        let partitions: BTreeSet<&At> = wanted.values().flat_map(BTreeMap::keys).to_set();
         let earliest: Vec<_> = partitions.into_iter().map(|at| (at.clone(), OffsetAt::Earliest)).collect();
         let starts = job.destination.list_offsets(earliest, Isolation::ReadUncommitted).await?;
         for (at, (offset, _)) in wanted.values_mut().flatten() {

@@ -10,7 +10,7 @@ use super::{Health, Notice, Standby, TopicStatus};
 use crate::origins::Origins;
 use crate::{Preflight, Result};
 use logbus_client::{Metadata, Topics};
-use logbus_model::{Uuid, format, plural};
+use logbus_model::{CollectRows as _, Uuid, format, plural};
 use logbus_ops::configs::{self, Change, Resource};
 use logbus_transfer::copy::{self, TopicPair};
 use logbus_transfer::transfer::TransferError;
@@ -31,7 +31,7 @@ struct Follower<'a> {
 pub(super) async fn run(standby: &Rc<Standby>, preflight: &Preflight) -> Infallible {
     let pairs = preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.clone())).collect();
     let mut follower =
-        Follower { standby, pairs, shapes: BTreeMap::new(), warned: preflight.warnings.iter().cloned().collect() };
+        Follower { standby, pairs, shapes: BTreeMap::new(), warned: preflight.warnings.iter().cloned().to_set() };
     loop {
         match follower.sync().await {
             // The polls and the rounds report outages.
@@ -114,7 +114,7 @@ impl Follower<'_> {
     }
 
     fn note_deletions(&mut self, names: &[(String, String)]) {
-        let existing: BTreeSet<&String> = names.iter().map(|(from, _)| from).collect();
+        let existing: BTreeSet<&String> = names.iter().map(|(from, _)| from).to_set();
         let mut status = self.standby.status.lock();
         let status = &mut *status;
         for (name, topic) in &mut status.topics {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{ResourceType, check_zookeeper};
 use logbus_client::{ClientError, Cluster, ErrorKind, Permission, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
 const TOPICS_PER_REQUEST: usize = 1_000;
@@ -18,7 +18,7 @@ pub(crate) async fn topic_values(
     let (denied, allowed): (Vec<&str>, Vec<&str>) =
         topics.iter().partition(|topic| cluster.was_denied(&Permission::DescribeTopicConfigs((**topic).to_owned())));
     let mut found: BTreeMap<_, _> =
-        denied.into_iter().map(|topic| (topic.to_owned(), Err(ErrorCode::TopicAuthorizationFailed))).collect();
+        denied.into_iter().map(|topic| (topic.to_owned(), Err(ErrorCode::TopicAuthorizationFailed))).to_map();
     check_zookeeper(cluster, &allowed).await?;
     for page in allowed.chunks(TOPICS_PER_REQUEST) {
         let resource = |name: &&str| DescribeConfigsResource {

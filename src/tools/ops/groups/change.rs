@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::DescribedGroup;
 use crate::{Outcome, Refusal, Result};
 use logbus_client::{At, ClientError, Cluster, ErrorKind, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::delete_groups::DeleteGroupsRequest;
 use logbus_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
@@ -75,7 +75,7 @@ pub fn may_delete_offsets(group: &DescribedGroup, partitions: &[At]) -> Result<B
     ClientError::check(group_error.code(), None, || format!("cannot delete offsets of group {}", group.group))?;
     let assigned = group.members.iter().flat_map(|member| member.assignment.iter().chain(&member.target));
     let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
-    let consumed_topics: BTreeSet<&String> = assigned.map(|(topic, _)| topic).chain(subscribed).collect();
+    let consumed_topics: BTreeSet<&String> = assigned.map(|(topic, _)| topic).chain(subscribed).to_set();
     let code =
         |at: &At| if consumed_topics.contains(&at.0) { ErrorCode::GroupSubscribedToTopic } else { ErrorCode::None };
     Ok(partitions.iter().map(|at| (at.clone(), code(at))).collect())

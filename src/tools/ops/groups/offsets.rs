@@ -9,7 +9,7 @@ use super::{DescribedGroup, share};
 use crate::Result;
 use super::position::GroupPosition;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 
 /// Maximum number of groups per OffsetFetch request.
 const MAX_GROUPS_PER_REQUEST: usize = 500;
@@ -157,7 +157,7 @@ async fn add_remaining_partitions(
         let subscribed = group.members.iter().filter(|_| !group.is_share()).flat_map(|member| &member.subscribed);
         wanted.push(subscribed.chain(consumed.iter().map(|(topic, _)| topic)).cloned().collect());
     }
-    let names: Vec<String> = wanted.iter().flatten().collect::<BTreeSet<_>>().into_iter().cloned().collect();
+    let names: Vec<String> = wanted.iter().flatten().to_set().into_iter().cloned().collect();
     if names.is_empty() {
         return Ok(());
     }
@@ -265,7 +265,7 @@ fn rows(group: &DescribedGroup, committed: &Committed, ends: &LogBounds, all: BT
 /// Looks up in the metadata why ListOffsets failed for these partitions, to distinguish a deleted topic from a missing
 /// leader.
 async fn diagnose_failures(cluster: &Cluster, failed: &BTreeSet<&At>) -> BTreeMap<At, ErrorCode> {
-    let names: BTreeSet<&String> = failed.iter().map(|(topic, _)| topic).collect();
+    let names: BTreeSet<&String> = failed.iter().map(|(topic, _)| topic).to_set();
     let names: Vec<String> = names.into_iter().cloned().collect();
     if names.is_empty() {
         return BTreeMap::new();

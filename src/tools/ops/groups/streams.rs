@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::{DescribedGroup, Member, PartitionLag};
 use crate::{OpsError, Result};
 use logbus_client::{At, Broker, ClientError, Cluster, Isolation, OffsetAt, Target, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::streams_group_describe::{self as wire, StreamsGroupDescribeRequest, TopologyDescription};
 
 /// A streams group.
@@ -219,14 +219,14 @@ impl StreamsGroup {
 
     /// Returns the application's input topics.
     pub fn source_topics(&self) -> BTreeSet<&str> {
-        self.subtopologies.iter().flat_map(|part| &part.source_topics).map(String::as_str).collect()
+        self.subtopologies.iter().flat_map(|part| &part.source_topics).map(String::as_str).to_set()
     }
 
     /// Returns all source, repartition and changelog topics.
     fn topics(&self) -> BTreeSet<&str> {
         let parts = self.subtopologies.iter();
         let read = parts.clone().flat_map(|part| part.source_topics.iter().chain(&part.repartition_source_topics));
-        read.chain(parts.flat_map(|part| &part.state_changelog_topics)).map(String::as_str).collect()
+        read.chain(parts.flat_map(|part| &part.state_changelog_topics)).map(String::as_str).to_set()
     }
 
     /// Returns the topology's internal topics in two lists, with each subtopology's repartition topics before its

@@ -9,7 +9,7 @@ use crate::quorum::Quorum;
 use crate::transactions::HeldBack;
 use logbus_client::At;
 use logbus_model::plural;
-use logbus_model::{SortRows as _, SuggestedCommand};
+use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand};
 
 /// Maximum number of items to name in a detail. The rest are counted.
 pub(super) const MAX_NAMED: usize = 5;
@@ -76,7 +76,7 @@ fn controller(facts: &Facts) -> Check {
 
 /// Checks for live brokers that are unreachable, and describes the impact of each.
 fn unreachable_brokers(facts: &Facts) -> Check {
-    let silent: BTreeSet<i32> = facts.evidence.silent().collect();
+    let silent: BTreeSet<i32> = facts.evidence.silent().to_set();
     let detail = impacts(facts.causes.iter().filter(|cause| silent.contains(&cause.broker)));
     let first = facts.evidence.missing.iter().find(|missing| matches!(missing, Missing::Broker { .. }));
     let next = first.map(Missing::next).unwrap_or_default();
@@ -132,7 +132,7 @@ fn id_list<'a>(ids: impl IntoIterator<Item = &'a i32>) -> String {
 }
 
 fn under_replicated(facts: &Facts, limits: &Limits) -> Check {
-    let out: BTreeSet<i32> = facts.under_replicated.iter().flat_map(|(_, out)| out.iter().copied()).collect();
+    let out: BTreeSet<i32> = facts.under_replicated.iter().flat_map(|(_, out)| out.iter().copied()).to_set();
     let names = abbreviated_list(facts.under_replicated.iter().map(|((topic, p), _)| format!("{topic}-{p}")));
     let detail =
         if out.is_empty() { String::new() } else { format!("{names}: out of sync on broker {}", id_list(&out)) };
@@ -291,7 +291,7 @@ fn transactions(facts: &Facts, limits: &Limits) -> Check {
             format!("status unknown for {}", plural(report.untold.len(), "partition")),
         );
     }
-    let owners: BTreeSet<String> = long.iter().filter_map(|held| held.whose()).collect();
+    let owners: BTreeSet<String> = long.iter().filter_map(|held| held.whose()).to_set();
     let detail = if owners.is_empty() { String::new() } else { format!("by {}", abbreviated_list(owners.into_iter())) };
     warn_only(count(NAME, long.len(), 0, detail)).with_next("logbus explain lso")
 }

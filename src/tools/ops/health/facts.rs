@@ -20,7 +20,7 @@ use crate::quorum::{self, Quorum};
 use crate::reassign::requests::{Moving, moving};
 use crate::transactions;
 use logbus_client::{At, Cluster, Metadata, Target, Topics, api_versions_request};
-use logbus_model::{SortRows as _, TimestampMs};
+use logbus_model::{CollectRows as _, SortRows as _, TimestampMs};
 
 /// Minimum number of requests for a latency percentile.
 const MIN_PROBE_REQUESTS: usize = 20;
@@ -143,7 +143,7 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> R
         (probe(cluster, &live, left).await, watch(Duration::ZERO).await)
     };
     let log_dirs: BTreeMap<i32, Vec<LogDirDescription>> =
-        dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).collect();
+        dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).to_map();
     let (lags, gaps) = lags.ok().unzip();
     let nodes = nodes.ok().map(|known| known.nodes);
     let mut facts = Facts {
@@ -216,7 +216,7 @@ fn causes(facts: &Facts, metadata: &Metadata) -> Vec<Cause> {
     });
     let lags = facts.lags.iter().flatten();
     let readers: Vec<(&str, &str)> = lags.map(|lag| (lag.group.as_str(), lag.topic.as_str())).collect();
-    let fenced: BTreeSet<i32> = facts.fenced.iter().flatten().copied().collect();
+    let fenced: BTreeSet<i32> = facts.fenced.iter().flatten().copied().to_set();
     causes::find(&facts.evidence, &fenced, facts.quorum.as_ref(), placed, &readers)
 }
 
@@ -233,7 +233,7 @@ fn classify_partitions(
 ) {
     facts.under_min_isr = min_isr.map(|_| Vec::new());
     // Without a controller, the metadata goes on listing dead brokers as leaders and in-sync replicas.
-    let mut silent: BTreeSet<i32> = facts.evidence.silent().collect();
+    let mut silent: BTreeSet<i32> = facts.evidence.silent().to_set();
     facts.evidence.unreachable_from_here().for_each(|id| _ = silent.remove(&id));
     for topic in metadata.topics.values() {
         for p in &topic.partitions {
@@ -271,7 +271,7 @@ fn changed_isrs(first: &Metadata, second: &Metadata) -> Vec<At> {
     for topic in second.topics.values() {
         let Some(before) = first.topics.get(&topic.name).filter(|before| before.id == topic.id) else { continue };
         for (then, now) in before.partitions.iter().zip(&topic.partitions) {
-            let set = |isr: &[i32]| isr.iter().copied().collect::<BTreeSet<i32>>();
+            let set = |isr: &[i32]| isr.iter().copied().to_set();
             if then.isr != now.isr && set(&then.isr) != set(&now.isr) {
                 changed.push((topic.name.clone(), now.index));
             }

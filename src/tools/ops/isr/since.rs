@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::OutOfSync;
 use crate::quorum::Quorum;
 use logbus_client::{Cluster, Connection};
-use logbus_model::Uuid;
+use logbus_model::{CollectRows as _, Uuid};
 use logbus_offline::metadata_tree::{MetadataBatch, TreeError};
 use logbus_wire::batch::batches;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
@@ -121,7 +121,7 @@ struct Search {
 
 impl Search {
     fn for_replicas(replicas: impl Iterator<Item = Replica>) -> Search {
-        Search { pending: replicas.map(|replica| (replica, None)).collect(), found: BTreeMap::new() }
+        Search { pending: replicas.map(|replica| (replica, None)).to_map(), found: BTreeMap::new() }
     }
 
     fn is_done(&self) -> bool {

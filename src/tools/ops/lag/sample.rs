@@ -8,7 +8,7 @@ use super::history::{Activity, GroupHistory, RebalanceLoop};
 use crate::groups::{self, DescribedGroup, PartitionLag};
 use crate::{OpsError, Refusal, Result};
 use logbus_client::{At, Cluster, Topics};
-use logbus_model::{ErrorCode, OFFSETS_TOPIC, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC, TimestampMs};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Each polled group costs a request per interval, so larger selections are not polled.
@@ -75,7 +75,7 @@ pub async fn activities(
 pub(crate) async fn rebalance_loops(cluster: &Cluster, groups: &[&str]) -> BTreeMap<String, RebalanceLoop> {
     let histories = commit_log::read(cluster, groups).await;
     let now_ms = TimestampMs::now().0;
-    histories.into_iter().filter_map(|(group, history)| Some((group, history.rebalance_loop(now_ms)?))).collect()
+    histories.into_iter().filter_map(|(group, history)| Some((group, history.rebalance_loop(now_ms)?))).to_map()
 }
 
 /// Reports partitions of the offsets topic without a leader. No broker lists their groups, and none returns an error.

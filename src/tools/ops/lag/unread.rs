@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::waiting::{LogPosition, rounds};
 use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Permission, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::batch::BatchHeader;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
@@ -50,7 +50,7 @@ pub(super) async fn first_offsets<'a>(
     rows: impl Iterator<Item = &'a PartitionLag>,
 ) -> BTreeMap<LogPosition, i64> {
     let deadline = Instant::now() + TIMEOUT;
-    let lagging: BTreeMap<LogPosition, i64> = rows.filter_map(|row| Some((resume_position(row)?, row.end?))).collect();
+    let lagging: BTreeMap<LogPosition, i64> = rows.filter_map(|row| Some((resume_position(row)?, row.end?))).to_map();
     let last: BTreeMap<At, i64> = lagging.iter().map(|((at, _), end)| (at.clone(), end - 1)).collect();
     let tails = fetch(cluster, last.into_iter().collect(), FETCH_BYTES[0], deadline).await;
     let is_transactional = |(at, _): &&LogPosition| {

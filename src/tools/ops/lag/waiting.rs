@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::unread;
 use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Peeked, StartAt};
-use logbus_model::SortRows as _;
+use logbus_model::{CollectRows as _, SortRows as _};
 
 /// Maximum number of partitions to fetch a record from when batch headers do not give its timestamp. Each group's
 /// largest lag on a topic comes first, so that as many groups as possible get an age.
@@ -65,7 +65,7 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
         Some(((place.0, offset), row.end? - offset))
     };
     let mut behind: BTreeMap<LogPosition, i64> =
-        groups.iter().flatten().filter_map(resumes_at).filter(|(_, left)| *left > 0).collect();
+        groups.iter().flatten().filter_map(resumes_at).filter(|(_, left)| *left > 0).to_map();
     behind.retain(|((topic, _), _), _| unread::may_read(cluster, topic));
     let mut found = peek(cluster, &behind).await;
     behind.retain(|place, _| !found.contains_key(place));
@@ -73,11 +73,11 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
     let topics = groups.iter().filter(|_| missing.len() > MAX_FETCHED_PARTITIONS);
     let topics = topics.flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));
     let largest: BTreeSet<LogPosition> =
-        topics.filter_map(|rows| Some(resumes_at(rows.iter().max_by_key(|row| row.lag)?)?.0)).collect();
+        topics.filter_map(|rows| Some(resumes_at(rows.iter().max_by_key(|row| row.lag)?)?.0)).to_set();
     missing.sort_rows_by_key(|(_, lag)| std::cmp::Reverse(*lag));
     let (first, rest): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(place, _)| largest.contains(place));
     let missing: BTreeSet<LogPosition> =
-        first.into_iter().chain(rest).take(MAX_FETCHED_PARTITIONS).map(|(place, _)| place).collect();
+        first.into_iter().chain(rest).take(MAX_FETCHED_PARTITIONS).map(|(place, _)| place).to_set();
     let deadline = Instant::now() + TIMEOUT;
     for round in rounds(missing.iter()) {
         read(cluster, round.into_iter().collect(), deadline, &mut found).await;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::spec::Scalar;
 use crate::acls::{self, Acl, CLUSTER_NAME, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
+use logbus_model::CollectRows as _;
 
 /// Rules by principal, such as `User:alice`.
 pub type DeclaredAcls = BTreeMap<String, Vec<DeclaredAcl>>;
@@ -251,7 +252,7 @@ pub(super) fn check(declared: &DeclaredAcls) -> Result<(), String> {
 /// Expands rules into ACLs.
 pub(super) fn expand(declared: &DeclaredAcls) -> BTreeSet<Acl> {
     let rules = declared.iter().flat_map(|(principal, rules)| rules.iter().map(move |rule| (principal, rule)));
-    rules.flat_map(|(principal, rule)| rule.acls_by_access(principal)).flat_map(|(_, lines)| lines).collect()
+    rules.flat_map(|(principal, rule)| rule.acls_by_access(principal)).flat_map(|(_, lines)| lines).to_set()
 }
 
 /// Groups ACLs into equivalent rules, one for all operations of a principal on a resource.

@@ -10,6 +10,7 @@ use crate::configs::impact::Proposal;
 use crate::configs::{self, ResourceType};
 use crate::topics::{self, NewPartitions};
 use crate::{OpsError, Outcome, Refusal, Result};
+use logbus_model::CollectRows as _;
 use logbus_client::{ClientError, Cluster, ErrorKind};
 
 /// ACLs per request; a controller rejects more than 10,000.
@@ -43,7 +44,7 @@ impl<'a> Results<'a> {
     /// Matches the outcomes of a request to the changes with the same names.
     pub fn add_outcomes<T>(&mut self, changes: &[&'a Change], outcomes: Vec<Outcome<T>>) {
         let by_name: BTreeMap<&str, &'a Change> =
-            changes.iter().map(|change| (change.name.as_str(), *change)).collect();
+            changes.iter().map(|change| (change.name.as_str(), *change)).to_map();
         for outcome in outcomes {
             if let Some(change) = by_name.get(outcome.name.as_str()) {
                 self.0.push((change, outcome.result.map(drop).map_err(Failure::from)));
@@ -94,7 +95,7 @@ pub async fn apply<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<Vec<C
 
 /// Returns the changes that are missing from the responses. They cannot be assumed to have succeeded.
 fn without_result<'a>(changes: &'a [Change], done: &[ChangeResult<'a>]) -> Vec<&'a Change> {
-    let attempted: BTreeSet<*const Change> = done.iter().map(|(change, _)| std::ptr::from_ref(*change)).collect();
+    let attempted: BTreeSet<*const Change> = done.iter().map(|(change, _)| std::ptr::from_ref(*change)).to_set();
     changes.iter().filter(|change| !attempted.contains(&std::ptr::from_ref(*change))).collect()
 }
 

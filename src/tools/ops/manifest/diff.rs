@@ -11,7 +11,7 @@ use crate::acls::{Acl, Entry};
 use crate::configs::Resource;
 use crate::topics::NewTopic;
 use logbus_model::plural;
-use logbus_model::{ScramMechanism, SortRows as _, SuggestedCommand};
+use logbus_model::{CollectRows as _, ScramMechanism, SortRows as _, SuggestedCommand};
 
 /// The action that a change takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -241,7 +241,7 @@ fn diff_configs(
     prune: bool,
     changes: &mut Vec<Change>,
 ) {
-    let keys: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).collect();
+    let keys: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).to_set();
     for key in keys {
         let (value, existing) = (wanted.get(key), now.get(key));
         if value.zip(existing).is_some_and(|(value, existing)| is_same_value(&value.0, &existing.0)) {
@@ -285,10 +285,10 @@ fn diff_quotas(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec
         limits
     };
     let (wanted, now) = (by_entity(wanted), by_entity(now));
-    let entities: BTreeSet<&Quota> = wanted.keys().chain(now.keys().filter(|_| prune)).collect();
+    let entities: BTreeSet<&Quota> = wanted.keys().chain(now.keys().filter(|_| prune)).to_set();
     for entity in entities {
         let (limits, existing) = (wanted.get(entity).unwrap_or(&none), now.get(entity).unwrap_or(&none));
-        let keys: BTreeSet<&String> = limits.keys().chain(existing.keys().filter(|_| prune)).collect();
+        let keys: BTreeSet<&String> = limits.keys().chain(existing.keys().filter(|_| prune)).to_set();
         for key in keys {
             let (value, current) = (limits.get(key), existing.get(key));
             if value == current {
@@ -312,10 +312,10 @@ fn diff_quotas(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec
 fn diff_users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
     let (Some(wanted), Some(now)) = (&wanted.users, &now.users) else { return };
     let none = BTreeMap::new();
-    let names: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).collect();
+    let names: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).to_set();
     for name in names {
         let (credentials, existing) = (wanted.get(name).unwrap_or(&none), now.get(name).unwrap_or(&none));
-        let mechanisms: BTreeSet<&String> = credentials.keys().chain(existing.keys().filter(|_| prune)).collect();
+        let mechanisms: BTreeSet<&String> = credentials.keys().chain(existing.keys().filter(|_| prune)).to_set();
         for mechanism in mechanisms {
             let (value, current) = (credentials.get(mechanism), existing.get(mechanism));
             // Passwords cannot be compared, so a credential with the same iteration count is treated as unchanged.

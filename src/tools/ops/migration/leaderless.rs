@@ -12,6 +12,7 @@ use crate::Result;
 use crate::cluster::{self, Side};
 use crate::quorum::Quorum;
 use logbus_client::{ClientConfig, Cluster, Connection};
+use logbus_model::CollectRows as _;
 use logbus_model::plural;
 
 /// The minimum time that a node gets to respond.
@@ -30,11 +31,11 @@ pub async fn leaderless_status(
     controllers: Option<&(String, ClientConfig)>,
 ) -> Result<Status> {
     let listed = cluster::nodes(cluster, side, side == Side::Brokers).await?.nodes;
-    let listed: BTreeMap<i32, cluster::Node> = listed.into_iter().map(|node| (node.id, node)).collect();
-    let voters: BTreeSet<i32> = quorum.voters.iter().map(|v| v.id).chain(quorum.nodes.iter().map(|v| v.id)).collect();
+    let listed: BTreeMap<i32, cluster::Node> = listed.into_iter().map(|node| (node.id, node)).to_map();
+    let voters: BTreeSet<i32> = quorum.voters.iter().map(|v| v.id).chain(quorum.nodes.iter().map(|v| v.id)).to_set();
     let timeout = NODE_TIMEOUT.max(cluster.config().patience.unwrap_or_default());
     let mut queries = JoinSet::new();
-    for id in listed.keys().chain(&voters).copied().collect::<BTreeSet<i32>>() {
+    for id in listed.keys().chain(&voters).copied().to_set() {
         let broker = side == Side::Brokers && listed.contains_key(&id);
         let mut node = Node { id, broker, controller: voters.contains(&id), ..Node::default() };
         let address = listed.get(&id).filter(|node| !node.host.is_empty()).map(cluster::Node::address);
@@ -63,7 +64,7 @@ pub async fn leaderless_status(
             (id, node)
         });
     }
-    let nodes: BTreeMap<i32, Node> = queries.join_all().await.into_iter().collect();
+    let nodes: BTreeMap<i32, Node> = queries.join_all().await.into_iter().to_map();
     Ok(Status { stable: false, active_controller: -1, nodes: nodes.into_values().collect() })
 }
 

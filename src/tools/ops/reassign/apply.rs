@@ -10,7 +10,7 @@ use super::throttle::{self, FOLLOWER_RATE, LEADER_RATE};
 use super::{Plan, file, gather, name, requests};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Topics};
-use logbus_model::SuggestedCommand;
+use logbus_model::{CollectRows as _, SuggestedCommand};
 use logbus_model::plural;
 
 pub use crate::compat::reassign_apply::*;
@@ -53,7 +53,7 @@ pub async fn plan_of(cluster: &Cluster, wanted: &BTreeMap<At, Vec<i32>>) -> Resu
     if wanted.is_empty() {
         return Ok(Plan::default());
     }
-    let topics: BTreeSet<&String> = wanted.keys().map(|(topic, _)| topic).collect();
+    let topics: BTreeSet<&String> = wanted.keys().map(|(topic, _)| topic).to_set();
     let topics: Vec<String> = topics.into_iter().cloned().collect();
     let layout = gather(cluster, Some(&topics)).await?;
     // A broker that is down may keep its existing replicas.
@@ -155,7 +155,7 @@ pub async fn topic_ids<'a>(
     Ok(topics
         .filter(|topic| topic.id != logbus_model::Uuid::ZERO)
         .map(|topic| (topic.name, topic.id.to_string()))
-        .collect())
+        .to_map())
 }
 
 /// The throttle of a reassignment.
@@ -280,7 +280,7 @@ async fn out_of_sync(cluster: &Cluster, moving: &BTreeSet<At>) -> Result<BTreeSe
 
 /// Fails if a partition does not have its planned replicas after the reassignment has ended.
 async fn verify_assignment(cluster: &Cluster, plan: &Plan) -> Result<()> {
-    let topics: BTreeSet<&String> = plan.moves.iter().map(|m| &m.topic).collect();
+    let topics: BTreeSet<&String> = plan.moves.iter().map(|m| &m.topic).to_set();
     let topics: Vec<String> = topics.into_iter().cloned().collect();
     let metadata = cluster.metadata(Topics::Named(&topics)).await?;
     let elsewhere = plan.moves.iter().filter(|m| {

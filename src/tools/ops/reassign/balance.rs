@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::layout::Layout;
 use super::plan::{Draft, Plan, PlanError};
 use logbus_client::At;
-use logbus_model::SortRows as _;
+use logbus_model::{CollectRows as _, SortRows as _};
 
 /// Maximum number of arcs that the minimum-cost flow may store and visit, which takes a few seconds.
 const MAX_EXACT_WORK: u64 = 5_000_000;
@@ -64,7 +64,7 @@ pub fn onto(layout: &Layout, brokers: &BTreeSet<i32>) -> Result<Plan, PlanError>
     }
     let mut draft = Draft::new(layout, brokers.clone());
     let held = layout.partitions.values().flat_map(|p| p.replicas.iter().copied());
-    let gone: BTreeSet<i32> = held.filter(|id| !brokers.contains(id)).collect();
+    let gone: BTreeSet<i32> = held.filter(|id| !brokers.contains(id)).to_set();
     draft.evacuate(&gone, None)?;
     balance_counts(&mut draft, 0.0);
     Ok(draft.plan())
@@ -99,7 +99,7 @@ fn cheapest_path(draft: &Draft<'_>, arcs: &Arcs, usable: &[i32], imbalance: impl
     let count = |id: i32| draft.load(id).1 as i64;
     let giving = |id: i32| Cost(imbalance(count(id) - 1) - imbalance(count(id)), 0, 0, 0);
     let taking = |id: i32| Cost(imbalance(count(id) + 1) - imbalance(count(id)), 0, 0, 0);
-    let mut reached: BTreeMap<i32, (Cost, Vec<&Step>)> = usable.iter().map(|id| (*id, (giving(*id), vec![]))).collect();
+    let mut reached: BTreeMap<i32, (Cost, Vec<&Step>)> = usable.iter().map(|id| (*id, (giving(*id), vec![]))).to_map();
     // Bellman-Ford: arcs may have negative costs, but there are no negative cycles.
     for _ in 1..usable.len() {
         let mut changed = false;

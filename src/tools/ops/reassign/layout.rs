@@ -1,11 +1,11 @@
 //! The input for planning: brokers with their racks, and partitions with their replicas and sizes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap};
 
 use crate::cluster::listed_brokers;
 use crate::{Result, log_dirs};
 use logbus_client::{At, ClientError, Cluster, ErrorKind, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 
 /// The current placement of replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl Layout {
 
     /// Returns the number of racks that `replicas` span.
     pub fn spread(&self, replicas: &[i32]) -> usize {
-        replicas.iter().map(|id| self.rack(*id)).collect::<BTreeSet<_>>().len()
+        replicas.iter().map(|id| self.rack(*id)).to_set().len()
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::layout::{Layout, Placed};
 use super::plan::Plan;
 use logbus_client::At;
-use logbus_model::SortRows as _;
+use logbus_model::{CollectRows as _, SortRows as _};
 
 /// Returns `plan` with replicas reordered so that preferred leaders are balanced over the live brokers.
 pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
@@ -135,7 +135,7 @@ pub fn elections_after(layout: &Layout, plan: &Plan) -> BTreeMap<At, i32> {
 
 /// Counts the partitions that each live broker leads after `elections`.
 pub fn leader_counts(layout: &Layout, elections: &BTreeMap<At, i32>) -> BTreeMap<i32, usize> {
-    let mut counts: BTreeMap<i32, usize> = layout.brokers.keys().map(|id| (*id, 0)).collect();
+    let mut counts: BTreeMap<i32, usize> = layout.brokers.keys().map(|id| (*id, 0)).to_map();
     for (at, placed) in &layout.partitions {
         if let Some(count) = elections.get(at).copied().or(placed.leader).and_then(|id| counts.get_mut(&id)) {
             *count += 1;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::throttle::{self, ALL_REPLICAS, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, Limits};
 use crate::Result;
 use crate::configs::{self, Change, Resource, Source};
+use logbus_model::CollectRows as _;
 use logbus_client::{Cluster, Topics};
 
 pub use crate::compat::reassign_prior_throttles::*;
@@ -47,7 +48,7 @@ impl PriorThrottles {
         let rates =
             |settings: &Settings| RATES.map(|name| settings.get(name).and_then(|text| text.parse::<u64>().ok()));
         let is_slower = |settings: &Settings| rates(settings).iter().all(|held| held.is_some_and(|held| held <= rate));
-        self.brokers.iter().filter(|(_, settings)| !is_slower(settings)).map(|(id, _)| *id).collect()
+        self.brokers.iter().filter(|(_, settings)| !is_slower(settings)).map(|(id, _)| *id).to_set()
     }
 
     /// Returns whether all replicas of a topic are already throttled.

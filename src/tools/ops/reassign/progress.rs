@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::requests::{self, Moving, OnDisk};
 use crate::Result;
+use logbus_model::CollectRows as _;
 use logbus_client::{At, Cluster, Topics};
 
 pub use crate::compat::reassign_progress::*;
@@ -94,7 +95,7 @@ pub async fn poll(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Prog
     if moving.is_empty() {
         return Ok(Progress::default());
     }
-    let topics: BTreeSet<&String> = moving.keys().map(|(topic, _)| topic).collect();
+    let topics: BTreeSet<&String> = moving.keys().map(|(topic, _)| topic).to_set();
     let topics: Vec<String> = topics.into_iter().cloned().collect();
     let metadata = cluster.metadata(Topics::Named(&topics)).await?;
     let leader = |at: &At| {
@@ -106,7 +107,7 @@ pub async fn poll(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Prog
         .flat_map(|(at, m)| m.adding.iter().copied().chain(leader(at)).map(|id| (at.clone(), id)))
         .filter(|(_, id)| metadata.brokers.contains_key(id))
         .collect();
-    let brokers: BTreeSet<i32> = wanted.iter().map(|(_, id)| *id).collect();
+    let brokers: BTreeSet<i32> = wanted.iter().map(|(_, id)| *id).to_set();
     let mut found = BTreeMap::new();
     for broker in brokers {
         let here = wanted.iter().filter(|(_, id)| *id == broker).cloned().collect();

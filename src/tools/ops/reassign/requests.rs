@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use crate::{Refusal, Result, log_dirs};
 use logbus_client::{At, ClientError, Cluster, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
@@ -100,7 +100,7 @@ pub struct OnDisk {
 /// [`crate::OpsError`] if a broker is unreachable or rejects the request.
 pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Result<BTreeMap<(At, i32), OnDisk>> {
     let mut found: BTreeMap<(At, i32), OnDisk> = replicas.iter().map(|r| (r.clone(), OnDisk::default())).collect();
-    let brokers: BTreeSet<i32> = replicas.iter().map(|(_, id)| *id).collect();
+    let brokers: BTreeSet<i32> = replicas.iter().map(|(_, id)| *id).to_set();
     for id in brokers {
         let here = by_topic(replicas.iter().filter(|(_, on)| *on == id).map(|(at, _)| at));
         let topics = here.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions }).collect();
@@ -126,10 +126,10 @@ pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Resul
 /// Moves replicas between the log directories of their brokers. Returns an error code for each, including successes.
 pub async fn alter_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMap<(At, i32), ErrorCode>> {
     let mut results = BTreeMap::new();
-    let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).collect();
+    let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).to_set();
     for id in brokers {
         let here = || wanted.iter().filter(move |((_, on), _)| *on == id);
-        let paths: BTreeSet<&String> = here().map(|(_, path)| path).collect();
+        let paths: BTreeSet<&String> = here().map(|(_, path)| path).to_set();
         let dirs = paths.into_iter().map(|path| {
             let topics = by_topic(here().filter(|(_, wanted)| *wanted == path).map(|((at, _), _)| at));
             let topics = topics.map(|(name, partitions)| AlterReplicaLogDirTopic { name, partitions }).collect();
@@ -149,7 +149,7 @@ pub async fn alter_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTree
 
 /// Predicts the result of [`alter_log_dirs`] from the brokers' log directories, without changing anything.
 pub async fn try_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMap<(At, i32), ErrorCode>> {
-    let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).collect();
+    let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).to_set();
     let mut results = BTreeMap::new();
     for (id, dirs) in log_dirs::describe(cluster, &Vec::from_iter(brokers)).await {
         let dirs = dirs?;

@@ -7,6 +7,7 @@ use super::requests::Moving;
 use crate::configs::{self, Change, Resource, ResourceType, Source};
 use crate::{OpsError, Refusal, Result};
 use logbus_client::{At, Cluster, ErrorKind, Target, Topics};
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -41,7 +42,7 @@ pub fn routes(
 ) -> BTreeMap<At, Route> {
     let under_way = moving.iter().map(|(at, m)| {
         let sources = m.replicas.iter().copied().filter(|id| !m.adding.contains(id)).collect();
-        (at.clone(), Route { sources, destinations: m.adding.iter().copied().collect() })
+        (at.clone(), Route { sources, destinations: m.adding.iter().copied().to_set() })
     });
     let mut routes: BTreeMap<At, Route> = under_way.collect();
     for (at, replicas) in wanted {
@@ -63,12 +64,12 @@ pub fn replica_lists(routes: &BTreeMap<At, Route>) -> BTreeMap<String, (String, 
         followers.extend(new.map(|id| format!("{partition}:{id}")));
     }
     let joined = |set: BTreeSet<String>| set.into_iter().collect::<Vec<_>>().join(",");
-    sets.into_iter().map(|(topic, (leaders, followers))| (topic, (joined(leaders), joined(followers)))).collect()
+    sets.into_iter().map(|(topic, (leaders, followers))| (topic, (joined(leaders), joined(followers)))).to_map()
 }
 
 /// Returns all source and destination brokers.
 pub fn brokers(routes: &BTreeMap<At, Route>) -> BTreeSet<i32> {
-    routes.values().flat_map(|route| route.sources.union(&route.destinations)).copied().collect()
+    routes.values().flat_map(|route| route.sources.union(&route.destinations)).copied().to_set()
 }
 
 /// Sets the throttled replica lists of topics.

@@ -11,7 +11,7 @@ use crate::topics::DescribedTopic;
 use crate::log_size::{self, Logs, ReplicaSizes};
 use crate::{Result, groups, topics};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
@@ -282,7 +282,7 @@ async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Result<B
                 continue;
             }
         };
-        let topics: BTreeSet<String> = committed.into_keys().map(|(topic, _)| topic).collect();
+        let topics: BTreeSet<String> = committed.into_keys().map(|(topic, _)| topic).to_set();
         for topic in topics {
             *readers.entry(topic).or_default() += 1;
         }

@@ -11,7 +11,7 @@ use crate::groups::{self, DescribedGroup, PartitionLag};
 use crate::topics::{self, ListedTopic};
 use crate::{OpsError, Result};
 use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Topics};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 
 pub use crate::compat::report_stale::*;
 
@@ -111,7 +111,7 @@ impl Reader {
 
     fn topics(&self) -> BTreeSet<&str> {
         let committed = self.committed.iter().map(|row| row.topic.as_str());
-        committed.chain(self.member_topics.iter().map(String::as_str)).collect()
+        committed.chain(self.member_topics.iter().map(String::as_str)).to_set()
     }
 }
 
@@ -286,13 +286,13 @@ fn has_known_subscriptions(group: &DescribedGroup) -> bool {
 }
 
 fn classify(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<Stale> {
-    let known: BTreeMap<&str, &ListedTopic> = topics.iter().map(|t| (t.name.as_str(), t)).collect();
+    let known: BTreeMap<&str, &ListedTopic> = topics.iter().map(|t| (t.name.as_str(), t)).to_map();
     // A non-empty topic whose last timestamp is unknown may be in use.
     let is_quiet = |topic: &&str| match known.get(topic).map(|topic| &topic.detail) {
         Some(detail) => detail.last_record_ms.map_or(detail.records == Some(0), |ms| ms < before_ms),
         None => true,
     };
-    let read: BTreeSet<&str> = readers.iter().filter(|reader| reader.is_active).flat_map(Reader::topics).collect();
+    let read: BTreeSet<&str> = readers.iter().filter(|reader| reader.is_active).flat_map(Reader::topics).to_set();
     let mut found = Vec::new();
     for topic in topics.iter().filter(|topic| !read.contains(topic.name.as_str())) {
         let why = match (topic.detail.last_record_ms, topic.detail.records) {

@@ -11,7 +11,7 @@ use crate::Result;
 use crate::in_sync::{self, MinIsrRule};
 use crate::log_size::{self, Logs, PartitionLog, RemoteCache};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Peeked, Topics};
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows as _, TimestampMs};
 
 /// The state that one poll keeps for the next. Its futures may be dropped at any point.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl Poller {
         let metadata = cluster.metadata(Topics::Named(&names)).await?;
         let all = || metadata.topics.values().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
         let partitions: Vec<At> = all().map(|(topic, p)| (topic.name.clone(), p.index)).collect();
-        let leaders: BTreeSet<i32> = all().map(|(_, p)| p.leader).filter(|id| *id >= 0).collect();
+        let leaders: BTreeSet<i32> = all().map(|(_, p)| p.leader).filter(|id| *id >= 0).to_set();
         let logs = self.measure(cluster, &partitions, &Vec::from_iter(leaders)).await?;
         Ok(Tiers { is_incomplete: found.is_incomplete, ..self.evaluate(cluster, &found.topics, &logs).await? })
     }
@@ -193,7 +193,7 @@ async fn unwritable_partitions(cluster: &Cluster, read: &Read) -> Result<BTreeSe
     let rule = MinIsrRule::of(cluster).await?;
     let unwritable =
         topic.partitions.iter().filter(|p| p.leader < 0 || p.isr.len() < rule.needed(min_isr, p.replicas.len()));
-    Ok(unwritable.map(|p| p.index).collect())
+    Ok(unwritable.map(|p| p.index).to_set())
 }
 
 /// Returns the offsets that the leaders know.

@@ -7,7 +7,7 @@ use crate::Result;
 use crate::configs::{self, Resource};
 use crate::transactions::describe_producers;
 use logbus_client::{At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Topics};
-use logbus_model::{ErrorCode, TimestampMs, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Uuid};
 
 pub use crate::compat::topics_busy::*;
 
@@ -74,7 +74,7 @@ pub async fn busy(cluster: &Cluster, names: &[String]) -> Result<Vec<BusyTopic>>
         let of_topic = producers.iter().flatten().filter(|((name, _), _)| name == topic);
         let recent = of_topic.filter_map(|(_, results)| results.as_ref().ok()).flatten();
         let recent = recent.filter(|producer| producer.last_timestamp_ms >= now.0 - RECENT_MS);
-        recent.map(|producer| producer.producer_id).collect::<BTreeSet<i64>>().len()
+        recent.map(|producer| producer.producer_id).to_set().len()
     };
     let busy = metadata.topics.values().filter(|topic| topics.contains(&topic.name));
     let busy = busy

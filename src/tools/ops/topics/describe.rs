@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::configs::{self, ConfigEntry, Resource};
 use crate::{Refusal, Result};
 use logbus_client::{Cluster, ErrorKind, Target, Topics};
-use logbus_model::{ErrorCode, SortRows as _, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, SortRows as _, Uuid};
 use logbus_wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor, TopicRequest,
 };
@@ -118,7 +118,7 @@ impl DescribedTopic {
     /// brokers.
     pub(crate) fn portable_overrides(&self) -> BTreeMap<String, String> {
         let portable = self.overrides().filter(|c| !c.name.ends_with(".replication.throttled.replicas"));
-        portable.filter_map(|c| Some((c.name.clone(), c.value.clone()?))).collect()
+        portable.filter_map(|c| Some((c.name.clone(), c.value.clone()?))).to_map()
     }
 
     /// Returns the effective value of a config.
@@ -256,7 +256,7 @@ pub async fn problems(
     topics: &[DescribedTopic],
     wanted: &[PartitionProblem],
 ) -> Result<Vec<Problem>> {
-    let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().collect();
+    let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().to_set();
     let needs_min_isr = wanted.iter().any(|p| matches!(p, PartitionProblem::UnderMinIsr | PartitionProblem::AtMinIsr));
     let mut found = Vec::new();
     for topic in topics {

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::log_size::{self, LogSize, RemoteTier};
 use crate::{Result, in_sync, log_dirs};
+use logbus_model::CollectRows as _;
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Topics};
 
 /// A topic in a list.
@@ -115,7 +116,7 @@ async fn details(
         let last_record_ms = times.try_fold(-1, |last, time| Some(time?.max(last))).filter(|last| *last >= 0);
         (topic.name.clone(), (TopicDetail { bytes: size.local_bytes, records, last_record_ms }, size.remote))
     });
-    Ok(details.collect())
+    Ok(details.to_map())
 }
 
 /// Returns the local size of each replica, by topic, partition and broker. Brokers that do not respond are omitted.

@@ -19,6 +19,7 @@ use super::session::Session;
 use super::{Backup, OnProgress};
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
+use logbus_model::CollectRows as _;
 use logbus_client::At;
 
 /// Options for [`prune`].
@@ -101,7 +102,7 @@ pub fn prune(
     let names: Vec<&str> = manifest.topics.keys().map(String::as_str).collect();
     let selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
     let cutoff = |name: String| (Cutoff::of(&manifest, &manifest.topics[&name], options), name);
-    let cutoffs: BTreeMap<String, Cutoff> = selected.into_iter().map(cutoff).map(|(c, name)| (name, c)).collect();
+    let cutoffs: BTreeMap<String, Cutoff> = selected.into_iter().map(cutoff).map(|(c, name)| (name, c)).to_map();
     let steps = plan(&*location.0, &manifest, Expiry::new(&cutoffs), stop, on_progress)?;
     let report = report(&manifest, cutoffs, &steps, options.execute);
     if let Some(session) = session {

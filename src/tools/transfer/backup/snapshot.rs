@@ -18,7 +18,7 @@ use crate::transfer::preflight::{self, SourceConfigs};
 use crate::transfer::{Position, describe_truncations, find_truncations};
 use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Cluster, Isolation};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 
@@ -104,7 +104,7 @@ impl Snapshot {
     }
 
     fn add_groups(&mut self, offsets: SourceOffsets, names: &[String], manifest: &mut Manifest) {
-        let names: BTreeSet<&String> = names.iter().collect();
+        let names: BTreeSet<&String> = names.iter().to_set();
         // If some groups could not be read, their offsets from an earlier run are better than none.
         if offsets.failures.is_empty() {
             let selected = manifest.topics.iter_mut().filter(|(name, _)| names.contains(name));

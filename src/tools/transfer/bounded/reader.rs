@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use logbus_ops::Result;
 use crate::fetch::{Chunk, Fetcher};
+use logbus_model::CollectRows as _;
 use logbus_client::{BoxFuture, At, Cluster};
 
 /// Reads ranges of many partitions as committed batches, each partition in offset order.
@@ -18,7 +19,7 @@ impl Reader {
     /// Creates a reader. Each range must lie below the end of its partition's [`super::Extent`].
     pub fn new(cluster: &Cluster, mut ranges: Vec<(At, Range<i64>)>) -> Reader {
         ranges.retain(|(_, offsets)| !offsets.is_empty());
-        Reader { unread: ranges.iter().cloned().collect(), fetcher: Fetcher::new(cluster, ranges) }
+        Reader { unread: ranges.iter().cloned().to_map(), fetcher: Fetcher::new(cluster, ranges) }
     }
 
     /// Passes on whole batches, so that none is decompressed here. The caller skips the records before a chunk's range.

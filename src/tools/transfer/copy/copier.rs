@@ -27,7 +27,7 @@ use crate::bounded::Omission;
 use crate::fetch::{self, Batch, Chunk};
 use crate::transfer::{OffsetMap, Position, SourceReader, TransferError, Writer};
 use logbus_client::{At, OffsetAt};
-use logbus_model::{TimestampMs, format, plural};
+use logbus_model::{CollectRows as _, TimestampMs, format, plural};
 
 /// Interval at which the stop flag is checked while the copy waits.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -163,17 +163,17 @@ impl Copier {
 
     /// Returns the next offset to read in each source partition.
     pub fn positions(&self) -> BTreeMap<i32, i64> {
-        self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.position())).collect()
+        self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.position())).to_map()
     }
 
     /// Returns the offset from which a later run resumes in each source partition.
     pub fn resume_offsets(&self) -> BTreeMap<i32, i64> {
-        self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.done().next)).collect()
+        self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.done().next)).to_map()
     }
 
     /// Returns the timestamp of the last record that was read from each source partition.
     pub fn timestamps(&self) -> BTreeMap<i32, i64> {
-        self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.timestamp_ms?))).collect()
+        self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.timestamp_ms?))).to_map()
     }
 
     /// Returns whether the destination has acknowledged every record that was read.

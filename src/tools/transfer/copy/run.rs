@@ -11,6 +11,7 @@ use crate::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::transfer::TransferError;
 use logbus_ops::{OpsError, Result};
 use logbus_client::{LocalBoxFuture, At, Isolation};
+use logbus_model::CollectRows as _;
 use logbus_wire::compression::Codec;
 
 /// Time between two looks at the end offsets of a source that has no new records.
@@ -119,5 +120,5 @@ impl Outcome {
 }
 
 fn stable_ends(extents: &Extents) -> BTreeMap<i32, i64> {
-    extents.known().map(|(at, extent)| (at.1, extent.end)).collect()
+    extents.known().map(|(at, extent)| (at.1, extent.end)).to_map()
 }

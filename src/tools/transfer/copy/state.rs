@@ -13,7 +13,7 @@ use crate::transfer::{OffsetMap, Position, TopicIdentity};
 use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Cluster, CommittedOffset};
 use logbus_log::files::{FileClass, replace_file};
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, Uuid};
 
 /// Value of the `kind` field that identifies a state file.
 const KIND: &str = "logbus-copy";
@@ -365,7 +365,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 kind: KIND.into(),
                 from: from.to_owned(),
                 id: state.id.clone(),
-                next: state.done.iter().map(|(p, done)| (*p, done.next)).collect(),
+                next: state.done.iter().map(|(p, done)| (*p, done.next)).to_map(),
                 beyond: turns.filter(|(_, turns)| !turns.is_empty()).collect(),
                 under_way: state.in_flight_limits.clone(),
                 ends: state.grouped_ends(),

@@ -12,7 +12,7 @@ use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceCon
 use logbus_ops::{OpsError, Result};
 use crate::fetch;
 use logbus_client::{BoxFuture, At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
-use logbus_model::{ErrorCode, TimestampMs, plural};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const AFTER_MAX: &str = "message.timestamp.after.max.ms";
@@ -240,7 +240,7 @@ impl TopicPair {
         let offset = |(at, found): (At, std::result::Result<FoundOffset, ErrorCode>)| {
             Some((at.1, found.map_or(0, |found| found.offset))).filter(|(_, offset)| *offset >= 0)
         };
-        Ok(found.into_iter().filter_map(offset).collect())
+        Ok(found.into_iter().filter_map(offset).to_map())
     }
 
     /// Returns the offset of each source partition from which its records are not due for deletion, or `None` if its

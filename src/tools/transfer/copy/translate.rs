@@ -21,7 +21,7 @@ use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight
 use logbus_ops::{OpsError, Result};
 use crate::fetch;
 use logbus_client::{BoxFuture, At, OffsetAt, glob_matches};
-use logbus_model::{TimestampMs, plural};
+use logbus_model::{CollectRows as _, TimestampMs, plural};
 use logbus_wire::batch::Record;
 
 /// Number of records after a group's offset to search for. Compaction may have removed the first ones from the copy.
@@ -101,7 +101,7 @@ impl Copied {
             Translated::Exact(new) if new >= start => Some((*offset, new)),
             _ => None,
         };
-        let mut found: BTreeMap<i64, i64> = offsets.iter().filter_map(mapped).collect();
+        let mut found: BTreeMap<i64, i64> = offsets.iter().filter_map(mapped).to_map();
         let unmapped = offsets.into_iter().filter(|offset| !found.contains_key(offset)).collect();
         found.extend(self.search(partition, &unmapped).await?);
         Ok(found)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use logbus_ops::{OpsError, Result};
 use crate::fetch;
 use logbus_client::{At, Backoff, ClientError, Cluster, Metadata, OffsetAt, Topic, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
@@ -97,7 +97,7 @@ pub(crate) async fn find_truncations(
         let end = if is_replaced { 0 } else { epoch_ends.get(at).copied().unwrap_or(latest.offset) };
         (end < position.offset).then(|| (at.clone(), end))
     };
-    Ok(positions.iter().filter_map(truncation).collect())
+    Ok(positions.iter().filter_map(truncation).to_map())
 }
 
 /// Describes the result of [`find_truncations`], as in `orders-0 was truncated to offset 100`.
@@ -124,7 +124,7 @@ async fn epoch_ends(cluster: &Cluster, mut pending: Vec<(At, i32)>) -> Result<BT
                 }
                 response => response?,
             };
-            let mut unanswered: BTreeMap<At, i32> = epochs.into_iter().collect();
+            let mut unanswered: BTreeMap<At, i32> = epochs.into_iter().to_map();
             for (topic, found) in response.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (&t.topic, p))) {
                 let at = (topic.clone(), found.partition);
                 if Cluster::is_leadership_error(ErrorCode::from_code(found.error_code)) {
@@ -141,7 +141,7 @@ async fn epoch_ends(cluster: &Cluster, mut pending: Vec<(At, i32)>) -> Result<BT
             if !backoff.pause().await {
                 return Err(OpsError::Leaderless { partitions: format!("{topic}-{partition}") });
             }
-            let topics: BTreeSet<String> = retry.iter().map(|(at, _)| at.0.clone()).collect();
+            let topics: BTreeSet<String> = retry.iter().map(|(at, _)| at.0.clone()).to_set();
             cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await?;
         }
         pending = retry;

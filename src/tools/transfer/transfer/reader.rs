@@ -8,6 +8,7 @@ use super::position::{Position, describe_truncations, find_truncations};
 use crate::bounded::Reader;
 use crate::fetch::Chunk;
 use logbus_ops::{OpsError, Result};
+use logbus_model::CollectRows as _;
 use logbus_client::{At, Cluster, Topics};
 
 /// Time for which a topic ID is trusted. Fetch requests name their topics, so they do not notice a new one.
@@ -55,7 +56,7 @@ impl SourceReader {
             (position.leader_epoch >= 0 && chunk.end?.leader_epoch > position.leader_epoch)
                 .then(|| (chunk.at.clone(), position))
         };
-        let to_check: BTreeMap<At, Position> = chunks.iter().filter_map(after_election).collect();
+        let to_check: BTreeMap<At, Position> = chunks.iter().filter_map(after_election).to_map();
         let truncations = find_truncations(&self.cluster, &to_check).await?;
         if !truncations.is_empty() {
             let message = format!("{} while it was read", describe_truncations(&truncations));
@@ -69,7 +70,7 @@ impl SourceReader {
         let is_stale = |topic: &&String| {
             self.ids.get(*topic).is_some_and(|(_, at)| at.is_none_or(|at| at.elapsed() > ID_LIFETIME))
         };
-        let stale: BTreeSet<&String> = chunks.iter().map(|chunk| &chunk.at.0).filter(is_stale).collect();
+        let stale: BTreeSet<&String> = chunks.iter().map(|chunk| &chunk.at.0).filter(is_stale).to_set();
         if stale.is_empty() {
             return Ok(());
         }

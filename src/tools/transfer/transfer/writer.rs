@@ -18,7 +18,7 @@ use self::queue::Queue;
 use crate::fetch::{Batch, batch_error};
 use logbus_ops::{OpsError, Result};
 use logbus_client::{At, ClientError, Cluster, Target};
-use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, format};
+use logbus_model::{CollectRows as _, ErrorCode, ProducerEpoch, ProducerId, Sequence, format};
 use logbus_wire::batch::{BatchError, Record};
 use logbus_wire::compression::{Codec, Compression};
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
@@ -220,7 +220,7 @@ impl Writer {
     /// Gets a producer ID, and new leaders after an error.
     async fn prepare(&mut self) -> Result<()> {
         if self.retry.take().is_some() {
-            let topics: BTreeSet<String> = self.active.iter().map(|id| self.partition(*id).0.clone()).collect();
+            let topics: BTreeSet<String> = self.active.iter().map(|id| self.partition(*id).0.clone()).to_set();
             self.cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await?;
         }
         if self.producer.is_none() && self.active.iter().any(|id| self.partitions[id.0].1.producer.is_none()) {

@@ -1,6 +1,6 @@
 //! Events of configs and ACLs. Only resources that are in both inventories are compared.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap};
 use std::sync::Arc;
 
 use super::topics::is_other_topic;
@@ -8,6 +8,7 @@ use super::{Batch, MAX_ALIKE, some_of};
 use crate::inventory::{Configs, Inventory, Origin, Value};
 use logbus_connect::MASK;
 use logbus_ops::acls::Acl;
+use logbus_model::CollectRows as _;
 use logbus_ops::configs::Resource;
 
 /// Longer values, such as lists of throttled replicas, are shortened.
@@ -59,7 +60,7 @@ fn changes(before: &Arc<Configs>, after: &Arc<Configs>) -> Vec<String> {
         let is_own = has(Origin::Override) || has(Origin::File) && !has(Origin::ClusterDefault);
         (old != new && is_own).then(|| format!("{key} {} → {}", describe(old), describe(new)))
     };
-    before.keys().chain(after.keys()).collect::<BTreeSet<_>>().into_iter().filter_map(change).collect()
+    before.keys().chain(after.keys()).to_set().into_iter().filter_map(change).collect()
 }
 
 fn describe(value: Option<&Value>) -> String {

@@ -9,7 +9,7 @@ use crate::merge::find_group;
 use crate::parts::Part;
 use crate::snapshot::ClusterSnapshot;
 use logbus_findings::{FindingId, Kind, Subject};
-use logbus_model::{format::grouped, plural};
+use logbus_model::{CollectRows as _, format::grouped, plural};
 use logbus_ops::health::Level;
 
 /// Time after which a finding that has ended is forgotten.
@@ -22,7 +22,7 @@ pub(super) struct Storage(BTreeMap<FindingId, (Debounced<bool>, i64)>);
 impl Storage {
     pub(super) fn update(&mut self, cluster: &ClusterSnapshot, batch: &mut Batch) {
         let found = of_cluster(cluster).into_iter().filter(|finding| end_of(&finding.id).is_some());
-        let found: BTreeMap<_, _> = found.map(|finding| (finding.id.clone(), finding)).collect();
+        let found: BTreeMap<_, _> = found.map(|finding| (finding.id.clone(), finding)).to_map();
         found.keys().for_each(|id| self.0.entry(id.clone()).or_default().1 = batch.at);
         // A full disk stops growing, which is no good news.
         let has_filled = |id: &FindingId| {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::{Absence, Configs, Inventory, configs_of};
 use logbus_client::{Cluster, ErrorKind, Permission, Topics};
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, Uuid};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{self, Resource, ResourceConfigs};
 use logbus_ops::{Result, acls};
@@ -77,7 +77,7 @@ impl InventoryPoller {
         }
         // New topics do not wait for their turn, because a change before their first read cannot be seen.
         let new = topics.iter().map(|(name, _)| *name).filter(|name| !self.known.topics.contains_key(*name));
-        let mut names: BTreeSet<&str> = new.filter(is_allowed).take(TOPICS_PER_POLL).collect();
+        let mut names: BTreeSet<&str> = new.filter(is_allowed).take(TOPICS_PER_POLL).to_set();
         for (name, _) in next_turn(topics, &mut self.next_topic, TOPICS_PER_POLL) {
             if is_allowed(name) {
                 names.insert(name);

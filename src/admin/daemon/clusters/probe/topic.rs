@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use logbus_client::{Cluster, Partition, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::topics::{self, NewPartitions, NewTopic};
 use logbus_ops::{OpsError, Refusal};
@@ -153,7 +153,7 @@ fn routes(partitions: &[Partition]) -> BTreeMap<i32, Route> {
             best.insert(broker, (rank, Route { partition: partition.index, is_led: partition.leader >= 0 }));
         }
     }
-    best.into_iter().map(|(broker, (_, route))| (broker, route)).collect()
+    best.into_iter().map(|(broker, (_, route))| (broker, route)).to_map()
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! The verdict on a cluster, which every view shows first.
 
-use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::{RawQuery, State};
@@ -15,7 +14,7 @@ use crate::history::Subject;
 use crate::{Daemon, Polling};
 use logbus_findings::{Finding, FindingId};
 use logbus_grants::{Grants, Privilege, Resource, Role};
-use logbus_model::{SortRows as _, plural};
+use logbus_model::{CollectRows as _, SortRows as _, plural};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::{Level, Totals};
 use logbus_watch::findings::{health_of, poll_warnings};
@@ -107,7 +106,7 @@ fn problems(found: Vec<Finding>) -> Vec<ClusterProblem> {
         ClusterProblem { id: Some(id), level: health_of(severity).into(), cause, effects, next, group }
     };
     let mut problems: Vec<ClusterProblem> = found.into_iter().map(convert).collect();
-    let groups = problems.iter().filter_map(|problem| problem.group.as_ref()).collect::<BTreeSet<_>>().len();
+    let groups = problems.iter().filter_map(|problem| problem.group.as_ref()).to_set().len();
     if groups > MAX_GROUP_PROBLEMS {
         // The earliest losses of records stay visible.
         let mut forecasts = 0;

@@ -10,6 +10,7 @@ use crate::metrics::prometheus::{Samples, flag};
 use logbus_findings::{CheckId, Finding, Kind, Subject};
 use logbus_ops::health::{Check, Level, Unit};
 use logbus_watch::parts::Part;
+use logbus_model::CollectRows as _;
 use logbus_watch::rows;
 
 pub(super) const FAMILIES: &[Family] = &[
@@ -65,7 +66,7 @@ fn forecasts(view: &View<'_>, out: &mut Samples<'_>) {
 
 fn findings(view: &View<'_>, out: &mut Samples<'_>) {
     let groups = if view.is_current(Part::Groups) { rows::groups(view.cluster) } else { Vec::new() };
-    let current_connectors: BTreeSet<String> = view.cluster.current_connectors().map(|each| each.id()).collect();
+    let current_connectors: BTreeSet<String> = view.cluster.current_connectors().map(|each| each.id()).to_set();
     for Finding { id, severity, .. } in health::findings(view.cluster, &groups, view.health.as_deref()) {
         // The last known state is not a measurement.
         let is_current = match &id.subject {

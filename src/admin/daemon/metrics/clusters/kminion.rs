@@ -1,14 +1,13 @@
 //! The metrics of a cluster under the names and labels of KMinion. A label whose value the daemon does not poll is
 //! left out, which Prometheus treats as an empty value.
 
-use std::collections::BTreeSet;
 
 use super::Source::{Cluster, Group, GroupPartition, GroupTopic, Groups, Partition, Topic, Topics, Total};
 use super::view::{View, sum};
 use super::{Family, Labels, family, gauge, groups, like, state};
 use crate::metrics::exporters as names;
 use crate::metrics::prometheus::{Kind, Metric, Samples, flag};
-use logbus_model::OFFSETS_TOPIC;
+use logbus_model::{CollectRows as _, OFFSETS_TOPIC};
 use logbus_watch::parts::Part;
 use logbus_watch::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample, TopicSample};
 
@@ -127,7 +126,7 @@ fn group_info(group: &GroupSample, out: &mut Samples<'_>) {
 
 /// Counts the members to which these partitions are assigned.
 fn owners(offsets: &[GroupOffset]) -> usize {
-    offsets.iter().filter_map(|offset| offset.member).collect::<BTreeSet<usize>>().len()
+    offsets.iter().filter_map(|offset| offset.member).to_set().len()
 }
 
 /// Omits a count of zero, as KMinion does.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Step, apply_step, keeps_spread};
 use crate::reassign::plan::Draft;
+use logbus_model::CollectRows as _;
 
 /// Balances counts. Brokers that gain replicas are filled toward `fill` times the mean size, so that few swaps are
 /// needed afterwards; with 0, they get the smallest replicas.
@@ -18,7 +19,7 @@ pub(super) fn balance_counts(draft: &mut Draft<'_>, fill: f64) {
             movable.entry(*id).or_default().insert((placed.bytes, position));
         }
     }
-    let mut by_count: BTreeSet<(u64, i32)> = draft.usable.iter().map(|id| (draft.load(*id).1, *id)).collect();
+    let mut by_count: BTreeSet<(u64, i32)> = draft.usable.iter().map(|id| (draft.load(*id).1, *id)).to_set();
     let mean = |part: fn((u64, u64)) -> u64| {
         draft.usable.iter().map(|id| part(draft.load(*id)) as f64).sum::<f64>() / draft.usable.len() as f64
     };

@@ -13,7 +13,7 @@ use crate::transfer::{ProducerState, fingerprint};
 use logbus_ops::{OpsError, Result};
 use crate::fetch;
 use logbus_client::{At, Cluster, OffsetAt};
-use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format, plural};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, format, plural};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const CONFLICT_HINT: &str = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";
@@ -59,7 +59,7 @@ pub(super) async fn inspect(
 ) -> Result<BTreeMap<String, TargetTopic>> {
     let names: Vec<String> = pairs.iter().map(|(_, name)| name.clone()).collect();
     let described = topics::describe(cluster, Some(&names), PARTITIONS_PER_REQUEST).await?;
-    let mut described: BTreeMap<_, _> = described.into_iter().collect();
+    let mut described: BTreeMap<_, _> = described.into_iter().to_map();
     let mut targets = BTreeMap::new();
     for (from, name) in pairs {
         let stored = &manifest.topics[from];

@@ -10,6 +10,7 @@ use crate::copy::state::{self, Checkpoint};
 use crate::transfer::{Position, TopicIdentity, describe_truncations, find_truncations};
 use logbus_ops::OpsError;
 use crate::fetch;
+use logbus_model::CollectRows as _;
 use logbus_client::{At, OffsetAt};
 
 /// Maximum number of offsets of a partition to process between checkpoints. This bounds the range that recovery must
@@ -36,7 +37,7 @@ impl Copier {
             let limit = partition.tracker.position().saturating_add(MAX_OFFSETS_PER_CHECKPOINT);
             (*index, self.bounds.get(index).map_or(limit, |bound| limit.min(*bound)))
         };
-        self.partitions.iter().map(limit).collect()
+        self.partitions.iter().map(limit).to_map()
     }
 
     /// Returns the time at which [`Copier::checkpoint_if_due`] has work to do.
@@ -74,7 +75,7 @@ impl Copier {
             let read = partition.read?;
             Some((*index, Position { offset: read.offset.min(partition.tracker.reached()), ..read }))
         };
-        self.partitions.iter().filter_map(position).collect()
+        self.partitions.iter().filter_map(position).to_map()
     }
 
     async fn save(&mut self, in_flight_limits: BTreeMap<i32, i64>) -> Result<()> {

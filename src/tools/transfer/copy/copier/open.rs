@@ -1,6 +1,6 @@
 //! Starts or resumes a copy. Saved progress counts only if both topics are the same, and neither has lost records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, 
 use logbus_ops::OpsError;
 use crate::fetch;
 use logbus_client::{At, Cluster, ErrorKind, Isolation, OffsetAt, StartAt, Topic, Topics};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 
 impl Copier {
     /// Loads the saved progress, checks it, and prepares the destination. It may be called again after an error, and
@@ -249,7 +249,7 @@ impl Copier {
         (self.written, self.state, self.recovery) = (state.written.clone(), state, None);
         let limit = |at: &At| self.state.in_flight_limits.get(&at.1).copied();
         let ends: BTreeMap<i32, i64> =
-            extents.known().filter_map(|(at, extent)| Some((at.1, limit(at)?.min(extent.end)))).collect();
+            extents.known().filter_map(|(at, extent)| Some((at.1, limit(at)?.min(extent.end)))).to_map();
         let is_recovery = !ends.is_empty() && !self.job.dry_run;
         self.recovery = is_recovery.then(|| Recovery { ends, tail: Tail::default(), had_election: false });
         let starts = self.state.ends.clone();
@@ -306,7 +306,7 @@ impl Copier {
 
     /// Reads the records that the killed run may have sent.
     async fn read_tail(&mut self, mut starts: BTreeMap<At, i64>) -> Result<()> {
-        let names: Vec<String> = starts.keys().map(|at| at.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+        let names: Vec<String> = starts.keys().map(|at| at.0.clone()).to_set().into_iter().collect();
         for (name, topic) in self.job.destination.metadata(Topics::Named(&names)).await?.topics {
             if topic.error != ErrorCode::UnknownTopicOrPartition {
                 self.add_destination(&name).await?;

@@ -6,6 +6,7 @@ use super::{SchemaTransfer, State};
 use logbus_ops::OpsError;
 use crate::transfer::TransferError;
 use logbus_registry::backup::{Backup, Version};
+use logbus_model::CollectRows as _;
 use logbus_registry::{Definition, RegisterOptions, Registered, RegistryClient, RegistryError, Setting};
 
 /// Registers the live versions of an export, those that they refer to, and the one with the ID `needed`.
@@ -17,7 +18,7 @@ pub(super) async fn register(
 ) -> Result<(), TransferError> {
     let ordered = exported.in_dependency_order()?;
     let references = ordered.iter().flat_map(|(_, version)| &version.definition().references);
-    let referenced: BTreeSet<(&str, i32)> = references.map(|each| (each.subject.as_str(), each.version)).collect();
+    let referenced: BTreeSet<(&str, i32)> = references.map(|each| (each.subject.as_str(), each.version)).to_set();
     let mut new_versions: HashMap<(&str, i32), i32> = HashMap::new();
     for &(subject, version) in &ordered {
         let key = (subject, version.number());
