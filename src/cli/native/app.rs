@@ -10,12 +10,8 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use super::error::{CliError, Exit};
-use super::{
-    acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, docs, doctor,
-    dump_log, examples, explain, features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata,
-    metrics, migrate, offsets, overview, partitions, produce, producers, profiles, quorum, quotas, report, runbook,
-    schemas, sim, sql, storage, tokens, top, topics, transactions, users, wait, watch,
-};
+use super::commands::{acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, docs, doctor, dump_log, explain, features, groups, health, isr, lag, links, log_dirs, manifest, metadata, metrics, migrate, offsets, partitions, produce, producers, profiles, quorum, quotas, report, runbook, schemas, sim, sql, storage, tokens, top, topics, transactions, users, wait};
+use super::{examples, kafka, overview, watch};
 
 const WELCOME: &str = "\
 logbus: a Kafka-compatible broker and the operator's toolbox, in one binary
@@ -44,7 +40,7 @@ enum Command {
     /// Start a broker
     Broker(broker::Broker),
     /// Serve the web console, REST API and metrics for any cluster
-    Admin(super::admin::Args),
+    Admin(super::commands::admin::Args),
     /// Describe a cluster, or run a local multi-node cluster
     #[command(subcommand)]
     Cluster(cluster::Verb),

@@ -27,7 +27,7 @@ const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
 /// The options of every command that connects to a cluster.
 #[derive(Clone, Debug, Args)]
-pub struct Connect {
+pub struct ConnectionArgs {
     /// Bootstrap servers, separated by commas [env: LOGBUS_BOOTSTRAP_SERVER] [default: 127.0.0.1:9092]
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT,…", help_heading = "Cluster")]
     bootstrap: Option<String>,
@@ -50,10 +50,10 @@ pub struct Connect {
 /// The default for `--timeout`. An unresponsive broker uses up a second or two of it.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Connect {
+impl ConnectionArgs {
     /// Creates the options for one of several clusters.
-    pub fn new(bootstrap: Option<String>, profile: Option<String>, command_config: Option<PathBuf>) -> Connect {
-        Connect {
+    pub fn new(bootstrap: Option<String>, profile: Option<String>, command_config: Option<PathBuf>) -> ConnectionArgs {
+        ConnectionArgs {
             bootstrap,
             profile,
             command_config,
@@ -64,8 +64,8 @@ impl Connect {
     }
 
     /// Sets the options that say how the cluster is reached.
-    pub(crate) fn with_route(self, route: &RouteOptions) -> Connect {
-        Connect { route: route.clone(), ..self }
+    pub(crate) fn with_route(self, route: &RouteOptions) -> ConnectionArgs {
+        ConnectionArgs { route: route.clone(), ..self }
     }
 
     /// Returns the client config and the effective properties. In order of precedence, the sources are the command
@@ -76,7 +76,7 @@ impl Connect {
         Ok((config, properties))
     }
 
-    /// Like [`Connect::settings`], but does not start `ssh`.
+    /// Like [`ConnectionArgs::settings`], but does not start `ssh`.
     pub(crate) fn settings_without_login(&self) -> Result<(ClientConfig, Properties), CliError> {
         self.read_settings(self.bootstrap.is_some() || self.profile.is_some())
     }
@@ -203,7 +203,7 @@ impl Connect {
         given.collect::<String>() + &self.route.words()
     }
 
-    /// Returns the name of the profile that [`Connect::settings`] uses.
+    /// Returns the name of the profile that [`ConnectionArgs::settings`] uses.
     pub fn effective_profile(&self) -> Result<Option<String>, CliError> {
         self.profile_name(&self.file_properties()?)
     }
@@ -240,7 +240,7 @@ impl Connect {
     }
 }
 
-impl Connect {
+impl ConnectionArgs {
     /// Runs an action, or previews it in a dry run.
     pub fn act<A: Action>(&self, action: A, dry_run: bool) -> Result<(Report, A::Output), CliError> {
         let context = Context::new(self.cluster()?);
@@ -269,7 +269,7 @@ impl Connect {
         Ok(PartialResult::from_evidence(&evidence).finish(true))
     }
 
-    /// Like [`Connect::run_with_spinner`], for output that describes the cluster's state. Also returns the evidence of
+    /// Like [`ConnectionArgs::run_with_spinner`], for output that describes the cluster's state. Also returns the evidence of
     /// which nodes responded.
     pub fn run_with_evidence<T, E, F>(
         &self,
@@ -287,7 +287,7 @@ impl Connect {
         })
     }
 
-    /// Like [`Connect::run`], but shows `activity` next to a spinner if the operation is slow.
+    /// Like [`ConnectionArgs::run`], but shows `activity` next to a spinner if the operation is slow.
     pub fn run_with_spinner<T, E, F>(&self, activity: &str, operation: impl FnOnce(Cluster) -> F) -> Result<T, CliError>
     where
         F: Future<Output = Result<T, E>>,
@@ -314,7 +314,7 @@ pub struct Controllers {
     bootstrap_controller: Option<String>,
 }
 
-impl Connect {
+impl ConnectionArgs {
     /// Returns a cluster handle, and whether it connects to brokers or controllers.
     pub fn cluster_or_controllers(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
         let is_named = self.bootstrap.is_some() || self.profile.is_some() || controllers.bootstrap_controller.is_some();

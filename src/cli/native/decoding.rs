@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::CliError;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_records::{Decoder, FormatRules, LocalSchema, Part};
@@ -18,7 +18,7 @@ pub struct RegistryUrl {
 
 impl RegistryUrl {
     /// Returns a client, or `None` if no URL is configured.
-    pub fn client(&self, connection: &Connect) -> Result<Option<RegistryClient>, CliError> {
+    pub fn client(&self, connection: &ConnectionArgs) -> Result<Option<RegistryClient>, CliError> {
         connection.registry_client(self.schema_registry.as_deref())
     }
 }
@@ -61,7 +61,7 @@ impl SchemaFiles {
     }
 
     /// Returns the formats of keys and of values: those of the command line, and then those of the profile.
-    pub fn formats(&self, connection: &Connect) -> Result<[FormatRules; 2], CliError> {
+    pub fn formats(&self, connection: &ConnectionArgs) -> Result<[FormatRules; 2], CliError> {
         if self.raw {
             return Ok(Default::default());
         }
@@ -90,7 +90,7 @@ pub struct Decoding {
 
 impl Decoding {
     /// Returns the decoder that the options and the connection's properties select.
-    pub fn decoder(&self, connection: &Connect) -> Result<Decoder, CliError> {
+    pub fn decoder(&self, connection: &ConnectionArgs) -> Result<Decoder, CliError> {
         if self.files.raw {
             return Ok(Decoder::raw());
         }
@@ -106,7 +106,7 @@ impl Decoding {
     }
 
     /// Returns the registry that [`Decoding::decoder`] uses.
-    pub fn registry(&self, connection: &Connect) -> Result<Option<RegistryClient>, CliError> {
+    pub fn registry(&self, connection: &ConnectionArgs) -> Result<Option<RegistryClient>, CliError> {
         match self.registry.client(connection) {
             _ if self.files.raw => Ok(None),
             // The decoder has printed a warning.
@@ -116,7 +116,7 @@ impl Decoding {
     }
 
     /// Returns the URLs of that registry, as they were configured.
-    pub(crate) fn registry_url(&self, connection: &Connect) -> Result<Option<String>, CliError> {
+    pub(crate) fn registry_url(&self, connection: &ConnectionArgs) -> Result<Option<String>, CliError> {
         self.registry.schema_registry.clone().map_or_else(|| connection.registry_url(), |url| Ok(Some(url)))
     }
 

@@ -128,7 +128,7 @@ fn render_for_pipe(frame: &Frame, first: bool) -> String {
 /// Exits with code 0 on Ctrl-C, which is the normal way to stop watching.
 fn exit_on_ctrl_c() {
     std::thread::spawn(|| {
-        let ended = super::connect::block_on(tokio::signal::ctrl_c());
+        let ended = super::connection::block_on(tokio::signal::ctrl_c());
         if ended.is_ok_and(|signal| signal.is_ok()) {
             std::process::exit(0);
         }

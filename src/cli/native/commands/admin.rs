@@ -20,7 +20,7 @@ use self::clusters::ClusterArgs;
 use logbus_config_file::file::{Config, TlsSection};
 use self::queries::QueryArgs;
 use super::broker::{LogFormat, admin_url, bind_registry, log, notify_service_manager};
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_admin::access::{AuditFile, AuditSink};
 use logbus_admin::metrics::exporters::{KAFKA_EXPORTER, KMINION};
 use logbus_admin::{AllowedHosts, Daemon, DaemonConfig, PublicUrl};

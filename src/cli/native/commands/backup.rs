@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
-use super::progress::PercentBar;
+use crate::error::{CliError, Exit};
+use crate::progress::PercentBar;
 use logbus_transfer::backup::{Backup, BackupError, Location};
 use logbus_ops::topic_patterns::TopicSelection;
 

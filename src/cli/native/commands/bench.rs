@@ -16,8 +16,8 @@ use std::time::Duration;
 use clap::Subcommand;
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::connect::Connect;
-use super::error::{CliError, Exit};
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
 use crate::style::Style;
 use logbus_cli_common::terminal::supports_progress_bar;
 use logbus_client::Cluster;
@@ -120,7 +120,7 @@ fn usage_cells(broker: Option<&ResourceUsage>, style: Style) -> [String; 3] {
 
 /// Runs a cluster operation, with a progress bar if stderr is a terminal.
 fn run_with_progress<T, E, F>(
-    connect: &Connect,
+    connect: &ConnectionArgs,
     total: Option<u64>,
     unit: &str,
     operation: impl FnOnce(Cluster, Arc<Progress>) -> F,

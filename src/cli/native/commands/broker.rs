@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 
 use self::container::Variables;
 use self::status_socket::Status;
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
 use logbus_embedded_admin::{self as admin, AdminState, AllowedHosts};

@@ -14,7 +14,7 @@ mod viewed;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus brokers`.
 #[derive(Debug, Subcommand)]

@@ -5,7 +5,7 @@ mod table;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus clients`.
 #[derive(Debug, Subcommand)]

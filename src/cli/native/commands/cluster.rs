@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_machine::local_cluster::{LocalError, Node, nodes, pick};
 use logbus_model::shell_word;
 
@@ -23,7 +23,7 @@ pub enum Verb {
     /// Print the cluster ID
     Id(describe::IdArgs),
     /// Check cluster health (same as `logbus health`)
-    Health(crate::health::Args),
+    Health(super::health::Args),
     /// Create a local cluster, or start its stopped nodes
     Start(start::Args),
     /// Stop local nodes with a controlled shutdown
@@ -91,7 +91,7 @@ fn summarize(results: Vec<(String, Result<(), LocalError>)>) -> Result<Exit, Cli
     let mut failed = 0;
     for (message, result) in results {
         match result {
-            Ok(()) => super::output::print_out(&format!("{message}\n"))?,
+            Ok(()) => crate::output::print_out(&format!("{message}\n"))?,
             Err(e) => {
                 failed += 1;
                 CliError::from(e).print();

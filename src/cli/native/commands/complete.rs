@@ -77,7 +77,7 @@ fn parse_context(words: &[String]) -> Option<CompletionContext> {
             Some(Grammar::None) | None => tools::parse_context(&[], words),
         });
     }
-    (words.len() > 1).then(|| line::parse_context(&super::app::command(), words))
+    (words.len() > 1).then(|| line::parse_context(&crate::app::command(), words))
 }
 
 /// Returns the candidates that match the partial word, in order.

@@ -6,7 +6,7 @@ pub mod set;
 
 use clap::{Args, Subcommand};
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_ops::configs::Resource;
 
 /// Subcommands of `logbus configs`.

@@ -11,7 +11,7 @@ mod plugins;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_connect::Transition;
 
 pub use options::ConnectUrl;

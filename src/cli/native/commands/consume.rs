@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 use ends::Ends;
 use stalls::Stalls;
 
-use super::connect::{Connect, block_on};
-use super::decoding::{Decoding, print_warnings};
-use super::error::{CliError, Exit};
-use super::interrupt::interrupted;
-use super::{display, note};
+use crate::connection::{ConnectionArgs, block_on};
+use crate::decoding::{Decoding, print_warnings};
+use crate::error::{CliError, Exit};
+use crate::interrupt::interrupted;
+use crate::{display, note};
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, plural};
 use logbus_transfer::bounded::Omission;
@@ -72,7 +72,7 @@ pub struct Args {
     #[command(flatten)]
     decoding: Decoding,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,10 +16,10 @@ use self::bar::Bar;
 pub(crate) use self::common::parse_time;
 use self::common::{Common, is_same_cluster};
 pub use self::redrive::RedriveArgs;
-use super::connect::block_on;
-use super::interrupt::stop_on_interrupt;
-use super::error::{CliError, Exit};
-use super::{display, note};
+use crate::connection::block_on;
+use crate::interrupt::stop_on_interrupt;
+use crate::error::{CliError, Exit};
+use crate::{display, note};
 use logbus_mirror::{Plan, copy_once};
 use logbus_transfer::copy::{Job, Partitioning, Resume, Route, Until};
 

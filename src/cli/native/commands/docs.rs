@@ -4,10 +4,10 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use super::app::command;
+use crate::app::command;
 use super::complete::scripts::{Shell, script};
-use super::error::{CliError, Exit};
-use super::output::print_out;
+use crate::error::{CliError, Exit};
+use crate::output::print_out;
 
 /// Print a shell completion script
 #[derive(Debug, clap::Args)]

@@ -5,10 +5,10 @@ mod node;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::connect::{Connect, block_on};
-use super::error::{CliError, Exit};
-use super::output::{Output, print_out};
-use super::table::Table;
+use crate::connection::{ConnectionArgs, block_on};
+use crate::error::{CliError, Exit};
+use crate::output::{Output, print_out};
+use crate::table::Table;
 use logbus_client::ClientConfig;
 use logbus_ops::doctor::{Checkup, Health, Report, Step, check, node as nodes};
 
@@ -33,7 +33,7 @@ pub struct Args {
     #[command(flatten)]
     output: Output,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
 }
 
 impl Args {

@@ -20,12 +20,12 @@ use paths::{PathGroup, bytes_to_read, directories, group_paths, total_bytes};
 use summary::Summary;
 
 use self::error::{ShowError, exception_message, print_error};
-use super::connect::Connect;
-use super::decoding::{Decoding, print_warnings};
-use super::display;
-use super::error::{CliError, Exit};
-use super::output::{Format, Output};
-use super::table::Table;
+use crate::connection::ConnectionArgs;
+use crate::decoding::{Decoding, print_warnings};
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::{Format, Output};
+use crate::table::Table;
 use logbus_java_regex::JavaRegex;
 use logbus_kafka_common::grammar::jopt;
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
@@ -147,7 +147,7 @@ impl DumpLog {
         let filter = self.filter()?;
         if self.wants_contents() {
             let decoder =
-                self.decoding.decoder(&Connect::new(None, self.profile.clone(), self.command_config.clone()))?;
+                self.decoding.decoder(&ConnectionArgs::new(None, self.profile.clone(), self.command_config.clone()))?;
             self.schemas.get_or_init(|| Arc::new(decoder));
         }
         if let Some(urls) = remote::urls(&self.paths)? {

@@ -6,7 +6,7 @@ mod throttle;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus explain`.
 #[derive(Debug, Subcommand)]

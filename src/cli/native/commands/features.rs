@@ -5,7 +5,7 @@ mod describe;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus features`.
 #[derive(Debug, Subcommand)]

@@ -10,7 +10,7 @@ pub(super) mod translated;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_model::SuggestedCommand;
 
 /// The `groups` subcommands.
@@ -21,7 +21,7 @@ pub enum Verb {
     /// Show a group's offsets, lag and members
     Describe(describe::Args),
     /// Show consumer lag (same as `logbus lag`)
-    Lag(crate::lag::Args),
+    Lag(super::lag::Args),
     /// Reset a group's offsets; shows the plan unless --execute is given
     ResetOffsets(reset_offsets::Args),
     /// Restore a group's offsets from before a reset; shows the plan unless --execute is given

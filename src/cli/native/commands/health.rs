@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::connect::Connect;
+use crate::connection::ConnectionArgs;
 use super::connectors::ConnectUrl;
-use super::display;
-use super::error::{CliError, Exit};
-use super::output::Listing;
-use super::partial_result;
-use super::table::Table;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result;
+use crate::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
 use logbus_findings::{CheckId, Finding, Options};
@@ -69,7 +69,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", default_value = "14d", value_parser = display::parse_duration, help_heading = "Limits")]
     certificate: Duration,
     /// Network capacity of each broker in bytes per second, such as 125MB
-    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
+    #[arg(long, value_name = "RATE", value_parser = super::partitions::execute::parse_rate)]
     network: Option<u64>,
     /// How long to sample ISRs, latency and traffic; 0 skips the checks that need a sample
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
@@ -78,7 +78,7 @@ pub struct Args {
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     connect_url: ConnectUrl,
     #[command(flatten)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::connect::Connect;
-use super::display;
-use super::error::{CliError, Exit};
-use super::output::Listing;
-use super::partial_result::PartialResult;
-use super::table::Table;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result::PartialResult;
+use crate::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
 use logbus_client::Cluster;
@@ -27,7 +27,7 @@ pub struct Args {
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::connect::Connect;
-use super::display;
-use super::error::{CliError, Exit};
-use super::output::Listing;
-use super::partial_result::PartialResult;
-use super::table::Table;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result::PartialResult;
+use crate::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, ErrorKind, Visibility};
@@ -40,7 +40,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     max_time: Option<Duration>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
-use super::kafka;
-use super::output::{Listing, print_out};
-use super::table::Table;
+use crate::error::{CliError, Exit};
+use crate::kafka;
+use crate::output::{Listing, print_out};
+use crate::table::Table;
 use logbus_machine::links::{self, Link, LinkState};
 use logbus_model::plural;
 

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 
 use super::brokers::log_dirs;
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus log-dirs`.
 #[derive(Debug, Subcommand)]

@@ -4,7 +4,7 @@ mod shell;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus metadata`.
 #[derive(Debug, Subcommand)]

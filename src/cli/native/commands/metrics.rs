@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::connect::block_on;
-use super::display;
-use super::error::{CliError, Exit};
+use crate::connection::block_on;
+use crate::display;
+use crate::error::{CliError, Exit};
 use crate::route::RouteOptions;
 use logbus_ops::metrics::{self, Family, MetricsError, Sample};
 

@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueEnum};
 
 use self::node_file::NodeConfig;
-use super::connect::Connect;
-use super::error::{CliError, Exit};
-use super::output::Output;
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
 use logbus_broker::server::preflight::max_feature_level;
 use logbus_client::{ClientConfig, Cluster};
 use logbus_model::ErrorCode;
@@ -62,7 +62,7 @@ pub struct Nodes {
     #[command(flatten)]
     output: Output,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
 }
 
 /// The arguments of `check` and `plan`.

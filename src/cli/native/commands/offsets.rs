@@ -2,11 +2,11 @@
 
 use clap::Subcommand;
 
-use super::connect::Connect;
-use super::display;
-use super::error::{CliError, Exit};
-use super::output::Listing;
-use super::table::Table;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::table::Table;
 use logbus_client::{Isolation, OffsetAt, is_leader_missing, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::offsets;
@@ -35,7 +35,7 @@ pub struct GetArgs {
     #[arg(long)]
     read_committed: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

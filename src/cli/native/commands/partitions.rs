@@ -7,7 +7,7 @@ mod reassign;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus partitions`.
 #[derive(Debug, Subcommand)]

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use self::encoding::Lines;
-use super::connect::{Connect, block_on};
-use super::error::{CliError, Exit};
-use super::{display, note};
+use crate::connection::{ConnectionArgs, block_on};
+use crate::error::{CliError, Exit};
+use crate::{display, note};
 use logbus_client::{Cluster, Producer, ProducerConfig};
 use logbus_model::plural;
 use logbus_record_io::produce::{Sender, Totals};
@@ -65,7 +65,7 @@ pub struct Args {
     #[command(flatten)]
     schemas: encoding::Options,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

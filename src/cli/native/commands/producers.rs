@@ -2,11 +2,11 @@
 
 use clap::Subcommand;
 
-use super::connect::Connect;
-use super::display;
-use super::error::{CliError, Exit};
-use super::output::Listing;
-use super::table::Table;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::table::Table;
 use crate::style::Style;
 use logbus_client::At;
 use logbus_ops::transactions::{self, Producer};
@@ -30,7 +30,7 @@ pub struct Args {
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

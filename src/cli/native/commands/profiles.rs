@@ -8,8 +8,8 @@ mod show;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
-use super::output::print_out;
+use crate::error::{CliError, Exit};
+use crate::output::print_out;
 use logbus_machine::profiles::{ProfileError, Profiles};
 
 /// Subcommands of `logbus profiles`.

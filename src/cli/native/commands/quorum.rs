@@ -6,7 +6,7 @@ mod describe;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus quorum`.
 #[derive(Debug, Subcommand)]

@@ -5,7 +5,7 @@ mod show;
 
 use clap::{Args, Subcommand};
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_actions::quotas::entity_text;
 use logbus_ops::quotas::{EntityType, Filter, Part};
 

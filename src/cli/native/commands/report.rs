@@ -5,7 +5,7 @@ mod stale;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus report`.
 #[derive(Debug, Subcommand)]

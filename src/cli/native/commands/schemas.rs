@@ -11,7 +11,7 @@ mod settings;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_registry::Setting;
 
 /// The `schemas` subcommands.

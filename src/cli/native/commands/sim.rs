@@ -8,8 +8,8 @@ use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
 
-use super::error::{CliError, Exit};
-use super::output::{print_json, print_out};
+use crate::error::{CliError, Exit};
+use crate::output::{print_json, print_out};
 use logbus_model::plural;
 use logbus_sim::{Options, SeedReport, run_seed};
 use report::Totals;

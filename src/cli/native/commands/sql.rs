@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use self::row_format::RowFormat;
-use crate::connect::{Connect, with_io_thread};
+use crate::connection::{ConnectionArgs, with_io_thread};
 use crate::interrupt::interrupted;
 use crate::decoding::{Decoding, print_warnings};
 use crate::error::{CliError, Exit};
@@ -60,7 +60,7 @@ pub struct Args {
     #[command(flatten)]
     decoding: Decoding,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     format: RowFormat,
     #[command(flatten)]

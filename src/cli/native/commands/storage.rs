@@ -6,8 +6,8 @@ mod set_aside;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
-use super::output::print_out;
+use crate::error::{CliError, Exit};
+use crate::output::print_out;
 use logbus_model::Uuid;
 
 /// Subcommands of `logbus storage`.

@@ -5,8 +5,8 @@ mod list;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
-use super::table::Table;
+use crate::error::{CliError, Exit};
+use crate::table::Table;
 use crate::style::Style;
 use logbus_ops::tokens::{Principal, Token};
 

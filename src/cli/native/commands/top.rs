@@ -10,13 +10,13 @@ use std::time::Duration;
 use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::connect::Connect;
-use crate::connectors::ConnectUrl;
+use crate::connection::ConnectionArgs;
+use super::connectors::ConnectUrl;
 use crate::decoding::Decoding;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use crate::partitions::execute;
+use super::partitions::execute;
 use crate::table::Table;
 use logbus_actions::partitions::ThrottleWatcher;
 use logbus_actions::{Context, with_connection_options};
@@ -40,7 +40,7 @@ use logbus_watch::{ClusterSnapshot, ClusterSource, Document};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     connect_url: ConnectUrl,
     #[command(flatten)]

@@ -10,7 +10,7 @@ mod trim;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// The `topics` subcommands.
 #[derive(Debug, Subcommand)]

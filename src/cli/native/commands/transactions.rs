@@ -7,7 +7,7 @@ mod list;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus transactions`.
 #[derive(Debug, Subcommand)]

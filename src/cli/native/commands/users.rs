@@ -5,7 +5,7 @@ mod list;
 
 use clap::{Subcommand, ValueEnum};
 
-use super::error::{CliError, Exit};
+use crate::error::{CliError, Exit};
 use logbus_model::ScramMechanism;
 
 /// Subcommands of `logbus users`.

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 
-use super::connect::{Connect, block_on};
-use super::display;
-use super::error::{CliError, Exit};
-use super::output::print_out;
+use crate::connection::{ConnectionArgs, block_on};
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::print_out;
 use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
 use logbus_ops::OpsError;
@@ -50,7 +50,7 @@ pub struct Args {
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
 }
 
 /// Minimum timeout for the last poll.

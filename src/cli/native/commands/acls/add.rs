@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{AclChange, Resources, parse_principal};
-use crate::connect::{Connect, Controllers};
+use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_ops::acls::{self, Acl, Entry, Operation, PatternType, Permission};
@@ -43,7 +43,7 @@ pub struct Args {
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -1,7 +1,7 @@
 //! `logbus acls list`.
 
 use super::{Resources, names, parse_principal, table};
-use crate::connect::{Connect, Controllers, block_on};
+use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use logbus_model::SortRows as _;
@@ -21,7 +21,7 @@ pub struct Args {
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -1,7 +1,7 @@
 //! `logbus acls remove`.
 
 use super::{AclChange, Resources, parse_principal};
-use crate::connect::{Connect, Controllers};
+use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_ops::acls::{Filter, Operation, PatternType, Permission};
@@ -38,7 +38,7 @@ pub struct Args {
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

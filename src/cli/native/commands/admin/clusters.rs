@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use logbus_config_file::file::ClusterSection;
 use logbus_config_file::secret::Secret;
-use crate::connect::{Connect, DEFAULT_TIMEOUT};
+use crate::connection::{ConnectionArgs, DEFAULT_TIMEOUT};
 use crate::error::CliError;
 use crate::note;
 use crate::route::RouteOptions;
@@ -100,7 +100,7 @@ impl ClusterArgs {
 
     fn cluster(&self, profile: Option<&String>) -> Result<ClusterConfig, CliError> {
         let connect =
-            Connect::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone()).with_route(&self.route);
+            ConnectionArgs::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone()).with_route(&self.route);
         let (client, mut properties) = connect.settings()?;
         set_connect_urls(&mut properties, self.connect_url.clone(), [])?;
         let from_env = std::env::var(registry::URL_VARIABLE)
@@ -113,7 +113,7 @@ impl ClusterArgs {
         let name = self.name.clone().unwrap_or_else(default_name);
         // The console's users copy these options into shells with another environment and current profile.
         let bootstrap = self.bootstrap.clone().or_else(|| profile.is_none().then(|| client.bootstrap.join(",")));
-        let options = Connect::new(bootstrap, profile, self.command_config.clone()).with_route(&self.route);
+        let options = ConnectionArgs::new(bootstrap, profile, self.command_config.clone()).with_route(&self.route);
         Ok(ClusterConfig {
             serves_registry: self.serve_schema_registry,
             read_properties: Some(Arc::new(move || connect.properties().map_err(|error| error.to_string()))),
@@ -171,7 +171,7 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         let mut client = ClientConfig::from_properties(Some(bootstrap), &properties)?;
         client.set_timeout(DEFAULT_TIMEOUT);
         let bootstrap = (listed.is_some() || section.profile.is_none()).then(|| bootstrap.to_owned());
-        let options = Connect::new(bootstrap, section.profile, section.command_config);
+        let options = ConnectionArgs::new(bootstrap, section.profile, section.command_config);
         let probe = section.probe.then(ProbeConfig::default);
         Ok(ClusterConfig {
             probe,
@@ -233,7 +233,7 @@ fn cluster_config(
     name: String,
     mut client: ClientConfig,
     properties: Properties,
-    options: &Connect,
+    options: &ConnectionArgs,
     names_registry: bool,
 ) -> Result<ClusterConfig, CliError> {
     logbus_records::Mask::try_from_properties(&properties).map_err(CliError::usage)?;

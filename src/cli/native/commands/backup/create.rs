@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{BucketArgs, Contents, count_if_included};
-use crate::connect::{Connect, with_io_thread};
+use crate::connection::{ConnectionArgs, with_io_thread};
 use crate::interrupt::stop_on_interrupt;
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
@@ -43,14 +43,14 @@ pub struct Args {
     #[command(flatten)]
     contents: Contents,
     /// Maximum bytes per second, such as 50MB
-    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
+    #[arg(long, value_name = "RATE", value_parser = crate::commands::partitions::execute::parse_rate)]
     byte_rate: Option<u64>,
     #[command(flatten)]
     bucket: BucketArgs,
     #[command(flatten)]
     registry: RegistryUrl,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::BucketArgs;
-use crate::connect::with_io_thread;
+use crate::connection::with_io_thread;
 use crate::interrupt::stop_on_interrupt;
 use crate::display;
 use crate::error::{CliError, Exit};

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use super::{Contents, Source};
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use crate::interrupt::stop_on_interrupt;
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
-use crate::groups::translated;
+use crate::commands::groups::translated;
 use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::style::Style;
@@ -38,19 +38,19 @@ pub struct Args {
     #[arg(long = "rename", value_name = "OLD=NEW", value_parser = parse_rename)]
     renames: Vec<Rename>,
     /// End each partition before its first record at or after this time, such as `yesterday 14:00Z` or -1h
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = crate::copy::parse_time)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = crate::commands::copy::parse_time)]
     before: Option<i64>,
     /// Replication factor of new topics; also caps their min.insync.replicas [default: as in the backup]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// Set a config of new topics, or remove it with NAME=; may be repeated
-    #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::configs::parse_pair)]
+    #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::commands::configs::parse_pair)]
     configs: Vec<(String, String)>,
     /// Restore a backup whose last run did not finish
     #[arg(long)]
     allow_incomplete: bool,
     /// Maximum bytes per second, such as 50MB
-    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
+    #[arg(long, value_name = "RATE", value_parser = crate::commands::partitions::execute::parse_rate)]
     byte_rate: Option<u64>,
     /// Directory for the temporary copy of a piped stream [default: TMPDIR or /tmp]
     #[arg(long, value_name = "DIR")]
@@ -64,7 +64,7 @@ pub struct Args {
     #[command(flatten)]
     registry: RegistryUrl,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -1,7 +1,7 @@
 //! `logbus bench consume`.
 
 use super::{BrokerPid, USAGE_COLUMNS, per_second, run_with_progress, usage_cells};
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -26,7 +26,7 @@ pub struct Args {
     #[command(flatten)]
     broker: BrokerPid,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{BrokerPid, run_with_progress};
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -36,7 +36,7 @@ pub struct Args {
     #[command(flatten)]
     broker: BrokerPid,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

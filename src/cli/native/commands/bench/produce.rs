@@ -6,7 +6,7 @@ use super::{
     BrokerPid, LATENCY_COLUMNS, USAGE_COLUMNS, latency_cells, parse_acks, parse_codec, parse_rate, per_second,
     run_with_progress, usage_cells,
 };
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -50,7 +50,7 @@ pub struct Args {
     #[command(flatten)]
     broker: BrokerPid,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::connect::{Connect, Controllers, block_on};
+use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
@@ -16,7 +16,7 @@ pub struct Args {
     #[arg(value_name = "ID")]
     broker: Option<i32>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]

@@ -1,6 +1,6 @@
 //! `logbus brokers can-restart`.
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -16,7 +16,7 @@ pub struct Args {
     #[arg(value_name = "ID")]
     broker: i32,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::load;
 use super::viewed::Viewed;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -24,7 +24,7 @@ pub struct Args {
     #[arg(value_name = "ID")]
     broker: i32,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -1,10 +1,10 @@
 //! `logbus brokers drain` and `rebalance`.
 
 use super::leaders;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::partitions::execute::{self, ExecuteArgs};
+use crate::commands::partitions::execute::{self, ExecuteArgs};
 use logbus_actions::partitions::Goal;
 use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, gather};
@@ -48,7 +48,7 @@ struct CommonArgs {
     #[command(flatten)]
     carrying: ExecuteArgs,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::actions::print_notes;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
@@ -22,7 +22,7 @@ pub(super) fn preview(layout: &Layout, plan: &Plan, output: &Output) -> Result<b
 }
 
 /// Elects the preferred leaders after `plan` has run, and prints each broker's leader count.
-pub(super) fn elect(connect: &Connect, layout: &Layout, plan: &Plan, output: &Output) -> Result<Exit, CliError> {
+pub(super) fn elect(connect: &ConnectionArgs, layout: &Layout, plan: &Plan, output: &Output) -> Result<Exit, CliError> {
     let mut wanted = elections_after(layout, plan);
     let action = ElectLeaders(ElectionType::Preferred, Partitions::of(wanted.keys().cloned()));
     let (result, elections) = connect.act(action, false)?;

@@ -2,7 +2,7 @@
 
 use super::load;
 use super::viewed::Viewed;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Listing};
@@ -18,7 +18,7 @@ use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

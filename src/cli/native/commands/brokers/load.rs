@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -30,7 +30,7 @@ pub struct Args {
     #[command(flatten)]
     sample: Sample,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }
@@ -53,7 +53,7 @@ fn parse_sample(text: &str) -> Result<Duration, String> {
 }
 
 impl Sample {
-    pub(crate) fn source(&self, cluster: &Cluster, connect: &Connect) -> LoadSource {
+    pub(crate) fn source(&self, cluster: &Cluster, connect: &ConnectionArgs) -> LoadSource {
         LoadSource::new(cluster, connect.timeout(), self.sample)
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -19,7 +19,7 @@ pub struct Args {
     #[arg(value_name = "ID")]
     brokers: Vec<i32>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

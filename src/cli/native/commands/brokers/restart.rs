@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::interrupt::interrupted;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
@@ -47,7 +47,7 @@ pub struct Args {
     #[arg(long, group = "unfinished")]
     start_over: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -1,10 +1,10 @@
 //! `logbus brokers throttle`.
 
 use crate::actions::Actions;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::partitions::execute::parse_rate;
+use crate::commands::partitions::execute::parse_rate;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_actions::partitions::ChangeThrottles;
@@ -32,7 +32,7 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -3,8 +3,8 @@
 use std::num::NonZeroUsize;
 
 use super::table::table;
-use crate::brokers::load::{Sample, finish};
-use crate::connect::Connect;
+use crate::commands::brokers::load::{Sample, finish};
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use logbus_load::{Client, Filter};
@@ -40,7 +40,7 @@ pub struct Args {
     #[command(flatten)]
     sample: Sample,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -1,6 +1,6 @@
 //! The table of `logbus clients list`. By default it fits in 80 columns.
 
-use crate::brokers::load::per_second;
+use crate::commands::brokers::load::per_second;
 use crate::display;
 use crate::style::Style;
 use crate::table::Table;

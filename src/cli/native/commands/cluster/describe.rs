@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, Output, print_out};
@@ -14,7 +14,7 @@ use logbus_ops::cluster::{Nodes, Side, listed_brokers, nodes};
 #[derive(Debug, clap::Args)]
 pub struct DescribeArgs {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }
@@ -23,7 +23,7 @@ pub struct DescribeArgs {
 #[derive(Debug, clap::Args)]
 pub struct IdArgs {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

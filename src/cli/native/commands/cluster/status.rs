@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::ClusterDir;
-use crate::connect::block_on;
+use crate::connection::block_on;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;

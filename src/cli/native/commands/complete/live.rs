@@ -8,7 +8,7 @@ use clap::Parser;
 
 use super::Candidate;
 use super::line::{CompletionContext, NameKind};
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use logbus_client::{Cluster, Topics};
 use logbus_log::files::{FileClass, replace_file};
 use logbus_machine::profiles::Profiles;
@@ -25,7 +25,7 @@ const CACHE_TTL: Duration = Duration::from_secs(5);
 #[derive(Debug, Parser)]
 struct ConnectOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
 }
 
 /// Returns the names of one kind, or nothing if the lookup fails.

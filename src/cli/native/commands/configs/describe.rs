@@ -1,7 +1,7 @@
 //! `logbus configs describe`.
 
 use super::ConfigResourceArgs;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
@@ -19,7 +19,7 @@ pub struct Args {
     #[arg(short, long)]
     all: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

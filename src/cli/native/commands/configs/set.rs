@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{ConfigResourceArgs, impact};
 use crate::actions::Actions;
 use crate::confirm;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::configs::{AlterConfigs, impact::value_line, without_unit};
@@ -24,7 +24,7 @@ pub struct SetArgs {
     #[command(flatten)]
     mode: Mode,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -40,7 +40,7 @@ pub struct UnsetArgs {
     #[command(flatten)]
     mode: Mode,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -70,7 +70,7 @@ impl UnsetArgs {
 
 /// Applies `NAME=VALUE` arguments to a resource.
 pub fn apply_pairs(
-    connect: &Connect,
+    connect: &ConnectionArgs,
     output: &Output,
     subject: &ConfigResourceArgs,
     pairs: Vec<(String, String)>,
@@ -89,7 +89,7 @@ fn parse_change((name, value): (String, String)) -> (String, Change) {
 }
 
 fn apply(
-    connect: &Connect,
+    connect: &ConnectionArgs,
     output: &Output,
     subject: &ConfigResourceArgs,
     changes: Vec<(String, Change)>,

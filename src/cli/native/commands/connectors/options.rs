@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use crate::error::CliError;
 use crate::route::RouteOptions;
 use crate::{display, follow_up, progress};
@@ -32,7 +32,7 @@ pub struct ConnectUrl {
 
 impl ConnectUrl {
     /// Returns the selected Connect cluster or else all of them, or `None` if no URL is configured.
-    pub fn clusters(&self, connection: &Connect) -> Result<Option<ConnectClusters>, CliError> {
+    pub fn clusters(&self, connection: &ConnectionArgs) -> Result<Option<ConnectClusters>, CliError> {
         connection.connect_clusters(self.connect_cluster.as_deref(), self.connect_url.as_deref())
     }
 }
@@ -70,8 +70,8 @@ pub struct Workers {
 }
 
 impl Workers {
-    fn connection(&self) -> Connect {
-        Connect::new(None, self.profile.clone(), self.command_config.clone()).with_route(&self.route)
+    fn connection(&self) -> ConnectionArgs {
+        ConnectionArgs::new(None, self.profile.clone(), self.command_config.clone()).with_route(&self.route)
     }
 
     /// Returns the selected Connect cluster or else all of them, or an error if no URL is configured.

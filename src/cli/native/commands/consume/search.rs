@@ -2,7 +2,7 @@
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::configs::parse_pair;
+use crate::commands::configs::parse_pair;
 use logbus_cli_common::terminal;
 use logbus_records::{FieldCondition, Literal, Query};
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::key;
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::{display, note};
@@ -57,7 +57,7 @@ pub(super) struct Common {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     rate: Option<u64>,
     /// Maximum bytes per second, such as 10MB
-    #[arg(long, value_name = "RATE", value_parser = crate::partitions::execute::parse_rate)]
+    #[arg(long, value_name = "RATE", value_parser = crate::commands::partitions::execute::parse_rate)]
     byte_rate: Option<u64>,
     /// Save progress in this file and resume from it
     #[arg(long, value_name = "FILE", conflicts_with = "group")]
@@ -84,7 +84,7 @@ pub(super) struct Common {
     #[arg(long)]
     pub(super) dry_run: bool,
     #[command(flatten)]
-    pub(super) connect: Connect,
+    pub(super) connect: ConnectionArgs,
     #[command(flatten)]
     pub(super) output: Output,
 }

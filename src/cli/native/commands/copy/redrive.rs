@@ -3,7 +3,7 @@
 use super::bar::Bar;
 use super::common::Common;
 use super::report;
-use crate::connect::block_on;
+use crate::connection::block_on;
 use crate::interrupt::stop_on_interrupt;
 use crate::error::{CliError, Exit};
 use logbus_model::{SuggestedCommand, plural};

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::groups::translated;
+use crate::commands::groups::translated;
 use crate::note;
 use crate::output::Output;
 use crate::style::Style;

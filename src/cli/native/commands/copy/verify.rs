@@ -2,7 +2,7 @@
 
 use indicatif::ProgressBar;
 
-use crate::connect::block_on;
+use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::style::Style;

@@ -19,7 +19,7 @@ use self::find::Segment;
 use self::staging::Staging;
 use logbus_record_io::dump_log::progress::Progress;
 use super::{DumpLog, ShowError};
-use crate::connect::with_io_thread;
+use crate::connection::with_io_thread;
 use crate::error::{CliError, Exit};
 use logbus_cli_common::terminal::line_for_err;
 use logbus_offline::dump::Filter;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::decoding::Decoding;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -30,7 +30,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = display::parse_duration)]
     sample: Duration,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     decoding: Decoding,
     #[command(flatten)]

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -22,7 +22,7 @@ pub struct Args {
     #[arg(value_name = "TOPIC[:P]")]
     targets: Vec<String>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -26,7 +26,7 @@ pub struct Args {
     #[arg(long, value_name = "NAME", default_value = ANONYMOUS_USER)]
     user: String,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::actions::Actions;
-use crate::connect::{Connect, Controllers, block_on};
+use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::note;
 use crate::output::Output;
@@ -29,7 +29,7 @@ struct UpdateArgs {
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]

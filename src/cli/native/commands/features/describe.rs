@@ -1,6 +1,6 @@
 //! `logbus features describe`.
 
-use crate::connect::{Connect, Controllers, block_on};
+use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
@@ -10,7 +10,7 @@ use logbus_ops::features::{self, Features, level_text};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]

@@ -1,7 +1,7 @@
 //! `logbus groups delete` and `delete-offsets`.
 
 use crate::actions::Actions;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::groups::{DeleteGroup, DeleteOffsets};
@@ -20,7 +20,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -40,7 +40,7 @@ pub struct OffsetsArgs {
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

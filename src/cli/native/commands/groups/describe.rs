@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::application::Application;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -26,7 +26,7 @@ pub struct Args {
     #[arg(long)]
     members: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

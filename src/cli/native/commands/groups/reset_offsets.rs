@@ -8,7 +8,7 @@ use rustix::fs::{FileType, fstat};
 
 use super::describe_command;
 use crate::actions::print_notes;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
@@ -66,7 +66,7 @@ pub struct Args {
     #[arg(long, requires = "export")]
     with_ids: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

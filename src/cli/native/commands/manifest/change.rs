@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use super::report::{failure_lines, show};
 use super::subjects::SubjectPlan;
-use crate::configs::impact;
+use crate::commands::configs::impact;
 use crate::confirm;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
@@ -64,7 +64,7 @@ pub struct PlanArgs {
     #[command(flatten)]
     file: ManifestArgs,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -91,7 +91,7 @@ pub struct ApplyArgs {
     #[arg(short, long, alias = "execute")]
     yes: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -131,7 +131,7 @@ impl ManifestArgs {
         Ok(manifest)
     }
 
-    fn compare_subjects(&self, manifest: &Manifest, connect: &Connect) -> Result<SubjectPlan, CliError> {
+    fn compare_subjects(&self, manifest: &Manifest, connect: &ConnectionArgs) -> Result<SubjectPlan, CliError> {
         let compare = |declared| SubjectPlan::new(declared, &self.file, &self.registry, connect);
         Ok(manifest.schemas.as_ref().map(compare).transpose()?.unwrap_or_default())
     }
@@ -172,7 +172,7 @@ impl ManifestArgs {
         Err(error.with_hint("if a plugin on the cluster defines this name, add --allow-unknown"))
     }
 
-    fn compare(&self, declared: &Declared, connect: &Connect) -> Result<Vec<Change>, CliError> {
+    fn compare(&self, declared: &Declared, connect: &ConnectionArgs) -> Result<Vec<Change>, CliError> {
         if declared.is_empty() && declared.cluster.is_none() {
             return Ok(Vec::new());
         }
@@ -226,7 +226,7 @@ fn rejection_lines(rejected: &[Rejection<'_>]) -> Vec<String> {
 }
 
 /// Validates the changes and previews their effects.
-fn check<'a>(changes: &'a [Change], connect: &Connect) -> Result<(Vec<Rejection<'a>>, Impact), CliError> {
+fn check<'a>(changes: &'a [Change], connect: &ConnectionArgs) -> Result<(Vec<Rejection<'a>>, Impact), CliError> {
     if changes.is_empty() {
         return Ok((Vec::new(), Impact::default()));
     }

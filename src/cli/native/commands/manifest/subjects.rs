@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use crate::decoding::RegistryUrl;
 use crate::error::CliError;
 use logbus_ops::manifest::{Action, DeclaredSubject};
@@ -54,7 +54,7 @@ impl SubjectPlan {
         declared: &BTreeMap<String, DeclaredSubject>,
         manifest_path: &Path,
         url: &RegistryUrl,
-        connection: &Connect,
+        connection: &ConnectionArgs,
     ) -> Result<SubjectPlan, CliError> {
         if declared.is_empty() {
             return Ok(SubjectPlan::default());

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
@@ -12,7 +12,7 @@ use logbus_ops::configs::{self, Resource, ResourceType};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

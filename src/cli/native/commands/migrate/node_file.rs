@@ -174,7 +174,7 @@ fn check_expiry(listener: &str, expires_ms: i64) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connect::block_on;
+    use crate::connection::block_on;
 
     /// Returns the checks that do not pass for a combined node with these additional lines.
     fn problems(lines: &str) -> Vec<(&'static str, Health)> {

@@ -1,7 +1,7 @@
 //! `logbus partitions elect`.
 
 use crate::actions::print_notes;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use logbus_actions::partitions::Partitions;
@@ -27,7 +27,7 @@ pub struct Args {
     #[arg(long, group = "sure")]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
 use crate::actions::{Actions, print_notes};
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
@@ -65,7 +65,7 @@ impl ExecuteArgs {
     /// Runs a reassignment. With `apply_hint`, which says how to run it, only shows its plan.
     pub fn run(
         &self,
-        connect: &Connect,
+        connect: &ConnectionArgs,
         output: &Output,
         goal: Goal,
         apply_hint: Option<&str>,
@@ -82,7 +82,7 @@ impl ExecuteArgs {
         Ok(print_notes(&report))
     }
 
-    fn execute(&self, connect: &Connect, output: &Output, action: Reassign) -> Result<Exit, CliError> {
+    fn execute(&self, connect: &ConnectionArgs, output: &Output, action: Reassign) -> Result<Exit, CliError> {
         let mut actions = Actions::new(output, "move", "partition", false)?;
         let (report, Reassignment { plan, throttle }) = &connect.act(action, false)?;
         let Some(undo) = report.undo.as_ref().and_then(Undo::file) else { return actions.finish_with(report, "") };
@@ -118,7 +118,7 @@ impl ExecuteArgs {
 }
 
 /// Waits for the end of a reassignment, and verifies it. Returns whether the user interrupted the wait.
-fn wait(connect: &Connect, plan: &Plan, throttle: Option<&apply::Throttle>) -> Result<bool, CliError> {
+fn wait(connect: &ConnectionArgs, plan: &Plan, throttle: Option<&apply::Throttle>) -> Result<bool, CliError> {
     let bar = Bar::new(plan.bytes());
     let cleared = connect.run(async |cluster| {
         tokio::select! {

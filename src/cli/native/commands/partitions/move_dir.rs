@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
@@ -32,7 +32,7 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::decoding::{RegistryUrl, SchemaFiles};
 use crate::error::CliError;
 use logbus_model::SuggestedCommand;
@@ -48,7 +48,7 @@ impl Options {
         &self,
         topic: &str,
         lines: Lines,
-        connection: &Connect,
+        connection: &ConnectionArgs,
         quiet: bool,
     ) -> Result<Encoders, CliError> {
         let has_url = self.registry.schema_registry.is_some()

@@ -21,7 +21,7 @@ pub struct SaveOptions {
     #[arg(long, value_name = "URL,…")]
     connect_url: Option<String>,
     /// Add a named Connect cluster with the URLs of its workers; may be repeated
-    #[arg(long, value_name = "NAME=URL,…", value_parser = crate::configs::parse_pair)]
+    #[arg(long, value_name = "NAME=URL,…", value_parser = crate::commands::configs::parse_pair)]
     connect_cluster: Vec<(String, String)>,
     /// URLs of the Schema Registry, separated by commas
     #[arg(long, value_name = "URL,…")]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::checks::{check_addition, check_dynamic, check_majority, is_static};
 use crate::actions::Actions;
-use crate::connect::{Connect, Controllers, block_on};
+use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_client::Properties;
@@ -28,7 +28,7 @@ pub struct AddArgs {
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]
@@ -82,7 +82,7 @@ pub struct RemoveArgs {
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]

@@ -1,6 +1,6 @@
 //! `logbus quorum describe`.
 
-use crate::connect::{Connect, Controllers, block_on};
+use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
@@ -14,7 +14,7 @@ use logbus_ops::quorum::{self, Quorum, Replica};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]

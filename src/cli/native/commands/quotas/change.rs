@@ -2,7 +2,7 @@
 
 use super::Entity;
 use crate::actions::Actions;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::quotas::{AlterQuotas, parse_value};
@@ -20,7 +20,7 @@ pub struct SetArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -37,7 +37,7 @@ pub struct UnsetArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -58,12 +58,12 @@ impl UnsetArgs {
 
 /// Parses `NAME=VALUE`. A byte rate may be written as a size, such as `1MiB`.
 fn parse_limit(text: &str) -> Result<(String, f64), String> {
-    let (name, value) = crate::configs::parse_pair(text)?;
+    let (name, value) = crate::commands::configs::parse_pair(text)?;
     parse_value(&name, &value).map(|limit| (name, limit))
 }
 
 fn apply(
-    connect: &Connect,
+    connect: &ConnectionArgs,
     output: &Output,
     entity: &Entity,
     changes: Vec<(String, Option<f64>)>,

@@ -1,7 +1,7 @@
 //! `logbus quotas list` and `describe`.
 
 use super::{Entity, entity_text};
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
@@ -12,7 +12,7 @@ use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 #[derive(Debug, clap::Args)]
 pub struct ListArgs {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }
@@ -23,7 +23,7 @@ pub struct DescribeArgs {
     #[command(flatten)]
     entity: Entity,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::time::Duration;
 
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use crate::interrupt::interrupted;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -31,7 +31,7 @@ pub(crate) struct Common {
     #[arg(long, value_name = "OLD=NEW,…", value_delimiter = ',', hide = true)]
     prefixes: Vec<String>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -23,7 +23,7 @@ pub(super) struct Args {
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     group: String,
     /// Topic to reset, as TOPIC or TOPIC:0,1,2; may be repeated [default: all with committed offsets]
-    #[arg(long = "topic", value_name = "TOPIC", value_parser = crate::groups::parse_topic)]
+    #[arg(long = "topic", value_name = "TOPIC", value_parser = crate::commands::groups::parse_topic)]
     topics: Vec<Selection>,
     /// Reset to the earliest offset
     #[arg(long, group = "target")]

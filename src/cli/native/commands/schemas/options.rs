@@ -4,7 +4,7 @@ use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use crate::decoding::RegistryUrl;
 use crate::error::CliError;
 use crate::route::RouteOptions;
@@ -36,8 +36,8 @@ pub struct Registry {
 }
 
 impl Registry {
-    fn connection(&self) -> Connect {
-        Connect::new(None, self.profile.clone(), self.command_config.clone()).with_route(&self.route)
+    fn connection(&self) -> ConnectionArgs {
+        ConnectionArgs::new(None, self.profile.clone(), self.command_config.clone()).with_route(&self.route)
     }
 
     /// Returns a client. The default URL applies only if no cluster is configured either.
@@ -83,7 +83,7 @@ fn parse_type(text: &str) -> Result<SchemaType, String> {
 }
 
 fn parse_reference(text: &str) -> Result<Reference, String> {
-    let (name, target) = crate::configs::parse_pair(text)?;
+    let (name, target) = crate::commands::configs::parse_pair(text)?;
     let numbered = target.rsplit_once('@').and_then(|(subject, version)| Some((subject, version.parse().ok()?)));
     let (subject, version) = numbered.unwrap_or((&target, -1));
     Ok(Reference { name, subject: subject.to_owned(), version })

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::options::{FileOptions, Registry, Version, wait_for};
 use crate::actions::{Actions, ensure};
-use crate::connect::block_on;
+use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{parse_principal, table};
 use crate::actions::Actions;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -27,7 +27,7 @@ pub struct CreateArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -45,7 +45,7 @@ pub struct RenewArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -63,7 +63,7 @@ pub struct ExpireArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -143,7 +143,7 @@ impl ExpireArgs {
 }
 
 /// Returns the dry-run message for the token with this HMAC.
-fn preview(connect: &Connect, hmac: &Hmac, action: &str) -> Result<String, CliError> {
+fn preview(connect: &ConnectionArgs, hmac: &Hmac, action: &str) -> Result<String, CliError> {
     let tokens = connect.run(|cluster| async move { tokens::describe(&cluster, &[]).await })?;
     let token = tokens.into_iter().find(|token| base64_decode(&token.hmac).is_some_and(|known| known == hmac.bytes));
     let Token { token_id, owner, .. } = token.ok_or_else(|| {

@@ -1,7 +1,7 @@
 //! `logbus tokens list`.
 
 use super::{parse_principal, table};
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use logbus_ops::tokens::{self, Principal};
@@ -13,7 +13,7 @@ pub struct Args {
     #[arg(long = "owner", value_name = "PRINCIPAL", value_parser = parse_principal)]
     owners: Vec<Principal>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -1,12 +1,12 @@
 //! `logbus topics alter`.
 
 use crate::actions::Actions;
-use crate::configs::set::{self, Mode};
-use crate::configs::{self, ConfigResourceArgs};
-use crate::connect::Connect;
+use crate::commands::configs::set::{self, Mode};
+use crate::commands::configs::{self, ConfigResourceArgs};
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use crate::partitions::execute::ExecuteArgs;
+use crate::commands::partitions::execute::ExecuteArgs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::topics::AddPartitions;
 
@@ -34,7 +34,7 @@ pub struct Args {
     #[command(flatten)]
     carrying: ExecuteArgs,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

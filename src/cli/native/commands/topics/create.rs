@@ -1,7 +1,7 @@
 //! `logbus topics create`.
 
 use crate::actions::{print_lines, print_notes};
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
@@ -27,7 +27,7 @@ pub struct Args {
     #[arg(long, value_name = "1:2,…", conflicts_with_all = ["partitions", "replication_factor"], value_parser = parse_assignment)]
     assignment: Option<Assignment>,
     /// Set a topic config; may be repeated
-    #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::configs::parse_pair)]
+    #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::commands::configs::parse_pair)]
     configs: Vec<(String, String)>,
     /// Do not fail if a topic already exists
     #[arg(long)]
@@ -36,7 +36,7 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -1,7 +1,7 @@
 //! `logbus topics delete`.
 
 use crate::actions::Actions;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::topics::DeleteTopics;
@@ -22,7 +22,7 @@ pub struct Args {
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

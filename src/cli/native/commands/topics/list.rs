@@ -1,6 +1,6 @@
 //! `logbus topics list`.
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -17,7 +17,7 @@ pub struct Args {
     #[arg(long)]
     internal: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

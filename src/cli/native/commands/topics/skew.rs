@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::offsets::LEADERLESS_HINT;
+use crate::commands::offsets::LEADERLESS_HINT;
 use crate::output::Listing;
 use crate::style::Style;
 use crate::table::Table;
@@ -36,7 +36,7 @@ pub struct Args {
     #[arg(long, value_name = "FACTOR")]
     max: Option<f64>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

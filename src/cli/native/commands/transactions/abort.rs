@@ -1,7 +1,7 @@
 //! `logbus transactions abort`.
 
 use crate::actions::Actions;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::transactions::AbortTransaction;
@@ -32,7 +32,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -1,6 +1,6 @@
 //! `logbus transactions describe`.
 
-use crate::connect::{Connect, block_on};
+use crate::connection::{ConnectionArgs, block_on};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -16,7 +16,7 @@ pub struct Args {
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
@@ -24,7 +24,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = display::parse_duration)]
     older_than: Duration,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::Mechanism;
 use crate::actions::Actions;
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::credentials::AlterCredential;
@@ -37,7 +37,7 @@ pub struct SetArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -54,7 +54,7 @@ pub struct DeleteArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

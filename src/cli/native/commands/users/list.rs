@@ -1,6 +1,6 @@
 //! `logbus users list`.
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
@@ -14,7 +14,7 @@ pub struct Args {
     #[arg(value_name = "USER")]
     users: Vec<String>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
 }

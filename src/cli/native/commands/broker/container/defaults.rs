@@ -3,7 +3,7 @@
 use super::variables::variable_name;
 use super::volumes;
 use crate::error::CliError;
-use crate::storage::format::names_other_controllers;
+use crate::commands::storage::format::names_other_controllers;
 use logbus_config::{BrokerConfig, Role};
 use logbus_model::Properties;
 
@@ -22,7 +22,7 @@ const ONE_REPLICA: [&str; 5] = [
 ///
 /// A configuration without `process.roles` is completed to a single node. Kafka's image does that only for an empty
 /// configuration, and fails otherwise.
-pub(in crate::broker) fn apply(properties: &mut Properties) -> Result<(), CliError> {
+pub(in crate::commands::broker) fn apply(properties: &mut Properties) -> Result<(), CliError> {
     if !properties.contains("process.roles") {
         refuse_cluster_member(properties)?;
         complete_single_node(properties);
@@ -33,7 +33,7 @@ pub(in crate::broker) fn apply(properties: &mut Properties) -> Result<(), CliErr
 }
 
 /// Returns a warning if the node may be the only broker, but its internal topics need Kafka's default of three.
-pub(in crate::broker) fn replication_warning(config: &BrokerConfig) -> Option<String> {
+pub(in crate::commands::broker) fn replication_warning(config: &BrokerConfig) -> Option<String> {
     let may_be_alone = config.has_role(Role::Broker) && !names_other_controllers(config);
     (may_be_alone && config.raw("offsets.topic.replication.factor").is_none()).then(|| {
         format!(

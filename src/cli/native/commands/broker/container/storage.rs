@@ -6,7 +6,7 @@ use tracing::{info, warn};
 
 use super::variables::{BITNAMI_CLUSTER_ID, Variables};
 use crate::error::CliError;
-use crate::storage::format::{controller_endpoints, names_other_controllers};
+use crate::commands::storage::format::{controller_endpoints, names_other_controllers};
 use logbus_broker::format::bootstrap_values;
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::MetaProperties;
@@ -17,7 +17,7 @@ use logbus_model::{TimestampMs, Uuid};
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// Formats the directories that are not formatted yet, and verifies that the others belong to this node.
-pub(in crate::broker) fn format_if_new(config: &BrokerConfig, variables: &Variables) -> Result<(), CliError> {
+pub(in crate::commands::broker) fn format_if_new(config: &BrokerConfig, variables: &Variables) -> Result<(), CliError> {
     let metadata_dir = config.metadata_log_dir();
     let metadata = MetaProperties::read(&metadata_dir).map_err(|error| failure(error.into()))?;
     let is_new_controller = metadata.is_none() && config.has_role(Role::Controller);

@@ -15,11 +15,11 @@ pub(super) const BITNAMI_CLUSTER_ID: &str = "KAFKA_KRAFT_CLUSTER_ID";
 const NOT_SETTINGS: &[&str] = &["KAFKA_OPTS", "KAFKA_VERSION", "KAFKA_HOME", "KAFKA_CLUSTER_ID", BITNAMI_CLUSTER_ID];
 
 /// The `KAFKA_*` variables and `CLUSTER_ID`. Has no `Debug`, because values may be secrets.
-pub(in crate::broker) struct Variables(BTreeMap<String, String>);
+pub(in crate::commands::broker) struct Variables(BTreeMap<String, String>);
 
 impl Variables {
     /// Reads the environment. Like the JVM, it replaces bytes that are not UTF-8.
-    pub(in crate::broker) fn of_process() -> Variables {
+    pub(in crate::commands::broker) fn of_process() -> Variables {
         let text = |word: std::ffi::OsString| word.to_string_lossy().into_owned();
         Variables::new(std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect())
     }

@@ -19,17 +19,17 @@ const CONFLUENT: &str = "/var/lib/kafka/data";
 pub(super) const BITNAMI: &str = "/bitnami/kafka/data";
 
 /// The default log directories of Kafka images that contain data.
-pub(in crate::broker) struct Volumes(Vec<&'static str>);
+pub(in crate::commands::broker) struct Volumes(Vec<&'static str>);
 
 impl Volumes {
     /// Inspects the file system. A directory that cannot be read may contain data, so it counts.
-    pub(in crate::broker) fn find() -> Volumes {
+    pub(in crate::commands::broker) fn find() -> Volumes {
         let has_data = |dir: &&str| Path::new(dir).join(META_PROPERTIES_FILE).try_exists().unwrap_or(true);
         Volumes([APACHE, APACHE_SINGLE_NODE, CONFLUENT, BITNAMI].into_iter().filter(has_data).collect())
     }
 
     /// Sets `log.dirs` if it is missing. `has_roles` is whether the user set `process.roles`.
-    pub(in crate::broker) fn apply(&self, properties: &mut Properties, has_roles: bool) -> Result<(), CliError> {
+    pub(in crate::commands::broker) fn apply(&self, properties: &mut Properties, has_roles: bool) -> Result<(), CliError> {
         let Some(dir) = self.choose(properties, has_roles)? else { return Ok(()) };
         if self.0.contains(&dir) {
             info!("log.dirs is not set: using the existing data in {dir}");
@@ -66,7 +66,7 @@ impl Volumes {
     }
 
     /// Verifies that the node can write to the data that it serves, and warns about the rest.
-    pub(in crate::broker) fn check(&self, config: &BrokerConfig) -> Result<(), CliError> {
+    pub(in crate::commands::broker) fn check(&self, config: &BrokerConfig) -> Result<(), CliError> {
         let resolve = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
         let used: Vec<_> =
             config.log_dirs().iter().chain([&config.metadata_log_dir()]).map(|dir| resolve(dir)).collect();

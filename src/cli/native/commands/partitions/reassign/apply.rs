@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use crate::partitions::execute::ExecuteArgs;
+use crate::commands::partitions::execute::ExecuteArgs;
 use logbus_actions::partitions::Goal;
 
 /// Execute a reassignment plan
@@ -21,7 +21,7 @@ pub struct Args {
     #[command(flatten)]
     carrying: ExecuteArgs,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::actions::{print_lines, print_notes};
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use logbus_actions::partitions::{CancelReassignments, Partitions, reassign};
 use logbus_client::At;
@@ -26,7 +26,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
 }
 
 fn parse_partition(text: &str) -> Result<At, String> {

@@ -1,10 +1,10 @@
 //! `logbus partitions reassign move`.
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
-use crate::groups::parse_topic;
+use crate::commands::groups::parse_topic;
 use crate::output::Output;
-use crate::partitions::execute::ExecuteArgs;
+use crate::commands::partitions::execute::ExecuteArgs;
 use logbus_actions::groups::Selection;
 use logbus_actions::partitions::{Goal, Placement};
 
@@ -30,7 +30,7 @@ pub struct Args {
     #[command(flatten)]
     carrying: ExecuteArgs,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

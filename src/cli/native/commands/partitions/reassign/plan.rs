@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::ArgGroup;
 
-use crate::connect::Connect;
+use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::partitions::execute;
+use crate::commands::partitions::execute;
 use logbus_actions::partitions::BALANCE_TOLERANCE;
 use logbus_actions::partitions::reassign;
 use logbus_client::Cluster;
@@ -50,7 +50,7 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }
