@@ -1,4 +1,4 @@
-//! Everything in `logbus copy` that spans topics. `ops::copy` copies each of them.
+//! Everything in `logbus copy` that spans topics. `logbus_transfer::copy` copies each of them.
 //!
 //! A [`Plan`] has a preflight, after which it runs `once` or as a `standby`. `verify` compares the result with the
 //! source. `origins` keeps copies from forming a loop, and `lock` keeps two of them from sharing their state.

@@ -12,7 +12,7 @@ const NODE: [&str; 7] = [
     "broker/node",
     "broker/state",
     "admin/embedded",
-    "cli/native/broker.rs",
+    "cli/native/commands/broker.rs",
     "storage/tiering/rules.rs",
     "storage/segment_objects/config.rs",
     "storage/segment_objects/config",
