@@ -21,6 +21,18 @@ pub fn abbreviated(n: f64) -> String {
     scaled(n, &["", " k", " M", " G", " T", " P", " E"], 1000.0)
 }
 
+/// Formats a rate per second: `0`, `0.4`, `18`, `2.1 k`.
+#[doc(hidden)]
+pub fn rate(per_second: f64) -> String {
+    if per_second < 0.05 {
+        "0".to_owned()
+    } else if per_second < 9.95 {
+        format!("{per_second:.1}")
+    } else {
+        abbreviated(per_second)
+    }
+}
+
 /// Formats bytes in binary units: `812 B`, `31.0 MiB`, `260 GiB`.
 pub fn size(bytes: impl Into<i128>) -> String {
     scaled(bytes.into() as f64, &[" B", " KiB", " MiB", " GiB", " TiB", " PiB", " EiB"], 1024.0)

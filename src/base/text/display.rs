@@ -20,13 +20,9 @@ pub fn grouped(n: i64) -> String {
     format::grouped(n)
 }
 
-/// Formats a rate per second: `3.2`, `850`, `2.1 k`.
+/// Formats a rate per second: `0`, `3.2`, `850`, `2.1 k`, or `-` if it is unknown.
 pub fn rate(per_second: f64) -> String {
-    match per_second {
-        rate if !rate.is_finite() || rate < 0.05 => EMPTY.into(),
-        rate if rate < 10.0 => format!("{rate:.1}"),
-        rate => format::abbreviated(rate),
-    }
+    if per_second.is_finite() { format::rate(per_second) } else { EMPTY.into() }
 }
 
 /// Formats bytes: `812 B`, `31.0 MiB`.
@@ -160,8 +156,8 @@ mod tests {
     #[test]
     fn rates_fit_their_column() {
         assert_eq!(
-            [rate(0.0), rate(3.21), rate(850.0), rate(2_100.0), rate(9e6)],
-            ["-", "3.2", "850", "2.1 k", "9.0 M"]
+            [rate(f64::NAN), rate(0.0), rate(3.21), rate(850.0), rate(2_100.0), rate(9e6)],
+            ["-", "0", "3.2", "850", "2.1 k", "9.0 M"]
         );
     }
 

@@ -25,13 +25,7 @@ pub fn grouped(n: u64) -> String {
 
 /// Formats records per second: `0.4`, `18`, `2.1 k`.
 pub fn rate(per_second: f64) -> String {
-    if per_second < 0.05 {
-        "0".to_owned()
-    } else if per_second < 9.95 {
-        format!("{per_second:.1}")
-    } else {
-        format::abbreviated(per_second)
-    }
+    format::rate(per_second)
 }
 
 /// Formats bytes in binary units: `812 B`, `1.2 GiB`.
