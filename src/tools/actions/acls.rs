@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::command::Optional as _;
-use crate::{Action, Context, Item, Report, Result, Risk, Undo, list};
+use crate::{Purpose, Action, Context, Item, Report, Result, Risk, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 use logbus_ops::acls::{self, Acl, Filter, Operation, Pattern, PatternType, Permission, ResourceType};
@@ -64,9 +64,9 @@ impl Action for ChangeAcls {
         }
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, for_preview: bool) -> Result<Plan> {
+    async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Plan> {
         let mut plan = Plan::default();
-        if !for_preview {
+        if purpose == Purpose::Run {
             return Ok(plan);
         }
         let existing = acls::list(cluster, self.1, &Filter::default()).await?;

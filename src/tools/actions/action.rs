@@ -39,9 +39,9 @@ pub trait Action: Send + Sync + 'static {
     /// Returns the equivalent commands. There is no plan if the cluster's state blocks the action.
     fn commands(&self, plan: Option<&Self::Plan>) -> Vec<SuggestedCommand>;
 
-    /// Reads the cluster and decides what to change. Unless `for_preview` is set, it reads only what the run needs, so
+    /// Reads the cluster and decides what to change. For [`Purpose::Run`], it reads only what the run needs, so
     /// that a script depends on no further broker or ACL.
-    fn plan(&self, context: &Context, for_preview: bool) -> impl Future<Output = Result<Self::Plan>> + Send;
+    fn plan(&self, context: &Context, purpose: Purpose) -> impl Future<Output = Result<Self::Plan>> + Send;
 
     /// Returns the resources that the plan touches.
     fn resources(&self, _plan: &Self::Plan) -> Resources {
@@ -76,6 +76,15 @@ pub trait Action: Send + Sync + 'static {
         plan: &Self::Plan,
         output: &Self::Output,
     ) -> impl Future<Output = Result<bool>> + Send;
+}
+
+/// What a plan is made for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// A preview, which may be followed by a run.
+    Preview,
+    /// A run without a preview.
+    Run,
 }
 
 /// A caller's access to a cluster.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use self::impact::{SECRET, min_isr_warning, old_and_new, removal_warning, value_line};
 use crate::command::set_and_unset;
 use crate::error::or_hint;
-use crate::{Action, Context, Report, Resources, Result, Risk, Role, Undo, list};
+use crate::{Purpose, Action, Context, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::Cluster;
 use logbus_grants as grants;
 use logbus_model::SuggestedCommand;
@@ -73,7 +73,7 @@ impl Action for AlterConfigs {
         set_and_unset(commands, &self.changes.iter().map(argument).collect::<Vec<_>>())
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, for_preview: bool) -> Result<Plan> {
+    async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Plan> {
         let proposed = [(self.resource.clone(), self.changes.clone())];
         protection::check_configs(cluster, &proposed).await?;
         if !self.measures_impact {
@@ -81,7 +81,7 @@ impl Action for AlterConfigs {
         }
         let impact = preview(cluster, &proposed).await?;
         // The validation fails for the same reasons, with a better message.
-        Ok(Plan { impact, before: if for_preview { self.overrides(cluster).await.ok() } else { None } })
+        Ok(Plan { impact, before: if purpose == Purpose::Preview { self.overrides(cluster).await.ok() } else { None } })
     }
 
     fn resources(&self, _: &Plan) -> Resources {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 pub use self::config::{CreateConnector, UpdateConnector, UpdateResult};
 
 use crate::command::Optional as _;
-use crate::{
+use crate::{Purpose, 
     Action, ActionError, Context, Failure, Report, Resources, Result, Risk, Role, Undo, with_connection_options,
 };
 use logbus_connect::{ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id};
@@ -87,7 +87,7 @@ impl Action for ChangeConnector {
         }]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Connector> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Connector> {
         Ok(self.client(context)?.connector(&self.name).await?)
     }
 

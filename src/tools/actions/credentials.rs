@@ -1,7 +1,7 @@
 //! Sets and deletes SCRAM credentials.
 
 use crate::error::or_hint;
-use crate::{Action, ActionError, Context, Report, Result, Risk};
+use crate::{Purpose, Action, ActionError, Context, Report, Result, Risk};
 use logbus_client::Cluster;
 use logbus_model::{ErrorCode, ScramMechanism, SuggestedCommand};
 use logbus_ops::scram::{self, Change, Credential};
@@ -30,8 +30,8 @@ impl Action for AlterCredential {
         vec![command.option("--mechanism", self.mechanism().trim_start_matches("SCRAM-").to_lowercase()).arg(&self.0)]
     }
 
-    async fn plan(&self, context: &Context, for_preview: bool) -> Result<Self::Plan> {
-        if for_preview { read(&context.cluster, &self.0).await } else { Ok(Vec::new()) }
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
+        if purpose == Purpose::Preview { read(&context.cluster, &self.0).await } else { Ok(Vec::new()) }
     }
 
     async fn preview(&self, _: &Context, known: &Self::Plan) -> Result<(Report, ())> {
@@ -115,7 +115,7 @@ impl Action for DeleteUser {
         known.into_iter().flat_map(|known| self.deletions(known)).flat_map(|each| each.commands(None)).collect()
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Self::Plan> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {
         read(&context.cluster, &self.0).await
     }
 

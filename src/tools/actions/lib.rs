@@ -23,7 +23,7 @@ pub mod schemas;
 pub mod topics;
 pub mod transactions;
 
-pub use action::{Action, Context};
+pub use action::{Action, Context, Purpose};
 pub use command::with_connection_options;
 pub use dialog::{AnyAction, Confirm, Dialog};
 pub use error::{ActionError, Failure, Result};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, Role, topics};
+use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Risk, Role, topics};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_grants::{Privilege, Resource};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -62,7 +62,7 @@ impl Action for ProduceRecord {
         vec![command.options("--subject", subject(Part::Value)).options("--partition", self.partition)]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Plan> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Plan> {
         // The producer would create a topic that does not exist.
         let topic = topics::fetch(&context.cluster, &self.topic).await?;
         if let Some(index) = self.partition.filter(|index| topic.partitions.iter().all(|p| p.index != *index)) {

@@ -2,7 +2,7 @@
 
 use crate::command::set_and_unset;
 use crate::error::or_hint;
-use crate::{Action, Context, Report, Result, Undo, list};
+use crate::{Purpose, Action, Context, Report, Result, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 use logbus_ops::quotas::{self, EntityType, Filter, Part};
@@ -42,8 +42,8 @@ impl Action for AlterQuotas {
         set_and_unset(commands, &as_text(&self.changes))
     }
 
-    async fn plan(&self, context: &Context, for_preview: bool) -> Result<Self::Plan> {
-        Ok(if for_preview { Some(self.read(&context.cluster).await?) } else { None })
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
+        Ok(if purpose == Purpose::Preview { Some(self.read(&context.cluster).await?) } else { None })
     }
 
     fn audit_details(&self, _: &Self::Plan) -> Option<String> {

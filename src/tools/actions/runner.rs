@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::resources::TopicIds;
-use crate::{Action, ActionError, Context, Report, Result, Risk, Role};
+use crate::{Purpose, Action, ActionError, Context, Report, Result, Risk, Role};
 use logbus_client::{BoxFuture, ErrorKind, check_grant};
 use logbus_grants::{Grant, Grants, Privilege, Resource};
 
@@ -34,7 +34,7 @@ pub async fn preview<A: Action>(context: &Context, action: A) -> Result<Preview<
 /// `is_run_later` is false for a dry run, whose real run will not have a preview.
 async fn plan_and_describe<A: Action>(context: &Context, action: A, is_run_later: bool) -> Result<Preview<A>> {
     check_grants(context, Privilege::See, &action.targets(None))?;
-    let plan = action.plan(context, true).await?;
+    let plan = action.plan(context, Purpose::Preview).await?;
     check_grants(context, Privilege::See, &action.targets(Some(&plan)))?;
     let resources = action.resources(&plan);
     let topic_ids = TopicIds::read(&context.cluster, &resources.topics).await?;
@@ -58,7 +58,7 @@ impl<A: Action> Preview<A> {
         (context.audit)(self.action.title());
         authorize(context, self.privilege, &self.action.targets(Some(&self.plan)))?;
         let difference = match self.topic_ids.difference(&context.cluster).await? {
-            None => self.action.difference(&self.plan, &self.action.plan(context, true).await?),
+            None => self.action.difference(&self.plan, &self.action.plan(context, Purpose::Preview).await?),
             recreated => recreated,
         };
         if let Some(change) = difference {
@@ -73,7 +73,7 @@ impl<A: Action> Preview<A> {
 pub async fn run<A: Action>(context: &Context, action: A) -> Result<(Report, A::Output)> {
     (context.audit)(action.title());
     authorize(context, action.privilege(), &action.targets(None))?;
-    let plan = action.plan(context, false).await?;
+    let plan = action.plan(context, Purpose::Run).await?;
     check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
     execute(context, &action, &plan).await
 }

@@ -1,7 +1,7 @@
 //! Aborts a transaction.
 
 use crate::error::or_hint;
-use crate::{Action, Context, Report, Resources, Result, Risk};
+use crate::{Purpose, Action, Context, Report, Resources, Result, Risk};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural};
 use logbus_ops::reassign::name;
@@ -47,7 +47,7 @@ impl Action for AbortTransaction {
         vec![command.flag("--yes")]
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, _: bool) -> Result<Plan> {
+    async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Plan> {
         match self {
             // This also checks that the ID exists, because terminating an unknown ID would create it.
             AbortTransaction::Id(id) => {
@@ -90,7 +90,7 @@ impl Action for AbortTransaction {
     }
 
     async fn verify(&self, context: &Context, plan: &Plan, (): &()) -> Result<bool> {
-        match self.plan(context, false).await {
+        match self.plan(context, Purpose::Run).await {
             Err(error) if error.code == Some(ErrorCode::InvalidTxnState) => Ok(true),
             current => Ok(self.difference(plan, &current?).is_some()),
         }

@@ -6,7 +6,7 @@
 use super::{client, suggest};
 use crate::command::Optional as _;
 use crate::runner::check_grants;
-use crate::{Action, ActionError, Context, Report, Resources, Result};
+use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result};
 use logbus_connect::{Change, Config, ConnectClient, ConnectError, Creation, Definition, NAME_KEY, Update, as_placeholder, connector_id};
 use logbus_findings::connectors::health;
 use logbus_model::{SuggestedCommand, plural};
@@ -67,7 +67,7 @@ impl Action for CreateConnector {
         vec![command.options("--set", settings.into_iter().flatten())]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Creation> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Creation> {
         check_grants(context, self.privilege(), &self.targets(None))?;
         let client = client(context, self.connect_cluster.as_deref())?;
         if self.exists(client).await? {
@@ -170,7 +170,7 @@ impl Action for UpdateConnector {
         vec![plan.and_then(with_options).unwrap_or_else(|| command.clone().flag("-f FILE")).flag("--yes")]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Update> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Update> {
         check_grants(context, self.privilege(), &self.targets(None))?;
         Ok(self.validate(client(context, self.connect_cluster.as_deref())?).await?)
     }

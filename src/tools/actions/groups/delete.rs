@@ -2,7 +2,7 @@
 
 use super::backup::{Backup, no_undo};
 use super::{hidden_offsets, members_hint};
-use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, Undo};
+use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Risk, Undo};
 use logbus_client::{Cluster, ErrorKind};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -35,8 +35,8 @@ impl Action for DeleteGroup {
         vec![SuggestedCommand::new("groups delete").arg(&self.0).flag("--yes")]
     }
 
-    async fn plan(&self, context: &Context, for_preview: bool) -> Result<Plan> {
-        let backup = Backup::read(&context.cluster, &self.0, None, for_preview).await?;
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Plan> {
+        let backup = Backup::read(&context.cluster, &self.0, None, purpose == Purpose::Preview).await?;
         if context.cluster.has_hidden_offsets(&self.0).await? == Some(true) {
             let message = format!("group {} has offsets for topics that your grants do not cover", self.0);
             return Err(ActionError::blocked(message, "delete its offsets for your own topics instead"));

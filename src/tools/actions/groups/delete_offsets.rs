@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::backup::{Backup, no_undo};
 use super::{Selection, members_hint, offsets_hint, with_topics};
-use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Risk, Undo, list};
+use crate::{Purpose, Action, ActionError, Context, Item, Report, Resources, Result, Risk, Undo, list};
 use logbus_client::At;
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -44,7 +44,7 @@ impl Action for DeleteOffsets {
         vec![with_topics(SuggestedCommand::new("groups delete-offsets").arg(&self.group), &self.topics).flag("--yes")]
     }
 
-    async fn plan(&self, context: &Context, for_preview: bool) -> Result<Plan> {
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Plan> {
         let mut partitions = Vec::new();
         for (topic, selected) in &self.topics {
             let indexes = match selected {
@@ -53,7 +53,7 @@ impl Action for DeleteOffsets {
             };
             partitions.extend(indexes.into_iter().map(|index| (topic.clone(), index)));
         }
-        let backup = Backup::read(&context.cluster, &self.group, Some(&partitions), for_preview).await?;
+        let backup = Backup::read(&context.cluster, &self.group, Some(&partitions), purpose == Purpose::Preview).await?;
         Ok(Plan { partitions, backup })
     }
 

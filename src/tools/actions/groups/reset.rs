@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::{OffsetChanges, hidden_offsets, with_topics};
-use crate::{Action, Context, Report, Resources, Result, Role, Undo};
+use crate::{Purpose, Action, Context, Report, Resources, Result, Role, Undo};
 use logbus_grants::Resource;
 use logbus_model::SuggestedCommand;
 use logbus_ops::groups::reset::{ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
@@ -77,7 +77,7 @@ impl Action for ResetOffsets {
         vec![command.flag(if self.evict { "--evict --yes" } else { "--execute" })]
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, _: bool) -> Result<Reset> {
+    async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Reset> {
         let group = &self.group;
         let plan = offset_reset::plan(cluster, group, &self.scope, &self.to).await?;
         let offsets = |m: &OffsetReset| Restored {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::{OffsetChanges, Selection, hidden_offsets, offsets_hint, with_topics};
-use crate::{Action, ActionError, Context, Report, Resources, Result, Role, Undo};
+use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -66,7 +66,7 @@ impl Action for RestoreOffsets {
         vec![command.flag("--execute")]
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, _: bool) -> Result<Self::Plan> {
+    async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Self::Plan> {
         let (saved, origin) = self.source.load(cluster).await?;
         // All users of a host share its undo files, and no broker authorizes reading them.
         let topics = Resources::topics(saved.offsets.iter().map(|offset| &offset.topic)).topics;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Partitions;
 use super::throttle::cleared_lines;
 use crate::command::Optional as _;
-use crate::{Action, Context, Report, Resources, Result, Role};
+use crate::{Purpose, Action, Context, Report, Resources, Result, Role};
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
@@ -48,7 +48,7 @@ impl Action for CancelReassignments {
         ]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Self::Plan> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {
         let selected = self.partitions.expand(&context.cluster).await?.map(BTreeSet::from_iter);
         let moving = requests::moving(&context.cluster, selected.as_ref()).await?;
         Ok((selected, moving))

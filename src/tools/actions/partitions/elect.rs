@@ -2,7 +2,7 @@
 
 use super::{Partitions, describe};
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Risk, Role, list};
+use crate::{Purpose, Action, ActionError, Context, Item, Report, Resources, Result, Risk, Role, list};
 use logbus_client::{At, Partition};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural};
@@ -37,7 +37,7 @@ impl Action for ElectLeaders {
         vec![command.flag_if(self.1.0.is_none(), "--all").flag_if(self.is_unclean(), "--unclean --yes")]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Self::Plan> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {
         self.1.expand(&context.cluster).await
     }
 

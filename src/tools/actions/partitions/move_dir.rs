@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::{Action, ActionError, Context, Report, Resources, Result, Role, list};
+use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Role, list};
 use logbus_client::{At, ClientError};
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::reassign::name;
@@ -31,7 +31,7 @@ impl Action for MoveToLogDirs {
         self.0.iter().map(|((at, broker), to)| MoveToLogDirs::command(at, *broker, to)).collect()
     }
 
-    async fn plan(&self, _: &Context, _: bool) -> Result<()> {
+    async fn plan(&self, _: &Context, _: Purpose) -> Result<()> {
         Ok(())
     }
 

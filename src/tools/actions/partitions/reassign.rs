@@ -9,7 +9,7 @@ use super::throttle::rate_argument;
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
 use crate::groups::Selection;
-use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, Role, Undo, list, with_connection_options};
+use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Risk, Role, Undo, list, with_connection_options};
 use logbus_client::{At, Cluster, read_text};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::configs::impact::min_isr_above;
@@ -90,7 +90,7 @@ impl Action for Reassign {
         ]
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, _: bool) -> Result<Plan> {
+    async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Plan> {
         Ok(match &self.goal {
             Goal::Drain(broker) => drain::plan(cluster, *broker).await.map_err(|error| {
                 let is_unknown = matches!(error, DrainError::Plan(PlanError::NoSuchBroker(_)));

@@ -1,7 +1,7 @@
 //! Sets and removes replication throttles.
 
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Role};
+use crate::{Purpose, Action, ActionError, Context, Item, Report, Resources, Result, Role};
 use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::requests;
@@ -37,8 +37,8 @@ impl Action for ChangeThrottles {
         vec![self.command(&self.brokers)]
     }
 
-    async fn plan(&self, context: &Context, for_preview: bool) -> Result<Self::Plan> {
-        if for_preview { self.send(&context.cluster, true).await } else { Ok(Self::Plan::default()) }
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
+        if purpose == Purpose::Preview { self.send(&context.cluster, true).await } else { Ok(Self::Plan::default()) }
     }
 
     fn resources(&self, (scope, _): &Self::Plan) -> Resources {

@@ -2,7 +2,7 @@
 
 use super::client;
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Report, Result, Risk, with_connection_options};
+use crate::{Purpose, Action, ActionError, Context, Report, Result, Risk, with_connection_options};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_registry::check_may_delete;
@@ -67,7 +67,7 @@ impl Action for DeleteSchemas {
         vec![command.flag_if(self.permanent, "--permanent").flag("--yes")]
     }
 
-    async fn plan(&self, context: &Context, for_preview: bool) -> Result<Self::Plan> {
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
         let (client, subject) = (client(context)?, &self.subject);
         check_may_delete(&context.cluster.config().guard, subject)?;
         let (live, all) = (client.version_numbers(subject, false).await?, client.version_numbers(subject, true).await?);
@@ -89,7 +89,7 @@ impl Action for DeleteSchemas {
                 let found = client.version(subject, number).await?;
                 vec![target(found.version, Some(found.id))]
             }
-            None if for_preview => {
+            None if purpose == Purpose::Preview => {
                 let versions = client.versions(subject, self.permanent).await?;
                 versions.iter().map(|found| target(found.version, Some(found.id))).collect()
             }

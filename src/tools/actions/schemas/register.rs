@@ -2,7 +2,7 @@
 
 use super::client;
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Report, Result, Role, with_connection_options};
+use crate::{Purpose, Action, ActionError, Context, Report, Result, Role, with_connection_options};
 use logbus_grants::Resource;
 use logbus_model::SuggestedCommand;
 use logbus_registry::check::rejections;
@@ -68,10 +68,10 @@ impl Action for RegisterSchema {
         vec![command.options("--reference", references).flag_if(self.normalize, "--normalize")]
     }
 
-    async fn plan(&self, context: &Context, for_preview: bool) -> Result<Plan> {
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Plan> {
         let (client, subject, mut definition) = (client(context)?, &self.subject, self.definition.clone());
         definition.pin_references(client).await?;
-        let latest = if for_preview { client.latest(subject).await? } else { None };
+        let latest = if purpose == Purpose::Preview { client.latest(subject).await? } else { None };
         let existing = client.lookup(subject, &definition, self.normalize).await?;
         if existing.is_none() {
             let reasons = rejections(client, subject, &definition, None).await?.unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Adds partitions to a topic.
 
 use super::{fetch, refused};
-use crate::{Action, Context, Report, Resources, Result, Role};
+use crate::{Purpose, Action, Context, Report, Resources, Result, Role};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, plural};
@@ -37,7 +37,7 @@ impl Action for AddPartitions {
         vec![SuggestedCommand::new("topics alter").arg(&self.topic).option("--partitions", self.count)]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Self::Plan> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {
         protection::check_topic(&context.cluster, &self.topic, Damage::AddPartitions).await?;
         match fetch(&context.cluster, &self.topic).await {
             Err(error) if error.code.is_some() => Ok(None),

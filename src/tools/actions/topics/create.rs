@@ -2,7 +2,7 @@
 
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
-use crate::{Action, Context, Report, Result, Role, list};
+use crate::{Purpose, Action, Context, Report, Result, Role, list};
 use logbus_client::{Cluster, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -49,7 +49,7 @@ impl Action for CreateTopics {
         self.topics.iter().map(command).collect()
     }
 
-    async fn plan(&self, _: &Context, _: bool) -> Result<()> {
+    async fn plan(&self, _: &Context, _: Purpose) -> Result<()> {
         Ok(())
     }
 

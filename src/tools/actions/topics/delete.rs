@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use super::{find, readers, refused};
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Report, Resources, Result, Risk, list};
+use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -55,14 +55,14 @@ impl Action for DeleteTopics {
         vec![command.flag_if(self.if_exists, "--if-exists").flag("--yes")]
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, for_preview: bool) -> Result<Plan> {
+    async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Plan> {
         for name in &self.names {
             protection::check_topic(cluster, name, Damage::Delete).await?;
         }
         let metadata = cluster.metadata(Topics::Named(&self.names)).await?;
-        let topics = metadata.topics.values().filter(|_| for_preview);
+        let topics = metadata.topics.values().filter(|_| purpose == Purpose::Preview);
         let all: Vec<At> = topics.flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index))).collect();
-        let brokers: Vec<i32> = metadata.brokers.keys().copied().filter(|_| for_preview).collect();
+        let brokers: Vec<i32> = metadata.brokers.keys().copied().filter(|_| purpose == Purpose::Preview).collect();
         let logs = log_size::measure(cluster, &all, &brokers).await?;
         let active = timeout(CLIENTS_TIMEOUT, busy(cluster, &self.names)).await.ok().transpose()?;
         Ok(Plan { metadata, active, logs })

@@ -2,7 +2,7 @@
 
 use super::readers::{self, Reader};
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Item, Report, Resources, Result, Risk, list};
+use crate::{Purpose, Action, ActionError, Context, Item, Report, Resources, Result, Risk, list};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -46,7 +46,7 @@ impl Action for TrimTopic {
         vec![command.options("--partitions", self.partitions.as_deref().map(display::ids)).flag("--yes")]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Vec<Trim>> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Vec<Trim>> {
         protection::check_topic(&context.cluster, &self.topic, Damage::Trim).await?;
         Ok(records::plan(&context.cluster, &self.topic, self.partitions.as_deref(), self.to).await?)
     }
