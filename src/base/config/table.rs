@@ -129,7 +129,8 @@ mod tests {
 
     use super::*;
     use crate::setting::{Importance, Type, Update};
-    use crate::value::{Value, java_double};
+    use crate::value::Value;
+    use logbus_model::java_double;
 
     const SCOPES: [(Scope, &str); 4] = [
         (Scope::Broker, "broker"),

@@ -113,7 +113,7 @@ impl Value {
             Value::Int(v) => v.to_string(),
             Value::Short(v) => v.to_string(),
             Value::Long(v) => v.to_string(),
-            Value::Double(v) => java_double(*v),
+            Value::Double(v) => logbus_model::java_double(*v),
             Value::Text(v) => v.clone(),
             Value::List(v) => v.join(","),
             Value::Secret(_) => "[hidden]".to_owned(),
@@ -214,23 +214,6 @@ fn is_offset_reset(text: &str) -> bool {
     }
 }
 
-/// Formats a double like `Double.toString`: `0.5`, `1.0`, `1.7976931348623157E308`.
-pub(crate) fn java_double(number: f64) -> String {
-    let size = number.abs();
-    if number.is_nan() {
-        "NaN".to_owned()
-    } else if number.is_infinite() {
-        if number > 0.0 { "Infinity".to_owned() } else { "-Infinity".to_owned() }
-    } else if size == 0.0 || (1e-3..1e7).contains(&size) {
-        format!("{number:?}")
-    } else {
-        let text = format!("{number:E}");
-        match text.split_once('E') {
-            Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
-            _ => text,
-        }
-    }
-}
 
 impl fmt::Display for Valid {
     /// Formats the valid values as in Kafka's documentation. Writes nothing if every value of the type is valid.

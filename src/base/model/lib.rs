@@ -6,6 +6,7 @@ mod address;
 mod base64;
 mod compat;
 pub mod durations;
+mod encodings;
 mod error_code;
 pub mod feature_levels;
 pub mod format;
@@ -23,6 +24,7 @@ mod visible;
 
 pub use address::address;
 pub use base64::{base64_decode, base64_encode};
+pub use encodings::{java_double, percent_encoded};
 pub use error_code::ErrorCode;
 pub use ids::{BrokerId, ProducerEpoch, ProducerId, Sequence, Uuid, UuidParseError, uuid_as_text};
 pub use offset::{LeaderEpoch, Offset, TimestampMs};

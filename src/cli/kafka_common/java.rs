@@ -185,19 +185,7 @@ pub fn fixed(value: f64, decimals: usize) -> String {
 
 /// Formats a number like `Double.toString`: `1024.0`, `2.0E7`.
 pub fn double(value: f64) -> String {
-    if !value.is_finite() {
-        return fixed(value, 0);
-    }
-    let size = value.abs();
-    if size == 0.0 || (1e-3..1e7).contains(&size) {
-        return format!("{value:?}");
-    }
-    let text = format!("{value:e}");
-    match text.split_once('e') {
-        Some((digits, exponent)) if digits.contains('.') => format!("{digits}E{exponent}"),
-        Some((digits, exponent)) => format!("{digits}.0E{exponent}"),
-        None => text,
-    }
+    logbus_model::java_double(value)
 }
 
 /// Parses a number like `Double.parseDouble`, except that hexadecimal is not supported.

@@ -6,7 +6,6 @@ mod server;
 mod webhook;
 
 use std::error::Error;
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -17,6 +16,7 @@ use logbus_model::format;
 use parking_lot::RwLock;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap};
 use tokio::time::Instant;
+pub use logbus_model::percent_encoded;
 
 pub use reqwest::header::HeaderValue;
 pub use reqwest::{Method, StatusCode, Url};
@@ -261,19 +261,6 @@ pub fn path_segment(name: &str) -> Option<String> {
     (!matches!(name, "" | "." | "..")).then(|| percent_encoded(name))
 }
 
-/// Percent-encodes all characters that are reserved in a URL.
-pub fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            // Writing to a `String` cannot fail.
-            _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,5 @@
 //! The URL under which users reach the daemon, which differs from its own address behind a reverse proxy.
 
-use std::fmt::Write as _;
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::Uri;
@@ -133,15 +132,8 @@ fn is_unreserved(byte: u8) -> bool {
 
 /// Encodes a query string or a form.
 pub(crate) fn form_encode(fields: &[(&str, &str)]) -> String {
-    let mut out = String::new();
-    for (name, value) in fields {
-        out.extend([if out.is_empty() { "" } else { "&" }, name, "="]);
-        for byte in value.bytes() {
-            // Writing to a `String` cannot fail.
-            let _ = if is_unreserved(byte) { write!(out, "{}", char::from(byte)) } else { write!(out, "%{byte:02X}") };
-        }
-    }
-    out
+    let fields = fields.iter().map(|(name, value)| format!("{name}={}", logbus_model::percent_encoded(value)));
+    fields.collect::<Vec<_>>().join("&")
 }
 
 #[cfg(test)]

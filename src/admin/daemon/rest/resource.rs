@@ -1,7 +1,6 @@
 //! The parts that all API resources share: kind, URL and links to related resources.
 
 use std::convert::Infallible;
-use std::fmt::Write as _;
 
 use axum::Json;
 use axum::body::Bytes;
@@ -217,18 +216,13 @@ impl<S: Send + Sync, T: Default + DeserializeOwned> FromRequest<S> for Body<T> {
 
 /// Percent-encodes everything in a path segment except the unreserved characters of RFC 3986.
 fn percent_encode(segment: &str) -> String {
-    let mut out = String::with_capacity(segment.len());
     // Unescaped, these would mean the current path, the parent path and all resources.
-    let is_reserved = matches!(segment, "." | ".." | "-");
-    for byte in segment.bytes() {
-        if !is_reserved && (byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)) {
-            out.push(char::from(byte));
-        } else {
-            // Writing to a string does not fail.
-            let _ = write!(out, "%{byte:02X}");
-        }
+    match segment {
+        "." => "%2E".to_owned(),
+        ".." => "%2E%2E".to_owned(),
+        "-" => "%2D".to_owned(),
+        _ => logbus_model::percent_encoded(segment),
     }
-    out
 }
 
 #[cfg(test)]

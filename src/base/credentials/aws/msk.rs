@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value};
 
-use logbus_model::TimestampMs;
+use logbus_model::{percent_encoded, TimestampMs};
 
-use super::signing::{AwsKey, Scope, encoded, presigned};
+use super::signing::{AwsKey, Scope, presigned};
 use crate::oauth::base64_url;
 
 const VERSION: &str = "2020_10_22";
@@ -30,7 +30,7 @@ pub fn bearer_token(key: &AwsKey, region: &str, user_agent: &str, now: Timestamp
     let scope = Scope { region, service: "kafka-cluster", host: &host, seconds: SIGNATURE_VALIDITY_SECONDS };
     let mut query = presigned(key, scope, &[("Action", "kafka-cluster:Connect")], now);
     query.push(("User-Agent".into(), user_agent.into()));
-    let query: Vec<_> = query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
+    let query: Vec<_> = query.iter().map(|(name, value)| format!("{name}={}", percent_encoded(value))).collect();
     base64_url(format!("https://{host}/?{}", query.join("&")).as_bytes())
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use logbus_model::TimestampMs;
+use logbus_model::{percent_encoded, TimestampMs};
 use ring::{digest, hmac};
 
 /// An access key.
@@ -52,9 +52,9 @@ pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &[(&str, &str)], now: Ti
     if let Some(session) = &key.session {
         add("X-Amz-Security-Token", session.clone());
     }
-    query.sort_by_cached_key(|(name, value)| (encoded(name), encoded(value)));
+    query.sort_by_cached_key(|(name, value)| (percent_encoded(name), percent_encoded(value)));
 
-    let line: Vec<_> = query.iter().map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect();
+    let line: Vec<_> = query.iter().map(|(name, value)| format!("{}={}", percent_encoded(name), percent_encoded(value))).collect();
     let request = format!("GET\n/\n{}\nhost:{host}\n\nhost\n{}", line.join("&"), hash(""));
     let text = format!("AWS4-HMAC-SHA256\n{time}\n{credential_scope}\n{}", hash(&request));
     let mut secret = format!("AWS4{}", key.secret).into_bytes();
@@ -76,17 +76,6 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// Percent-encodes everything except letters, digits and `-._~`.
-pub(super) fn encoded(text: &str) -> String {
-    text.bytes().fold(String::new(), |mut out, byte| {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            let _ = write!(out, "%{byte:02X}");
-        }
-        out
-    })
-}
 
 #[cfg(test)]
 mod tests {

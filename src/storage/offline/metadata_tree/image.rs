@@ -239,7 +239,7 @@ impl Image {
         }
         for (entity, quotas) in &self.quotas {
             for (key, value) in quotas {
-                root.put(&["clientQuotas", entity, key], file(java_text::double(*value)));
+                root.put(&["clientQuotas", entity, key], file(logbus_model::java_double(*value)));
             }
         }
         let next = self.next_producer_id.unwrap_or(-1);

@@ -165,18 +165,6 @@ pub(super) fn token(r: &DelegationTokenRecord) -> String {
     )
 }
 
-/// Formats a number like `Double.toString`.
-pub(super) fn double(value: f64) -> String {
-    let size = value.abs();
-    if value == 0.0 || (1e-3..1e7).contains(&size) || !value.is_finite() {
-        return format!("{value:?}").replace("inf", "Infinity");
-    }
-    let text = format!("{value:E}");
-    match text.split_once('E') {
-        Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
-        _ => text,
-    }
-}
 
 /// Formats a UTC time like `DateTimeFormatter.ISO_ZONED_DATE_TIME`, without trailing zeros in the fraction.
 pub(super) fn time(ms: i64) -> String {
@@ -194,7 +182,7 @@ mod tests {
         for (value, text) in
             [(1000.0, "1000.0"), (1e7, "1.0E7"), (12_345_678.5, "1.23456785E7"), (0.0001, "1.0E-4"), (0.5, "0.5")]
         {
-            assert_eq!(double(value), text);
+            assert_eq!(logbus_model::java_double(value), text);
         }
         assert_eq!(time(1_795_654_090_821), "2026-11-26T00:48:10.821Z[UTC]");
         assert_eq!(time(1_795_667_288_940), "2026-11-26T04:28:08.94Z[UTC]");
