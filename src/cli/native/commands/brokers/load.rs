@@ -114,10 +114,6 @@ pub(super) fn cells(load: Option<&BrokerLoad>, style: Style) -> [String; 4] {
     ]
 }
 
-/// Formats a rate. Zero is `0`, because `-` stands for a figure that the broker does not reveal.
-pub(crate) fn per_second(rate: f64, style: Style) -> String {
-    if style.is_exact() { style.rate(rate) } else { logbus_watch::format::rate(rate) }
-}
 
 fn latency(load: &BrokerLoad, ms: Option<f64>, style: Style) -> String {
     match style {
@@ -136,7 +132,7 @@ fn table(loads: &BrokerLoads, wide: bool, style: Style) -> Table {
         let mut row = vec![load.broker_id.to_string()];
         row.extend(cells(Some(load), style));
         let rates = [load.requests_per_second, load.errors_per_second];
-        row.extend(rates.map(|rate| display::or_empty(rate, |rate| per_second(rate, style))));
+        row.extend(rates.map(|rate| display::or_empty(rate, |rate| style.rate(rate))));
         row.push(display::or_empty(load.connections, |count| count.to_string()));
         if wide {
             let times = [load.produce_p50_ms, load.produce_p99_ms, load.fetch_p50_ms, load.fetch_p99_ms];

@@ -1,6 +1,5 @@
 //! The table of `logbus clients list`. By default it fits in 80 columns.
 
-use crate::commands::brokers::load::per_second;
 use crate::display;
 use crate::style::Style;
 use crate::table::Table;
@@ -50,7 +49,7 @@ fn columns(found: &Clients, wide: bool, style: Style) -> Vec<Column> {
     let has_users = wide || clients.iter().filter_map(Client::user).any(|user| user != "ANONYMOUS");
     let is_inferred = !found.is_measured || clients.iter().any(|client| client.traffic.is_none());
     let mark = if style.is_exact() { "" } else { "~" };
-    let records = |client: &Client| Some(format!("{mark}{}", per_second(client.estimated_records_per_second?, style)));
+    let records = |client: &Client| Some(format!("{mark}{}", style.rate(client.estimated_records_per_second?)));
     let throttle = |t: &Traffic| if t.throttle_ms > 0 { style.millis(t.throttle_ms) } else { String::new() };
     let columns = [
         column("CLIENT", true, &|client| Some(client.name())),
@@ -59,14 +58,14 @@ fn columns(found: &Clients, wide: bool, style: Style) -> Vec<Column> {
         column("GROUP", is_inferred, &|client| client.group.clone()),
         measured(">IN/S", true, &|t| bytes(t.bytes_in_per_second)),
         measured(">OUT/S", true, &|t| bytes(t.bytes_out_per_second)),
-        measured(">REQ/S", true, &|t| per_second(t.requests_per_second, style)),
-        measured(">ERR/S", any(&|t| t.errors_per_second > 0.0), &|t| per_second(t.errors_per_second, style)),
+        measured(">REQ/S", true, &|t| style.rate(t.requests_per_second)),
+        measured(">ERR/S", any(&|t| t.errors_per_second > 0.0), &|t| style.rate(t.errors_per_second)),
         measured(">THROTTLE", any(&|t| t.throttle_ms > 0), &throttle),
         column(">REC/S", is_inferred, &records),
         column("TOPICS", true, &|client| Some(client.topics_text())),
         column("SOFTWARE", wide && found.is_measured, &Client::software_text),
         measured(">CONNECTIONS", wide, &|t| t.connections.to_string()),
-        measured(">CONNECTS/S", wide, &|t| per_second(t.connects_per_second, style)),
+        measured(">CONNECTS/S", wide, &|t| style.rate(t.connects_per_second)),
         measured(">TOTAL IN", wide, &|t| style.size(t.total.bytes_in)),
         measured(">TOTAL OUT", wide, &|t| style.size(t.total.bytes_out)),
         measured(">IDLE", wide, &|t| style.millis(t.idle_ms)),
