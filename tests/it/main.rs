@@ -2,8 +2,8 @@
 //! clients, Apache Kafka's jars) calls `skip`, which fails it in CI and in `make test-full`. `scripts/setup-test-env`
 //! installs the dependencies.
 
-// Tests may panic, and some helpers of the harness are not used by any current test.
-#![allow(clippy::unwrap_used, dead_code)]
+// Tests may panic.
+#![allow(clippy::unwrap_used)]
 
 mod admin;
 mod broker;

@@ -134,8 +134,9 @@ impl Credential {
     /// Acquires the credential of a principal, or the default one. `store` overrides the default keytab and caches.
     pub(crate) fn acquire(principal: Option<&str>, usage: Usage, store: &[(&CStr, &str)]) -> Result<Credential, Error> {
         let library = library()?;
-        let name = principal.map(Name::import).transpose()?;
-        let name = name.as_ref().map_or(null_mut(), |name| name.1);
+        // The handle is valid only while its owner lives.
+        let owner = principal.map(Name::import).transpose()?;
+        let name = owner.as_ref().map_or(null_mut(), |owner| owner.1);
         let mechanism = oid(KERBEROS);
         let mechanisms = OidSet { count: 1, elements: &mechanism };
         let (mut credential, usage) = (Credential(library, null_mut()), usage as c_int);

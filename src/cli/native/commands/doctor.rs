@@ -85,7 +85,7 @@ fn verdict(report: &Report) -> Result<Exit, CliError> {
     let is_connected = matches!(failure.step, "tls" | "sasl");
     let exit = if report.reached || is_connected { Exit::ConditionFails } else { Exit::Unreachable };
     let text = match failure.step {
-        "advertised" if failure.detail.starts_with("reachable") => format!("{} is {}", failure.subject, failure.detail),
+        "advertised" if failure.is_reachable() => format!("{} is {}", failure.subject, failure.detail),
         "advertised" => format!("{} is unreachable: {}", failure.subject, failure.detail),
         _ => failure.detail.clone(),
     };

@@ -4,6 +4,16 @@ use super::{Health, Step, reach};
 use logbus_client::{Broker, ClientConfig, Metadata};
 
 const STEP: &str = "advertised";
+/// The start of the detail of an address at which the right broker responds.
+const REACHABLE: &str = "reachable";
+
+impl Step {
+    /// Returns whether this step found the right broker at an advertised address, with or without another problem.
+    #[doc(hidden)]
+    pub fn is_reachable(&self) -> bool {
+        self.step == STEP && self.detail.starts_with(REACHABLE)
+    }
+}
 
 /// Connects to a broker at its advertised address, as clients do.
 pub(super) async fn check(broker: &Broker, metadata: &Metadata, config: &ClientConfig) -> Step {
@@ -29,9 +39,9 @@ pub(super) async fn check(broker: &Broker, metadata: &Metadata, config: &ClientC
         // The certificate may be about to expire.
         return match steps.into_iter().find(|step| step.health != Health::Ok) {
             Some(Step { health, detail, hint, .. }) => {
-                Step { hint, ..Step::new(STEP, &subject, health, format!("reachable: {detail}")) }
+                Step { hint, ..Step::new(STEP, &subject, health, format!("{REACHABLE}: {detail}")) }
             }
-            None => Step::new(STEP, &subject, Health::Ok, "reachable"),
+            None => Step::new(STEP, &subject, Health::Ok, REACHABLE),
         };
     }
     let failed = steps.into_iter().find(|step| step.health == Health::Failed);

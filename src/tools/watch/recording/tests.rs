@@ -231,22 +231,3 @@ fn records_offsets_only_as_often_as_the_budget_allows() {
     assert!(without * 5 < later, "{without} bytes without offsets, {later} with them");
 }
 
-/// Prints the sizes of recordings. Run with `--ignored --nocapture`.
-#[test]
-#[ignore = "a measurement that takes minutes"]
-fn sizes_of_recordings() {
-    for (topics, groups, seconds) in [(30, 20, 300), (4000, 2000, 60)] {
-        let cluster = TestCluster { topics, groups };
-        let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
-        let (mut written, mut busy) = (Vec::new(), Duration::ZERO);
-        for t in 1000..1000 + seconds {
-            let polls = cluster.at(t);
-            let started = std::time::Instant::now();
-            written.push(polls.into_iter().map(|polled| recorder.take(polled).unwrap().len()).sum::<usize>());
-            busy += started.elapsed();
-        }
-        let (sum, max) = (written.iter().sum::<usize>(), written.iter().max().unwrap());
-        println!("{}0 partitions, {groups} groups: {sum} bytes in {seconds}s, {max} at most, {busy:?} busy", topics);
-        println!("  second by second: {:?}", &written[..written.len().min(40)]);
-    }
-}
