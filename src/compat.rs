@@ -9,12 +9,21 @@ pub mod ops {
 
     /// Backs up topics, and restores them on any cluster.
     pub mod backup {
-        pub use logbus_transfer::backup::{Backup, BackupError, CreateOptions, CreateReport, Destination, Manifest, OnProgress, Partition, PruneReport, PrunedTopic, Restore, RestoreOptions, RestoreReport, RestoredTopic, Run, Topic, TopicReport, create};
+        pub use logbus_transfer::backup::{
+            Backup, BackupError, CreateOptions, CreateReport, Destination, Manifest, OnProgress, Partition,
+            PruneReport, PrunedTopic, Restore, RestoreOptions, RestoreReport, RestoredTopic, Run, Topic, TopicReport,
+            create,
+        };
     }
 
     /// Throughput and latency benchmarks.
     pub mod bench {
-        pub use logbus_load_generator::{ConnectionsBench, ConnectionsReport, ConsumeBench, ConsumeReport, FloorBench, FloorDirection, FloorReport, Growth, LatencyBench, LatencyReport, NullBroker, PartitionsBench, PartitionsReport, Percentiles, ProduceBench, ProduceReport, Progress, ResourceUsage, connections, consume, floor, latency, partitions, produce};
+        pub use logbus_load_generator::{
+            ConnectionsBench, ConnectionsReport, ConsumeBench, ConsumeReport, FloorBench, FloorDirection, FloorReport,
+            Growth, LatencyBench, LatencyReport, NullBroker, PartitionsBench, PartitionsReport, Percentiles,
+            ProduceBench, ProduceReport, Progress, ResourceUsage, connections, consume, floor, latency, partitions,
+            produce,
+        };
 
         #[deprecated(note = "use `FloorDirection`")]
         pub type FloorWay = FloorDirection;
@@ -25,12 +34,17 @@ pub mod ops {
 
     /// Reads a topic page by page.
     pub mod browse {
-        pub use logbus_transfer::browse::{Cursor, Field, Limits, MAX_PARTITIONS, Page, PageRecord, Position, Start, View, page};
+        pub use logbus_transfer::browse::{
+            Cursor, Field, Limits, MAX_PARTITIONS, Page, PageRecord, Position, Start, View, page,
+        };
     }
 
     /// Copies records to another topic in the same or another cluster.
     pub mod copy {
-        pub use logbus_transfer::copy::{Copied, CopyProgress, Counts, Filter, Job, Options, Outcome, Partitioning, Prepared, Remarks, Report, Resume, Route, TopicPair, Translation, Until, match_topics, prepare_destinations, run, translate_offsets};
+        pub use logbus_transfer::copy::{
+            Copied, CopyProgress, Counts, Filter, Job, Options, Outcome, Partitioning, Prepared, Remarks, Report,
+            Resume, Route, TopicPair, Translation, Until, match_topics, prepare_destinations, run, translate_offsets,
+        };
 
         #[deprecated(note = "use `CopyProgress`")]
         pub type Seen = CopyProgress;

@@ -9,19 +9,17 @@ use serde::Deserialize;
 
 use super::file::List;
 use super::secret::Secret;
-use logbus_text::display::parse_duration;
 use logbus_actions::ActionError;
 use logbus_admin::ClusterConfig;
 use logbus_alerts::{self as alerts, FindingPattern, Format, Receiver, Route};
 use logbus_client::glob_matches;
 use logbus_findings::Severity;
+use logbus_text::display::parse_duration;
 
 /// Longer than a broker takes to restart, so that a rolling restart sends nothing.
 const DEFAULT_DELAY: Duration = Duration::from_secs(120);
 const MAX_DELAY: Duration = Duration::from_secs(86_400);
 const MAX_NAME_LEN: usize = 64;
-
-
 
 /// The section `alerts`.
 #[derive(Default, Deserialize)]
@@ -71,7 +69,12 @@ impl AlertSection {
 
     /// Gives each cluster its receivers, with the webhook and the delay of the command line. The state file is placed
     /// beside the cluster's history.
-    pub fn apply(self, webhook: Option<logbus_client::Secret>, chosen_delay: Option<String>, clusters: &mut [ClusterConfig]) -> Result<(), ActionError> {
+    pub fn apply(
+        self,
+        webhook: Option<logbus_client::Secret>,
+        chosen_delay: Option<String>,
+        clusters: &mut [ClusterConfig],
+    ) -> Result<(), ActionError> {
         let mut receivers = Vec::new();
         if let Some(url) = webhook {
             let (name, format, route) = ("webhook".to_owned(), Format::Webhook, Route::default());

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::listen::Listen;
 use super::file::{AccessSection, OidcSection};
 use super::grants;
-use logbus_text::display::parse_duration;
+use super::listen::Listen;
 use logbus_actions::ActionError;
 use logbus_admin::access::{
     AccessPolicy, Authenticator, ClusterGrant, GrantTable, KafkaLogin, Oidc, OidcConfig, PasswordFile, Role,
 };
 use logbus_admin::{ClusterConfig, PublicUrl};
+use logbus_text::display::parse_duration;
 
 /// Who can reach the daemon, and how.
 pub struct Exposure<'a> {
@@ -59,8 +59,10 @@ fn check_combination(access: &AccessSection, grants: &GrantTable, has_method: bo
             .with_hint("add --password-file FILE or --kafka-login, or access.oidc in the config file"));
     }
     if !access.groups.is_empty() && access.oidc.is_none() {
-        return Err(ActionError::usage("access.groups has no effect, because only an identity provider reports groups")
-            .with_hint("add access.oidc, or list the members in access.users"));
+        return Err(ActionError::usage(
+            "access.groups has no effect, because only an identity provider reports groups",
+        )
+        .with_hint("add access.oidc, or list the members in access.users"));
     }
     if access.kafka.is_some() && !grants.anonymous.is_empty() {
         return Err(ActionError::usage(

@@ -186,7 +186,8 @@ impl Config {
     pub fn load(path: &Path) -> Result<Config, ActionError> {
         let read_error = |e| ActionError::file("read", path, &e);
         let invalid = |cause: String| {
-            ActionError::usage(format!("{}: {cause}", path.display())).with_hint("docs/admin/access.md describes the file")
+            ActionError::usage(format!("{}: {cause}", path.display()))
+                .with_hint("docs/admin/access.md describes the file")
         };
         let mut bytes = Vec::new();
         File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)).map_err(read_error)?;

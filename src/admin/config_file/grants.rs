@@ -58,8 +58,10 @@ pub fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result<GrantT
     let listed = |kind: &str, (name, entry): (&String, &Entry)| {
         let found = grants(&format!("{kind}.{name}"), entry)?;
         if found.is_empty() || found.len() < entry.0.len() {
-            return Err(ActionError::usage(format!("the role of {name} is `none`, but an entry can only grant access"))
-                .with_hint("remove the entry, and set the role of access.default to none"));
+            return Err(ActionError::usage(format!(
+                "the role of {name} is `none`, but an entry can only grant access"
+            ))
+            .with_hint("remove the entry, and set the role of access.default to none"));
         }
         Ok((name.clone(), found))
     };
@@ -203,4 +205,3 @@ impl Entry {
         Some(entry)
     }
 }
-

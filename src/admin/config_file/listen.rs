@@ -48,4 +48,3 @@ pub fn tls_provider(section: TlsSection) -> Result<Arc<dyn TlsProvider>, ActionE
     let password = section.password.map(|secret| secret.follow("tls.password")).transpose()?;
     Ok(Arc::new(TlsFiles::open(source, password).map_err(ActionError::failed)?))
 }
-

@@ -104,7 +104,6 @@ pub(crate) struct Identified {
     pub(crate) has_session: bool,
 }
 
-
 /// Identifies a caller by the `Authorization` header, or else by the session cookie.
 pub(crate) async fn identify(daemon: &Daemon, request: &Parts) -> ApiResult<Identified> {
     let from_header = Credentials::from_headers(&request.headers);

@@ -28,12 +28,12 @@ pub(crate) use connectors::CONNECT_TIMEOUT;
 pub use renewal::ReadProperties;
 
 use self::caller::{CachedData, Callers};
-use crate::access::{GrantTable, Identity};
-use self::undo_files::UndoFiles;
-use self::recorder::Recorder;
-use self::probe::ProbeConfig;
 use self::lag_cache::LagCache;
 use self::probe::Probe;
+use self::probe::ProbeConfig;
+use self::recorder::Recorder;
+use self::undo_files::UndoFiles;
+use crate::access::{GrantTable, Identity};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_actions::partitions::ThrottleWatcher;
 use logbus_alerts::Alerter;

@@ -159,32 +159,38 @@ impl Daemon {
     }
 
     /// Serves until the sender of `stopped` is dropped. The future is boxed, so that the daemon is compiled in this crate.
-    fn serve_until(self, listener: TcpListener, registry_listener: Option<TcpListener>, stopped: oneshot::Receiver<()>) -> BoxFuture<'static, io::Result<()>> {
+    fn serve_until(
+        self,
+        listener: TcpListener,
+        registry_listener: Option<TcpListener>,
+        stopped: oneshot::Receiver<()>,
+    ) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(async move {
-        if let Some(table) = self.config().authenticator.as_ref().and_then(|authenticator| authenticator.grant_table())
-        {
-            self.clusters().iter().for_each(|cluster| cluster.prepare_views(table));
-        }
-        self.clusters().iter().for_each(ManagedCluster::start);
-        let (stop_registry, registry_stopped) = oneshot::channel::<()>();
-        let shutdown = async {
-            _ = stopped.await;
-            drop(stop_registry);
-            self.queries().stop();
-            for cluster in self.clusters() {
-                cluster.stop().await;
+            if let Some(table) =
+                self.config().authenticator.as_ref().and_then(|authenticator| authenticator.grant_table())
+            {
+                self.clusters().iter().for_each(|cluster| cluster.prepare_views(table));
             }
-        };
-        let limits = Limits::for_open_files(getrlimit(Resource::Nofile).current);
-        let tls = || self.config().tls.clone();
-        let registry = async {
-            let Some(listener) = registry_listener else { return Ok(()) };
-            server::run(listener, router::build_registry_only(&self), tls(), limits, async {
-                _ = registry_stopped.await
-            })
-            .await
-        };
-        tokio::try_join!(server::run(listener, self.router(), tls(), limits, shutdown), registry).map(drop)
-})
+            self.clusters().iter().for_each(ManagedCluster::start);
+            let (stop_registry, registry_stopped) = oneshot::channel::<()>();
+            let shutdown = async {
+                _ = stopped.await;
+                drop(stop_registry);
+                self.queries().stop();
+                for cluster in self.clusters() {
+                    cluster.stop().await;
+                }
+            };
+            let limits = Limits::for_open_files(getrlimit(Resource::Nofile).current);
+            let tls = || self.config().tls.clone();
+            let registry = async {
+                let Some(listener) = registry_listener else { return Ok(()) };
+                server::run(listener, router::build_registry_only(&self), tls(), limits, async {
+                    _ = registry_stopped.await
+                })
+                .await
+            };
+            tokio::try_join!(server::run(listener, self.router(), tls(), limits, shutdown), registry).map(drop)
+        })
     }
 }

@@ -11,7 +11,10 @@ use axum::response::{IntoResponse as _, Response};
 
 use crate::Daemon;
 use crate::access::audit::Audit;
-use crate::access::{ANONYMOUS, Identified, Identity, Permission, Revocation, check_requested_with, identify, is_query_request, permissions, reject};
+use crate::access::{
+    ANONYMOUS, Identified, Identity, Permission, Revocation, check_requested_with, identify, is_query_request,
+    permissions, reject,
+};
 use crate::clusters::{self, SelectedEntry};
 use crate::schemas::routes as registry;
 use logbus_grants::Privilege;

@@ -78,12 +78,12 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn series_count(&self) -> usize {
- self.series.len()
- }
+        self.series.len()
+    }
 
     pub(crate) fn is_empty(&self) -> bool {
- self.series.is_empty() && self.events.is_empty()
- }
+        self.series.is_empty() && self.events.is_empty()
+    }
 
     /// Adds the values at a time, and drops what has expired. A series without a value gets a gap.
     pub(crate) fn record(&mut self, sample: &Sample, at: i64) {

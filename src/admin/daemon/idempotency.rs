@@ -14,10 +14,10 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use parking_lot::Mutex;
 
-use crate::http::REPLAYED;
-use crate::http::server::BodyStatus;
 use crate::access::{ANONYMOUS, Identity, is_query_request};
 use crate::clusters::SelectedEntry;
+use crate::http::REPLAYED;
+use crate::http::server::BodyStatus;
 use crate::{ConnectionInfo, Problem};
 
 pub(crate) const KEY: HeaderName = HeaderName::from_static("idempotency-key");

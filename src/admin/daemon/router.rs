@@ -8,8 +8,8 @@ use axum::http::StatusCode;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{MethodRouter, any, get};
 
-use crate::idempotency::{self, IdempotencyCache};
 use crate::http::{BODY_LIMIT, action_paths, allowed_hosts, middleware, public_url};
+use crate::idempotency::{self, IdempotencyCache};
 use crate::rest::{self, health, openapi};
 use crate::{Daemon, Problem, access, clusters, console, guard, metrics, schemas};
 

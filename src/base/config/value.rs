@@ -214,7 +214,6 @@ fn is_offset_reset(text: &str) -> bool {
     }
 }
 
-
 impl fmt::Display for Valid {
     /// Formats the valid values as in Kafka's documentation. Writes nothing if every value of the type is valid.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

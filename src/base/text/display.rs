@@ -2,10 +2,10 @@
 
 use jiff::Timestamp;
 
-use logbus_model::format;
-pub use logbus_model::format::{duration, millis};
 use crate::times::format_expanded_year;
 pub use crate::times::{parse_duration, parse_time, rfc3339};
+use logbus_model::format;
+pub use logbus_model::format::{duration, millis};
 
 /// The placeholder for a missing value.
 pub const EMPTY: &str = "-";

@@ -25,7 +25,6 @@ use logbus_ops::topics::DescribedTopic;
 use logbus_ops::{OpsError, Refusal};
 use logbus_wire::api::ApiKey;
 
-
 /// The Java share consumer's error for brokers that do not support share groups.
 const NO_SHARE_GROUPS: &str = "The cluster does not support the share group protocol using ShareGroupHeartbeat API version 1 or later. This version of the API was introduced in Apache Kafka v4.1.";
 

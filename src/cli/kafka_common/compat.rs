@@ -23,4 +23,3 @@ impl crate::cluster::Failure {
         Self::from_config_error(error, context)
     }
 }
-

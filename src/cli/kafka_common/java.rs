@@ -11,7 +11,6 @@ use logbus_java_regex::JavaRegex;
 use logbus_model::{SortRows as _, java_string_hash};
 use logbus_ops::quotas::Quotas;
 
-
 /// Flushes a prompt and reads one line from stdin. Returns `None` at end of input.
 pub fn read_reply(out: &mut dyn Write) -> io::Result<Option<String>> {
     out.flush()?;

@@ -16,7 +16,6 @@ use serde_json::{Map, Value, json};
 use crate::grammar::usage::Stop;
 use logbus_cli_common::Exit;
 
-
 /// Schema version of every document. Incremented when a field is removed or changes its meaning.
 const SCHEMA: u32 = 1;
 /// The document kind that lists successful and failed changes.
@@ -411,16 +410,14 @@ impl ReportState {
     }
 }
 
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-#[test]
-fn rejects_invalid_environment_variables() {
-    assert_eq!(Mode::parse("", ""), Ok(Mode::default()));
-    assert_eq!(Mode::parse("json", "1"), Ok(Mode { json: true, strict: true }));
-    assert!(Mode::parse("xml", "").is_err() && Mode::parse("", "yes").is_err());
-}
-
+    #[test]
+    fn rejects_invalid_environment_variables() {
+        assert_eq!(Mode::parse("", ""), Ok(Mode::default()));
+        assert_eq!(Mode::parse("json", "1"), Ok(Mode { json: true, strict: true }));
+        assert!(Mode::parse("xml", "").is_err() && Mode::parse("", "yes").is_err());
+    }
 }

@@ -7,16 +7,15 @@ use std::io::Write;
 use std::path::Path;
 
 use self::indexes::{Findings, dump_index, dump_producer_snapshot, dump_time_index, dump_transaction_index};
+use logbus_cli_common::dump_json::{self, partition_of};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::report;
-use logbus_cli_common::dump_json::{self, partition_of};
 use logbus_offline::dump::{
     Batch, Control, DECOMPRESSED_LIMIT, Decoder, DumpError, Entries, Filter, Plain, RecordView, control_record,
 };
 use logbus_records::Part;
 use logbus_wire::batch::{BatchError, ControlRecordType};
-
 
 const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 

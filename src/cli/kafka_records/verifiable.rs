@@ -10,12 +10,12 @@ use std::io::{self, Write};
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use logbus_client::Properties;
 use logbus_kafka_common::cluster::load;
 use logbus_kafka_common::grammar::argparse::{Namespace, ParseError, Parser};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::millis;
 use logbus_kafka_common::report;
-use logbus_client::Properties;
 
 /// Parses a tool's arguments. Without arguments, prints the help and exits with 0.
 pub(crate) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>) -> Result<Namespace, Stop> {

@@ -329,4 +329,3 @@ pub(crate) mod report {
         crate::report::document(kind, data)
     }
 }
-

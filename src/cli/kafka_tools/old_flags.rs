@@ -1,9 +1,9 @@
 //! Flags that were removed from Kafka's tools but still appear in runbooks. One whose meaning is clear is translated
 //! before the tool parses its arguments. The others are rejected with Kafka's error, followed by a hint.
 
+use crate::tool::Tool;
 use logbus_kafka_common::grammar::jopt::Arg;
 use logbus_kafka_common::grammar::usage::Stop;
-use crate::tool::Tool;
 
 /// How a removed flag is handled.
 #[derive(Clone, Copy)]

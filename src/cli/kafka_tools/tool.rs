@@ -41,8 +41,8 @@ pub enum Grammar {
 
 impl Tool {
     pub(super) const fn reporter(&self) -> Reporter {
- Reporter { kinds: self.kinds, lines: self.lines, offline: self.offline }
- }
+        Reporter { kinds: self.kinds, lines: self.lines, offline: self.offline }
+    }
 
     /// Returns the jopt-simple option table, which is empty if the tool uses another parser.
     pub const fn options(&self) -> &'static [Opt] {

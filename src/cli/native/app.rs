@@ -9,8 +9,13 @@ use std::time::Duration;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
+use super::commands::{
+    acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, docs, doctor,
+    dump_log, explain, features, groups, health, isr, lag, links, log_dirs, manifest, metadata, metrics, migrate,
+    offsets, partitions, produce, producers, profiles, quorum, quotas, report, runbook, schemas, sim, sql, storage,
+    tokens, top, topics, transactions, users, wait,
+};
 use super::error::{CliError, Exit};
-use super::commands::{acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, docs, doctor, dump_log, explain, features, groups, health, isr, lag, links, log_dirs, manifest, metadata, metrics, migrate, offsets, partitions, produce, producers, profiles, quorum, quotas, report, runbook, schemas, sim, sql, storage, tokens, top, topics, transactions, users, wait};
 use super::{examples, kafka, overview, watch};
 
 const WELCOME: &str = "\

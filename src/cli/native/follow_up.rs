@@ -125,7 +125,8 @@ impl CommandLine {
         let mut options = self.destination.clone();
         if options.iter().all(|(name, _)| *name == BOOTSTRAP) {
             let value = |name| self.options.iter().find(|option| option.0 == name).map(|option| option.1.clone());
-            let source = ConnectionArgs::new(value(BOOTSTRAP), value(PROFILE), value(COMMAND_CONFIG).map(PathBuf::from));
+            let source =
+                ConnectionArgs::new(value(BOOTSTRAP), value(PROFILE), value(COMMAND_CONFIG).map(PathBuf::from));
             // `-b` turns the current profile off, so it has to be named.
             options.extend(source.effective_profile().ok().flatten().map(|name| (PROFILE, name)));
             options.extend(self.options.iter().filter(|(name, _)| ![BOOTSTRAP, PROFILE].contains(name)).cloned());

@@ -25,4 +25,3 @@ pub fn stop_on_interrupt() -> Arc<AtomicBool> {
     });
     stop
 }
-

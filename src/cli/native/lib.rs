@@ -29,9 +29,9 @@ use logbus_record_io::yaml;
 use logbus_text::{display, style};
 
 pub use app::{Cli, command, main};
+pub use commands::{docs, dump_log};
 #[allow(deprecated)]
 pub use compat::human;
-pub use commands::{docs, dump_log};
 pub use error::{CliError, Exit};
 pub use logbus_kafka_tools as kafka;
 pub use logbus_text::table;

@@ -17,7 +17,6 @@ use logbus_cli_common::terminal;
 use logbus_model::SortRows as _;
 pub use logbus_record_io::format::{Format, escape_controls};
 
-
 /// The output options.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Output {
@@ -339,7 +338,6 @@ fn json_text<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<Stri
         .map_err(|e| CliError::failed(format!("cannot serialize the output as JSON: {e}")))?;
     Ok(format!("{}\n", escape_controls(&text)))
 }
-
 
 /// Writes to stdout. Exits quietly if the reader has closed the pipe, as `head` does.
 pub fn print_out(text: &str) -> Result<(), CliError> {

@@ -53,7 +53,6 @@ pub enum EntryError {
 pub const COLUMNS: [&str; 10] =
     ["PARTITION", "OFFSET", "TIMESTAMP", "PRODUCER", "EPOCH", "SEQUENCE", "CONTROL", "HEADERS", "KEY", "VALUE"];
 
-
 /// Writes one JSON line or YAML document.
 pub fn write_value(format: Format, value: &Value, out: &mut dyn Write) -> Result<(), EntryError> {
     match format {

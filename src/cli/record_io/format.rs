@@ -32,4 +32,3 @@ pub fn escape_controls(json: &str) -> Cow<'_, str> {
     let escape = |c: char| if is_control(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
     Cow::Owned(json.chars().map(escape).collect())
 }
-

@@ -62,7 +62,13 @@ pub struct Totals {
 
 impl Sender<'_> {
     /// Sends the lines until the input ends or the user presses Ctrl-C. The caller flushes the producer.
-    pub fn send_lines<'f>(&'f self, producer: &'f mut Producer, encoders: &'f mut Encoders, max_request_size: usize, sent: &'f mut Totals) -> LocalBoxFuture<'f, Result<(), ActionError>> {
+    pub fn send_lines<'f>(
+        &'f self,
+        producer: &'f mut Producer,
+        encoders: &'f mut Encoders,
+        max_request_size: usize,
+        sent: &'f mut Totals,
+    ) -> LocalBoxFuture<'f, Result<(), ActionError>> {
         Box::pin(self.read_and_send(producer, encoders, max_request_size, sent))
     }
 
@@ -109,23 +115,31 @@ impl Sender<'_> {
                 if all_text && !is_text && std::str::from_utf8(line).is_err() {
                     all_text = false;
                     if !self.quiet {
-                        (self.note)(format_args!("note: line {line_number} is not valid UTF-8; its bytes are sent unchanged"));
+                        (self.note)(format_args!(
+                            "note: line {line_number} is not valid UTF-8; its bytes are sent unchanged"
+                        ));
                     }
                 }
                 let is_json = self.is_json || encoders.encodes_values();
                 if is_json && line.trim_ascii().is_empty() && self.null.map(str::as_bytes) != Some(line) {
                     continue;
                 }
-                let result = if self.is_json { self.send_json(line, &headers, producer, encoders).await } else { 
-                        self.send_text(self.split(line, line_number)?, &headers, producer, encoders).await
-                     };
+                let result = if self.is_json {
+                    self.send_json(line, &headers, producer, encoders).await
+                } else {
+                    self.send_text(self.split(line, line_number)?, &headers, producer, encoders).await
+                };
                 result.map_err(|error| error.about(&format!("line {line_number}")))?;
                 if let Some(part) = encoders.take_changed() {
                     sent.changed += 1;
                     if sent.changed == 1 {
-                        (self.note)(format_args!("warning: line {line_number}: the {} is sent with other bytes than were consumed",
-                            part.name()));
-                        (self.note)(format_args!("hint: it was edited, or it was serialized in another way; `consume --raw` gives an exact copy"));
+                        (self.note)(format_args!(
+                            "warning: line {line_number}: the {} is sent with other bytes than were consumed",
+                            part.name()
+                        ));
+                        (self.note)(format_args!(
+                            "hint: it was edited, or it was serialized in another way; `consume --raw` gives an exact copy"
+                        ));
                     }
                 }
                 sent.records += 1;
@@ -214,7 +228,6 @@ impl Sender<'_> {
             }
         }
     }
-
 }
 
 #[cfg(test)]
@@ -222,7 +235,19 @@ mod tests {
     use super::*;
 
     fn sender(null: Option<&'static str>) -> Sender<'static> {
-        Sender { topic: "clicks", file: None, is_json: false, repartition: false, key_separator: Some(":"), key: None, partition: None, headers: &[], null, quiet: true, note: |_| {} }
+        Sender {
+            topic: "clicks",
+            file: None,
+            is_json: false,
+            repartition: false,
+            key_separator: Some(":"),
+            key: None,
+            partition: None,
+            headers: &[],
+            null,
+            quiet: true,
+            note: |_| {},
+        }
     }
 
     #[test]

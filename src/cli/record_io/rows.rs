@@ -28,8 +28,6 @@ const MAX_REMEMBERED_WARNINGS: usize = 100;
 const PROGRESS_DELAY: Duration = Duration::from_millis(300);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
-
-
 /// Prints one result.
 pub struct Printer {
     format: Format,
@@ -55,8 +53,8 @@ impl Printer {
     pub fn new(format: Format, has_header: bool, print: fn(&str) -> io::Result<()>, warn: fn(&str)) -> Printer {
         Printer {
             format,
-print,
-warn,
+            print,
+            warn,
             is_terminal: io::stdout().is_terminal(),
             is_header_due: has_header,
             columns: Vec::new(),
@@ -204,7 +202,9 @@ impl RowSink for Printer {
                 write_json_object(self.columns.iter().zip(&values), &mut json);
                 match serde_json::from_slice(&json) {
                     Ok(row) => self.text.extend(yaml::write(&serde_json::Value::Array(vec![row])).bytes()),
-                    Err(error) => self.failure = Some(ActionError::failed(format!("cannot print a row as YAML: {error}"))),
+                    Err(error) => {
+                        self.failure = Some(ActionError::failed(format!("cannot print a row as YAML: {error}")))
+                    }
                 }
             }
             Format::Csv => {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::offsets::At;
 use super::routing::is_transient;
-use crate::BoxFuture;
 use super::{ClientError, Cluster, ErrorKind, Permission, Result, Target};
+use crate::BoxFuture;
 use logbus_model::ErrorCode;
 use logbus_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -164,7 +164,11 @@ impl Cluster {
         self.committed_by_many_boxed(coordinator, groups).await
     }
 
-    fn committed_by_many_boxed<'f>(&'f self, coordinator: i32, groups: &'f [String]) -> BoxFuture<'f, Result<Vec<(String, Result<Committed>)>>> {
+    fn committed_by_many_boxed<'f>(
+        &'f self,
+        coordinator: i32,
+        groups: &'f [String],
+    ) -> BoxFuture<'f, Result<Vec<(String, Result<Committed>)>>> {
         Box::pin(async move {
             let connection = self.connection(Target::Broker(coordinator)).await?;
             let mut results = Vec::with_capacity(groups.len());

@@ -26,8 +26,8 @@ use super::group_member::{GroupMember, Timing};
 use super::offsets::At;
 use super::outage::Outage;
 use super::records::{AbortedTransactions, for_each_record};
-use crate::BoxFuture;
 use super::{ClientError, Cluster, CommittedOffset, Result};
+use crate::BoxFuture;
 use logbus_model::ErrorCode;
 use logbus_wire::batch::Record;
 use logbus_wire::messages::fetch::FetchResponse;
@@ -131,7 +131,11 @@ impl Consumer {
         Self::assign_boxed(cluster, config, at).await
     }
 
-    fn assign_boxed(cluster: Cluster, config: ConsumerConfig, at: Vec<(At, StartAt)>) -> BoxFuture<'static, Result<Consumer>> {
+    fn assign_boxed(
+        cluster: Cluster,
+        config: ConsumerConfig,
+        at: Vec<(At, StartAt)>,
+    ) -> BoxFuture<'static, Result<Consumer>> {
         Box::pin(async move {
             let mut consumer = Consumer::empty(cluster, config);
             consumer.positions = consumer.resolve(at).await?;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::routing::is_leader_error;
-use crate::BoxFuture;
 use super::{Cluster, Result, Target};
+use crate::BoxFuture;
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -94,7 +94,11 @@ impl Cluster {
         self.list_offsets_boxed(wanted.into_iter().collect(), isolation).await
     }
 
-    fn list_offsets_boxed(&self, wanted: Vec<(At, OffsetAt)>, isolation: Isolation) -> BoxFuture<'_, Result<BTreeMap<At, Result<FoundOffset, ErrorCode>>>> {
+    fn list_offsets_boxed(
+        &self,
+        wanted: Vec<(At, OffsetAt)>,
+        isolation: Isolation,
+    ) -> BoxFuture<'_, Result<BTreeMap<At, Result<FoundOffset, ErrorCode>>>> {
         Box::pin(async move {
             let mut pending: BTreeMap<At, OffsetAt> = wanted.into_iter().collect();
             // Sort once at the end, which is cheaper than tens of thousands of map insertions.
@@ -104,7 +108,8 @@ impl Cluster {
             let unknown: BTreeSet<String> = unknown.into_iter().map(|(topic, _)| topic.clone()).to_set();
             self.refresh_leaders(&unknown.into_iter().collect::<Vec<_>>()).await?;
             for attempt in 0.. {
-                let (by_leader, leaderless) = self.by_leader(std::mem::take(&mut pending), |((topic, p), _)| (topic, *p));
+                let (by_leader, leaderless) =
+                    self.by_leader(std::mem::take(&mut pending), |((topic, p), _)| (topic, *p));
                 let mut retry: Vec<((At, OffsetAt), ErrorCode)> =
                     leaderless.into_iter().map(|item| (item, ErrorCode::LeaderNotAvailable)).collect();
                 let mut requests = tokio::task::JoinSet::new();

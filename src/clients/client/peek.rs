@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::offsets::At;
-use crate::BoxFuture;
 use super::{Cluster, Target};
+use crate::BoxFuture;
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, TimestampType};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 

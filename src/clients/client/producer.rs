@@ -21,8 +21,8 @@ pub use settings::ProducerConfig;
 use transaction::{MAX_EXPLICIT_PRODUCE_VERSION, Protocol, Transaction};
 
 use super::backoff::{next_random, seed};
-use crate::BoxFuture;
 use super::{ClientError, Cluster, Result, Target, Topics};
+use crate::BoxFuture;
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs, partition_for_key};
 use logbus_wire::batch::{BuilderOptions, RecordToWrite};
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;

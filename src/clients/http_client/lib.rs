@@ -13,10 +13,10 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use logbus_client::security::TlsFailure;
 use logbus_model::format;
+pub use logbus_model::percent_encoded;
 use parking_lot::RwLock;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap};
 use tokio::time::Instant;
-pub use logbus_model::percent_encoded;
 
 pub use reqwest::header::HeaderValue;
 pub use reqwest::{Method, StatusCode, Url};
@@ -260,7 +260,6 @@ pub fn path_segment(name: &str) -> Option<String> {
     // URL parsers resolve these even when they are encoded, so the request would go to another resource.
     (!matches!(name, "" | "." | "..")).then(|| percent_encoded(name))
 }
-
 
 #[cfg(test)]
 mod tests {

@@ -17,9 +17,9 @@ use crate::spill::SpillMeter;
 use crate::{Result, SqlError, WarningSink};
 use logbus_client::{At, Cluster};
 use logbus_model::{format, plural};
-use logbus_transfer::bounded::{Omission, TRANSACTION_WAIT};
 use logbus_records::Decoder;
 use logbus_registry::RegistryClient;
+use logbus_transfer::bounded::{Omission, TRANSACTION_WAIT};
 
 /// Interval at which a wait for the cluster checks for cancellation.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);

@@ -17,8 +17,8 @@ use crate::table_ref::{Tumble, View};
 use crate::tokens::quote_name;
 use crate::{Result, SqlError, TopicSchema, registry_outage};
 use logbus_client::At;
-use logbus_transfer::fetch::Chunk;
 use logbus_records::Part;
+use logbus_transfer::fetch::Chunk;
 
 /// A topic as a table.
 pub struct TopicTable {

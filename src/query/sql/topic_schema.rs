@@ -10,10 +10,10 @@ use crate::scan::{Scan, open_batch};
 use crate::snapshot::Snapshot;
 use crate::value_type::{Kind, ValueType};
 use crate::{Result, json};
-use logbus_transfer::fetch::{Chunk, batch_error};
 use logbus_records::{Decoder, Encoding, Part, SchemaInfo};
 use logbus_registry::RegistryError;
 use logbus_schema::{DataType, Fallback, Field, Schema, SchemaType};
+use logbus_transfer::fetch::{Chunk, batch_error};
 use logbus_wire::batch::{Record, RecordsIter};
 
 /// Number of offsets to sample at each end of a partition.

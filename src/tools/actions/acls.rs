@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::command::Optional as _;
-use crate::{Purpose, Action, Context, Item, Report, Result, Risk, Undo, list};
+use crate::{Action, Context, Item, Purpose, Report, Result, Risk, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 use logbus_ops::acls::{self, Acl, Filter, Operation, Pattern, PatternType, Permission, ResourceType};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use self::impact::{SECRET, min_isr_warning, old_and_new, removal_warning, value_line};
 use crate::command::set_and_unset;
 use crate::error::or_hint;
-use crate::{Purpose, Action, Context, Report, Resources, Result, Risk, Role, Undo, list};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::Cluster;
 use logbus_grants as grants;
 use logbus_model::SuggestedCommand;

@@ -9,8 +9,9 @@ use tokio::time::Instant;
 pub use self::config::{CreateConnector, UpdateConnector, UpdateResult};
 
 use crate::command::Optional as _;
-use crate::{Purpose, 
-    Action, ActionError, Context, Failure, Report, Resources, Result, Risk, Role, Undo, with_connection_options,
+use crate::{
+    Action, ActionError, Context, Failure, Purpose, Report, Resources, Result, Risk, Role, Undo,
+    with_connection_options,
 };
 use logbus_connect::{ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id};
 use logbus_findings::connectors::health;

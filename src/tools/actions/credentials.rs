@@ -1,7 +1,7 @@
 //! Sets and deletes SCRAM credentials.
 
 use crate::error::or_hint;
-use crate::{Purpose, Action, ActionError, Context, Report, Result, Risk};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk};
 use logbus_client::Cluster;
 use logbus_model::{ErrorCode, ScramMechanism, SuggestedCommand};
 use logbus_ops::scram::{self, Change, Credential};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::command::Optional as _;
-use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Risk, Role, topics};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, topics};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_grants::{Privilege, Resource};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};

@@ -2,7 +2,7 @@
 
 use crate::command::set_and_unset;
 use crate::error::or_hint;
-use crate::{Purpose, Action, Context, Report, Result, Undo, list};
+use crate::{Action, Context, Purpose, Report, Result, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 use logbus_ops::quotas::{self, EntityType, Filter, Part};

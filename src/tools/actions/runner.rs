@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::resources::TopicIds;
-use crate::{Purpose, Action, ActionError, Context, Report, Result, Risk, Role};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, Role};
 use logbus_client::{BoxFuture, ErrorKind, check_grant};
 use logbus_grants::{Grant, Grants, Privilege, Resource};
 

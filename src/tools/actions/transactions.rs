@@ -1,7 +1,7 @@
 //! Aborts a transaction.
 
 use crate::error::or_hint;
-use crate::{Purpose, Action, Context, Report, Resources, Result, Risk};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Risk};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural};
 use logbus_ops::reassign::name;

@@ -7,13 +7,13 @@ use serde::Serialize;
 use logbus_client::{Cluster, StartAt};
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::OpsError;
-use logbus_transfer::browse::{self, Field, Limits, Position, Start, View};
 use logbus_ops::groups::{self, DescribedGroup};
 use logbus_ops::lag::diagnosis::{self, Finding};
 use logbus_ops::lag::rebalances::Rebalance;
 use logbus_ops::lag::{self, Lags, PartitionVerdict, TopicLag, Verdict};
 use logbus_records::Encoding;
 use logbus_text::{display, table::Table};
+use logbus_transfer::browse::{self, Field, Limits, Position, Start, View};
 
 /// Maximum number of stuck partitions whose next record is read.
 const MAX_RECORDS: usize = 5;

@@ -8,4 +8,3 @@ impl crate::Growth {
         self.bytes_per_item(count)
     }
 }
-

@@ -56,7 +56,11 @@ pub async fn connections(
     connections_boxed(cluster, bench, progress).await
 }
 
-fn connections_boxed<'f>(cluster: &'f Cluster, bench: &'f ConnectionsBench, progress: &'f Progress) -> BoxFuture<'f, Result<ConnectionsReport>> {
+fn connections_boxed<'f>(
+    cluster: &'f Cluster,
+    bench: &'f ConnectionsBench,
+    progress: &'f Progress,
+) -> BoxFuture<'f, Result<ConnectionsReport>> {
     Box::pin(async move {
         let address = cluster.connection(Target::Any).await?.address().to_owned();
         let broker = bench.broker_pid.map(Meter::start).transpose()?;

@@ -64,7 +64,11 @@ pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progres
     consume_boxed(cluster, bench, progress).await
 }
 
-fn consume_boxed<'f>(cluster: &'f Cluster, bench: &'f ConsumeBench, progress: &'f Progress) -> BoxFuture<'f, Result<ConsumeReport>> {
+fn consume_boxed<'f>(
+    cluster: &'f Cluster,
+    bench: &'f ConsumeBench,
+    progress: &'f Progress,
+) -> BoxFuture<'f, Result<ConsumeReport>> {
     Box::pin(async move {
         let mut assignments = assign_partitions(cluster, &bench.topic, bench.connections.max(1)).await?;
         // With more connections than partitions, the extra connections would read the same records again.
@@ -78,16 +82,23 @@ fn consume_boxed<'f>(cluster: &'f Cluster, bench: &'f ConsumeBench, progress: &'
             let mut positions = Vec::new();
             for &partition in &assignment.partitions {
                 let at = (bench.topic.clone(), partition);
-                let offset =
-                    |found: &std::collections::BTreeMap<_, Result<logbus_client::FoundOffset, _>>| match found.get(&at) {
-                        Some(Ok(found)) => Ok(found.offset),
-                        Some(Err(code)) => Err(ClientError::refused(&bench.topic, *code, None)),
-                        None => Ok(0),
-                    };
+                let offset = |found: &std::collections::BTreeMap<_, Result<logbus_client::FoundOffset, _>>| match found
+                    .get(&at)
+                {
+                    Some(Ok(found)) => Ok(found.offset),
+                    Some(Err(code)) => Err(ClientError::refused(&bench.topic, *code, None)),
+                    None => Ok(0),
+                };
                 positions.push(Position { partition, offset: offset(&from)?, end: offset(&to)? });
             }
             let socket = Socket::open(&assignment.address, ApiKey::Fetch, cluster.config())?;
-            fetchers.push(Fetcher::new(socket, &bench.topic, positions, bench.partition_bytes, Duration::from_millis(500)));
+            fetchers.push(Fetcher::new(
+                socket,
+                &bench.topic,
+                positions,
+                bench.partition_bytes,
+                Duration::from_millis(500),
+            ));
         }
         let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
         let client = Meter::current_process()?;

@@ -70,7 +70,11 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
     latency_boxed(cluster, bench, progress).await
 }
 
-fn latency_boxed<'f>(cluster: &'f Cluster, bench: &'f LatencyBench, progress: &'f Progress) -> BoxFuture<'f, Result<LatencyReport>> {
+fn latency_boxed<'f>(
+    cluster: &'f Cluster,
+    bench: &'f LatencyBench,
+    progress: &'f Progress,
+) -> BoxFuture<'f, Result<LatencyReport>> {
     Box::pin(async move {
         let topic = ready_topic(cluster, &bench.topic).await?;
         let Some(first) = topic.partitions.first() else {

@@ -8,6 +8,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
+use logbus_client::BoxFuture;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::{DecodeError, Reader, Writer};
 use logbus_wire::header::{RequestHeader, write_response_header};
@@ -17,7 +18,6 @@ use logbus_wire::messages::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use logbus_wire::messages::produce::{PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse};
-use logbus_client::BoxFuture;
 use logbus_wire::schema::Message;
 
 /// Node ID of the null broker.

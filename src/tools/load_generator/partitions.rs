@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use super::Progress;
 use super::meter::{Growth, Meter};
+use logbus_client::{Backoff, BoxFuture, ClientError, Cluster, Topics};
 use logbus_ops::topics::{NewTopic, create, delete};
 use logbus_ops::{Refusal, Result};
-use logbus_client::{BoxFuture, Backoff, ClientError, Cluster, Topics};
 
 /// Options for the idle partitions benchmark.
 #[derive(Clone, Debug)]
@@ -81,7 +81,11 @@ pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &P
     partitions_boxed(cluster, bench, progress).await
 }
 
-fn partitions_boxed<'f>(cluster: &'f Cluster, bench: &'f PartitionsBench, progress: &'f Progress) -> BoxFuture<'f, Result<PartitionsReport>> {
+fn partitions_boxed<'f>(
+    cluster: &'f Cluster,
+    bench: &'f PartitionsBench,
+    progress: &'f Progress,
+) -> BoxFuture<'f, Result<PartitionsReport>> {
     Box::pin(async move {
         let before = bench.broker_pid.map(Meter::start).transpose()?.map(|meter| meter.resident()).transpose()?;
         let count = bench.topics.clamp(1, bench.partitions.max(1));

@@ -83,7 +83,11 @@ pub async fn produce(cluster: &Cluster, bench: &ProduceBench, progress: &Progres
     produce_boxed(cluster, bench, progress).await
 }
 
-fn produce_boxed<'f>(cluster: &'f Cluster, bench: &'f ProduceBench, progress: &'f Progress) -> BoxFuture<'f, Result<ProduceReport>> {
+fn produce_boxed<'f>(
+    cluster: &'f Cluster,
+    bench: &'f ProduceBench,
+    progress: &'f Progress,
+) -> BoxFuture<'f, Result<ProduceReport>> {
     Box::pin(async move {
         let assignments = assign_partitions(cluster, &bench.topic, bench.connections.max(1)).await?;
         let batch = batch(bench.record_size, bench.batch_records, bench.compression)?;

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use logbus_client::Properties;
+use logbus_model::CollectRows as _;
 use logbus_model::plural;
 use logbus_ops::OpsError;
-use logbus_transfer::copy;
 use logbus_ops::groups::translated::STANDBY_GROUP;
-use logbus_model::CollectRows as _;
 use logbus_ops::topic_patterns::Rename;
+use logbus_transfer::copy;
 
 use crate::origins::Origins;
 use crate::{Plan, Result, blocked};

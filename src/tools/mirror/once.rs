@@ -4,8 +4,8 @@ mod left_behind;
 
 use std::sync::atomic::AtomicBool;
 
-use logbus_transfer::copy::{self, CopyProgress, Outcome, Translation};
 use logbus_client::LocalBoxFuture;
+use logbus_transfer::copy::{self, CopyProgress, Outcome, Translation};
 use logbus_transfer::transfer::TransferError;
 
 use crate::{Plan, Preflight, Result};
@@ -37,7 +37,12 @@ pub async fn copy_once(
     copy_once_boxed(plan, preflight, stop, on_progress).await
 }
 
-fn copy_once_boxed<'f>(plan: &'f Plan, preflight: &'f Preflight, stop: &'f AtomicBool, on_progress: &'f mut dyn FnMut(CopyProgress)) -> LocalBoxFuture<'f, Result<Finished>> {
+fn copy_once_boxed<'f>(
+    plan: &'f Plan,
+    preflight: &'f Preflight,
+    stop: &'f AtomicBool,
+    on_progress: &'f mut dyn FnMut(CopyProgress),
+) -> LocalBoxFuture<'f, Result<Finished>> {
     Box::pin(async move {
         let (mut finished, is_dry_run) = (Finished::default(), plan.template.dry_run);
         let is_unprepared =
@@ -59,7 +64,8 @@ fn copy_once_boxed<'f>(plan: &'f Plan, preflight: &'f Preflight, stop: &'f Atomi
                 }
             }
         }
-        let is_whole = finished.failures.is_empty() && finished.outcomes.iter().all(|outcome| outcome.held_back.is_empty());
+        let is_whole =
+            finished.failures.is_empty() && finished.outcomes.iter().all(|outcome| outcome.held_back.is_empty());
         if let Some(groups) = plan.groups.as_ref().filter(|_| is_whole && !is_dry_run) {
             let copies: Vec<_> = finished.outcomes.iter().map(|outcome| outcome.copied.clone()).collect();
             let translation = copy::translate_copied(&copies, groups).await?;

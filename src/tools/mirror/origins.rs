@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use logbus_client::{At, ClientError, Cluster, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
-use logbus_ops::groups::translated::{STANDBY_GROUP, SourceOffsets};
 use logbus_model::CollectRows as _;
+use logbus_ops::groups::translated::{STANDBY_GROUP, SourceOffsets};
 use logbus_transfer::transfer::TopicIdentity;
 
 use crate::{Plan, Result, blocked};

@@ -3,8 +3,8 @@
 use logbus_client::{BoxFuture, Topics};
 use logbus_model::plural;
 use logbus_ops::OpsError;
-use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
 use logbus_ops::topic_patterns::is_pattern;
+use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
 
 use crate::origins::Origins;
 use crate::{Result, blocked};

@@ -24,8 +24,8 @@ use tokio::task::{JoinSet, LocalSet};
 
 pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
 use crate::{Finished, Plan, Preflight, Result};
-use logbus_transfer::copy::{Copied, Outcome, TopicPair};
 use logbus_client::BoxFuture;
+use logbus_transfer::copy::{Copied, Outcome, TopicPair};
 use logbus_transfer::transfer::TransferError;
 
 /// Maximum number of topics whose records are in memory at once.
@@ -117,7 +117,13 @@ pub async fn follow(
     follow_boxed(plan, preflight, interval, status, stop).await
 }
 
-fn follow_boxed(mut plan: Plan, preflight: &Preflight, interval: Duration, status: Arc<Mutex<Status>>, stop: Arc<AtomicBool>) -> BoxFuture<'_, Finished> {
+fn follow_boxed(
+    mut plan: Plan,
+    preflight: &Preflight,
+    interval: Duration,
+    status: Arc<Mutex<Status>>,
+    stop: Arc<AtomicBool>,
+) -> BoxFuture<'_, Finished> {
     Box::pin(async move {
         // Each checkpoint of each topic syncs a file.
         plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;

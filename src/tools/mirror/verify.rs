@@ -12,12 +12,12 @@ use serde::Serialize;
 use self::comparison::{Comparison, Remaining};
 use self::entries::{Entries, Side};
 use crate::{Plan, Result};
-use logbus_client::{LocalBoxFuture, At, Cluster, Isolation};
+use logbus_client::{At, Cluster, Isolation, LocalBoxFuture};
 use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::OpsError;
+use logbus_ops::groups::translated::SourceOffsets;
 use logbus_transfer::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use logbus_transfer::copy::{self, Filter, Partitioning, TopicPair};
-use logbus_ops::groups::translated::SourceOffsets;
 use logbus_transfer::transfer::preflight::{self, SourceConfigs};
 use logbus_transfer::transfer::{Fingerprint, SchemaTransfer, TransferError};
 
@@ -103,7 +103,8 @@ fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&'f str)) -> Loc
         }
         let mut result = verifier.result;
         if let Some(schemas) = &plan.options.schemas {
-            let describe = |(subject, version)| format!("the destination's registry lacks version {version} of {subject}");
+            let describe =
+                |(subject, version)| format!("the destination's registry lacks version {version} of {subject}");
             result.differences.extend(schemas.missing_versions().await.into_iter().map(describe));
         }
         for glob in plan.groups.iter().flatten().filter(|glob| *glob != "*") {

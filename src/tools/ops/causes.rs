@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use super::evidence::{Evidence, Missing};
 use super::quorum::Quorum;
-use logbus_model::{CollectRows as _, SortRows as _};
 use logbus_model::plural;
+use logbus_model::{CollectRows as _, SortRows as _};
 
 /// An unavailable broker and its impact.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use crate::Result;
 use logbus_client::{Broker, Capability, ClientError, Cluster, ErrorKind, Metadata, Target, Topics};
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use logbus_wire::messages::unregister_broker::UnregisterBrokerRequest;
-use logbus_model::CollectRows as _;
 use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
 
 /// The endpoint type of the bootstrap address (KIP-919).

@@ -44,12 +44,10 @@ pub(crate) mod root {
     }
 }
 
-
 pub(crate) mod brokers {
     #[deprecated(note = "use `LogDirSpace`")]
     pub type LogDir = crate::brokers::LogDirSpace;
 }
-
 
 pub(crate) mod csv {
     #[deprecated(note = "use `escape_formula`")]
@@ -310,8 +308,6 @@ impl crate::OpsError {
         self.is_retriable()
     }
 }
-
-
 
 impl crate::evidence::Evidence {
     #[deprecated(note = "use `is_complete`")]

@@ -49,4 +49,3 @@ pub(crate) async fn unready(cluster: &Cluster, broker: i32) -> Result<Vec<Unread
     let refused = codes.into_iter().filter(|(_, code)| *code != 0);
     Ok(refused.map(|(coordinator, code)| Unready { coordinator, error: ErrorCode::from_code(code) }).collect())
 }
-

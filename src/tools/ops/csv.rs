@@ -115,8 +115,6 @@ mod tests {
         assert!(read("a,0,1\n\"b,0,1\n").unwrap_err().to_string().starts_with("line 2"));
     }
 
-
-
     proptest! {
         #[test]
         fn written_rows_round_trip(name in "\\PC{1,12}", quotes in prop_oneof![Just(Quotes::Needed), Just(Quotes::Kafka)]) {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::reassign::requests::moving;
 use crate::configs;
-use logbus_model::CollectRows as _;
 use logbus_client::{At, Capability, ClientError, Cluster, Metadata, Partition};
+use logbus_model::CollectRows as _;
 
 pub use crate::compat::in_sync::*;
 

@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
+pub use crate::groups::position::GroupPosition;
 pub use commit_log::timeline;
 pub use held::held_back;
 pub use history::{Activity, Commits, RebalanceLoop};
-pub use crate::groups::position::GroupPosition;
 pub use sample::activities;
 pub(crate) use sample::{missing_coordinators, rebalance_loops};
 pub(crate) use unread::discount_markers;

@@ -12,8 +12,8 @@ use tokio::task::JoinSet;
 
 use crate::Result;
 use crate::log_dirs::{self, Directories};
-use crate::remote_metadata::coverage::coverage;
 use crate::remote_metadata::MetadataReader;
+use crate::remote_metadata::coverage::coverage;
 use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt};
 use logbus_model::ErrorCode;
 use logbus_wire::batch::batches;

@@ -19,6 +19,3 @@ pub use plan::{Plan, QuorumEffect, Step, plan};
 pub use status::{Node, Status, status};
 #[doc(hidden)]
 pub use tiered::NodeStorage;
-
-
-

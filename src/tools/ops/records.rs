@@ -1,6 +1,6 @@
 //! Deletes old records from partitions (KIP-107).
 
-use std::collections::{BTreeMap};
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 
@@ -16,8 +16,7 @@ pub type Deleted = Result<i64, ErrorCode>;
 
 /// Deletes the records before the given offset in each partition.
 pub async fn delete(cluster: &Cluster, before: &BTreeMap<At, i64>) -> Result<BTreeMap<At, Deleted>> {
-    let names: Vec<String> =
-        before.keys().map(|(topic, _)| topic.clone()).to_set().into_iter().collect();
+    let names: Vec<String> = before.keys().map(|(topic, _)| topic.clone()).to_set().into_iter().collect();
     let mut found: BTreeMap<At, Deleted> = BTreeMap::new();
     // Leaders may change, so retry twice with fresh metadata.
     let mut pending: Vec<(At, i64)> = before.iter().map(|(at, offset)| (at.clone(), *offset)).collect();

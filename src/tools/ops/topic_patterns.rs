@@ -8,9 +8,11 @@ use logbus_client::{Cluster, Metadata, Topic, glob_matches};
 use logbus_model::TopicName;
 
 /// The topic in which a Schema Registry stores its schemas.
-pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
+#[doc(hidden)]
+pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// The topic in which a cluster records its remote segments.
-pub(crate) const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
+#[doc(hidden)]
+pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
 /// Topics that hold the state of one cluster, and that clients can write to.
 const SERVICE_TOPICS: [&str; 2] = [SCHEMAS_TOPIC, REMOTE_LOG_METADATA_TOPIC];
 
@@ -49,7 +51,8 @@ impl TopicSelection {
     }
 
     /// Fails if the selection names a topic that ACLs hide, which would otherwise look as if it did not exist.
-    pub(crate) async fn check_not_hidden(&self, cluster: &Cluster, metadata: &Metadata) -> Result<()> {
+    #[doc(hidden)]
+    pub async fn check_not_hidden(&self, cluster: &Cluster, metadata: &Metadata) -> Result<()> {
         let unlisted = self.include.iter().filter(|name| !is_pattern(name) && !metadata.topics.contains_key(*name));
         Ok(cluster.check_not_hidden(&unlisted.cloned().collect::<Vec<_>>()).await?)
     }

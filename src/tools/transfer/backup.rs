@@ -24,13 +24,13 @@ use std::io;
 
 pub use create::{CreateOptions, CreateReport, Destination, TopicReport, create, create_at};
 pub use manifest::{Manifest, Partition, Run, Topic};
-pub use reader::Backup;
-pub use restore::{Restore, RestoreOptions, RestoreReport, RestoredTopic};
 pub use place::Location;
 pub use prune::{PruneOptions, PruneReport, PrunedTopic, prune};
+pub use reader::Backup;
+pub use restore::{Restore, RestoreOptions, RestoreReport, RestoredTopic};
 
-use logbus_ops::OpsError;
 pub use crate::transfer::TransferError as BackupError;
+use logbus_ops::OpsError;
 
 /// Receives the amount of work that is done, and the total. The total is 0 if it is unknown.
 pub type OnProgress<'a> = &'a mut dyn FnMut(u64, u64);

@@ -25,9 +25,9 @@ use self::merge::Merge;
 use self::requests::Reply;
 use self::scan::{MAX_FETCH_BYTES, Scan};
 use crate::bounded::{Extent, Outage};
-use logbus_ops::{OpsError, Result};
 use logbus_client::{BoxFuture, ClientError, Cluster, StartAt, Topic};
 use logbus_model::{ErrorCode, TimestampMs};
+use logbus_ops::{OpsError, Result};
 use logbus_wire::messages::fetch::FetchResponse;
 
 /// Maximum number of partitions that are merged. It keeps the longest possible cursor below 64 KiB, the limit of a URL.
@@ -86,7 +86,13 @@ pub async fn page(cluster: &Cluster, topic: &str, position: Position, limits: Li
     page_boxed(cluster, topic, position, limits, view).await
 }
 
-fn page_boxed<'f>(cluster: &'f Cluster, topic: &'f str, position: Position, limits: Limits, view: &'f View) -> BoxFuture<'f, Result<Page>> {
+fn page_boxed<'f>(
+    cluster: &'f Cluster,
+    topic: &'f str,
+    position: Position,
+    limits: Limits,
+    view: &'f View,
+) -> BoxFuture<'f, Result<Page>> {
     Box::pin(async move {
         let requested_at = TimestampMs::now();
         let topic = cluster.topic(topic, true).await?;

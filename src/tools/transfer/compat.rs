@@ -8,4 +8,3 @@ impl crate::copy::Filter {
         self.matches(record)
     }
 }
-

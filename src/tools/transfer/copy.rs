@@ -23,5 +23,7 @@ pub use job::{CopyProgress, Counts, Job, Options, Report, Until};
 pub use route::{Partitioning, Route};
 pub use run::{Outcome, run, run_with};
 pub use state::{Resume, check_progress};
-pub use topics::{Prepared, TopicPair, create_destinations, describe_pairs, match_topics, pairs_in, prepare_destinations};
+pub use topics::{
+    Prepared, TopicPair, create_destinations, describe_pairs, match_topics, pairs_in, prepare_destinations,
+};
 pub use translate::{Copied, Translation, translate_copied, translate_offsets};

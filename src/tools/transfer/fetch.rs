@@ -14,9 +14,11 @@ use tokio::task::JoinSet;
 pub use self::batches::Batch;
 pub(crate) use self::batches::append_record;
 use crate::transfer::Position;
-use logbus_ops::{OpsError, Result};
-use logbus_client::{BoxFuture, At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, READ_HINT, lookup_error};
+use logbus_client::{
+    At, Backoff, BoxFuture, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, READ_HINT, lookup_error,
+};
 use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_ops::{OpsError, Result};
 use logbus_wire::batch::{BatchError, BatchHeader, Record};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 

@@ -12,8 +12,8 @@
 pub mod backup;
 pub mod bounded;
 pub mod browse;
+mod compat;
 pub mod copy;
 pub mod fetch;
 pub mod read;
 pub mod transfer;
-mod compat;

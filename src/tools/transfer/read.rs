@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use logbus_ops::{OpsError, Result, times};
-use logbus_client::{BoxFuture, At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
+use logbus_client::{At, BoxFuture, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format};
+use logbus_ops::{OpsError, Result, times};
 
 /// The memory that a header takes in addition to its bytes, in the result and in a response made from it.
 const HEADER_OVERHEAD_BYTES: usize = 256;
@@ -78,10 +78,13 @@ pub async fn read_within(cluster: &Cluster, at: &At, from: StartAt, bounds: Boun
     read_within_boxed(cluster, at, from, bounds).await
 }
 
-fn read_within_boxed<'f>(cluster: &'f Cluster, at: &'f At, from: StartAt, bounds: Bounds) -> BoxFuture<'f, Result<Read>> {
-    Box::pin(async move {
-        read_records(cluster, at, from, bounds, true).await
-    })
+fn read_within_boxed<'f>(
+    cluster: &'f Cluster,
+    at: &'f At,
+    from: StartAt,
+    bounds: Bounds,
+) -> BoxFuture<'f, Result<Read>> {
+    Box::pin(async move { read_records(cluster, at, from, bounds, true).await })
 }
 
 fn too_large((topic, partition): &At, offset: i64, max_bytes: usize) -> OpsError {

@@ -22,8 +22,8 @@ pub use self::schemas::{IdConflict, SchemaTransfer};
 pub(crate) use self::schemas::{looks_framed, without_schema_ids};
 pub(crate) use self::writer::{Ack, ProducerState, QueueId, Writer, WriterOptions};
 
-use logbus_ops::OpsError;
 use logbus_client::ClientError;
+use logbus_ops::OpsError;
 use logbus_registry::RegistryError;
 
 /// An error from an operation that involves both a cluster and its Schema Registry.

@@ -10,9 +10,9 @@ use super::format;
 use super::poller::now_ms;
 use super::samples::Since;
 use super::snapshot::ClusterSnapshot;
-use logbus_findings::connectors::health::{self, Outage};
 use logbus_connect::{ConnectClient, Connector, ConnectorRef, State};
 use logbus_findings::Finding;
+use logbus_findings::connectors::health::{self, Outage};
 use logbus_grants::{Grants, Resource};
 use logbus_ops::health::Check;
 

@@ -9,8 +9,8 @@ use crate::details::{MAX_VALUE_BYTES, ReadRecord, Reading, shown};
 use crate::poller::now_ms;
 use logbus_client::{Cluster, StartAt};
 use logbus_model::format::grouped;
-use logbus_transfer::browse::{self, Field, Limits, PageRecord, Position, Start, View};
 use logbus_records::Decoder;
+use logbus_transfer::browse::{self, Field, Limits, PageRecord, Position, Start, View};
 
 /// The number of matches after which a search stops.
 const MAX_MATCHES: usize = 500;

@@ -434,102 +434,98 @@ impl Source for ClusterSource {
     }
 
     async fn inventory(&self) -> Option<Inventory> {
-self.inventory_boxed().await
+        self.inventory_boxed().await
     }
 
     async fn notices(&self) -> Option<Arc<Notices>> {
-self.notices_boxed().await
+        self.notices_boxed().await
     }
 
     async fn look(&self, part: Part) -> Result<PartData, String> {
-self.look_boxed(part).await
+        self.look_boxed(part).await
     }
 
     async fn inquire(&self, question: DetailsRequest) -> Result<DetailsResponse, String> {
-self.inquire_boxed(question).await
+        self.inquire_boxed(question).await
     }
 
     async fn search(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
-self.search_boxed(request, updates).await
+        self.search_boxed(request, updates).await
     }
 }
 
-
 /// The polls are boxed, so that they are compiled here and not in each frontend.
 impl ClusterSource {
-    fn inventory_boxed(&self, ) -> BoxFuture<'_, Option<Inventory>> {
- Box::pin(async move {
-        let mut poller = self.inventory.lock().await;
-        poller.vanished.append(&mut self.vanished_topics.lock());
-        let poll = async {
-            let Some(metadata) = self.metadata.get().await else { return };
-            let silent = self.unreachable_nodes.lock().silent.clone();
-            let brokers: Vec<i32> = metadata.brokers.iter().copied().filter(|id| !silent.contains(id)).collect();
-            let topics: Vec<_> =
-                metadata.topics.iter().zip(&metadata.ids).map(|((name, _), id)| (&**name, *id)).collect();
-            Box::pin(poller.poll(&self.cluster, &brokers, &topics)).await;
-        };
-        // The responses that arrived in time are kept.
-        let _ = tokio::time::timeout(Part::Settings.limit(), poll).await;
-        if let Some(metadata) = self.metadata.last() {
-            poller.known.tiers =
-                Some(self.tiers.lock().await.poll(&self.cluster, &poller.known, &metadata.topics).await);
-        }
-        let filling_disks = self.disk_trends.lock().forecasts(&poller.known, now_ms());
-        Some(Inventory { filling_disks, notices: self.notices().await, ..poller.known.clone() })
- })
+    fn inventory_boxed(&self) -> BoxFuture<'_, Option<Inventory>> {
+        Box::pin(async move {
+            let mut poller = self.inventory.lock().await;
+            poller.vanished.append(&mut self.vanished_topics.lock());
+            let poll = async {
+                let Some(metadata) = self.metadata.get().await else { return };
+                let silent = self.unreachable_nodes.lock().silent.clone();
+                let brokers: Vec<i32> = metadata.brokers.iter().copied().filter(|id| !silent.contains(id)).collect();
+                let topics: Vec<_> =
+                    metadata.topics.iter().zip(&metadata.ids).map(|((name, _), id)| (&**name, *id)).collect();
+                Box::pin(poller.poll(&self.cluster, &brokers, &topics)).await;
+            };
+            // The responses that arrived in time are kept.
+            let _ = tokio::time::timeout(Part::Settings.limit(), poll).await;
+            if let Some(metadata) = self.metadata.last() {
+                poller.known.tiers =
+                    Some(self.tiers.lock().await.poll(&self.cluster, &poller.known, &metadata.topics).await);
+            }
+            let filling_disks = self.disk_trends.lock().forecasts(&poller.known, now_ms());
+            Some(Inventory { filling_disks, notices: self.notices().await, ..poller.known.clone() })
+        })
     }
 
-    fn notices_boxed(&self, ) -> BoxFuture<'_, Option<Arc<Notices>>> {
- Box::pin(async move {
-        let metadata = self.metadata.last()?;
-        let silent = self.unreachable_nodes.lock().silent.clone();
-        Some(Arc::new(logbus_findings::fetch_notices(&self.cluster, &metadata.brokers, silent).await))
- })
+    fn notices_boxed(&self) -> BoxFuture<'_, Option<Arc<Notices>>> {
+        Box::pin(async move {
+            let metadata = self.metadata.last()?;
+            let silent = self.unreachable_nodes.lock().silent.clone();
+            Some(Arc::new(logbus_findings::fetch_notices(&self.cluster, &metadata.brokers, silent).await))
+        })
     }
 
     fn look_boxed(&self, part: Part) -> BoxFuture<'_, Result<PartData, String>> {
- Box::pin(async move {
-        let result = match part {
-            // These parts depend on another part's data.
-            Part::Ends | Part::Sizes | Part::Settings if self.metadata.get().await.is_none() => {
-                return Err("partition metadata is unavailable".to_owned());
+        Box::pin(async move {
+            let result = match part {
+                // These parts depend on another part's data.
+                Part::Ends | Part::Sizes | Part::Settings if self.metadata.get().await.is_none() => {
+                    return Err("partition metadata is unavailable".to_owned());
+                }
+                Part::Waiting if self.groups.get().await.is_none() => {
+                    return Err("the group list is unavailable".to_owned());
+                }
+                Part::Brokers => self.brokers().await.map(PartData::Brokers),
+                Part::Partitions => self.partitions().await.map(PartData::Partitions),
+                Part::Ends => self.offsets(OffsetAt::Latest).await.map(PartData::Ends),
+                Part::Groups => self.groups().await.map(PartData::Groups),
+                Part::Waiting => Ok(PartData::Waiting(self.waiting().await)),
+                Part::Sizes => self.sizes().await.map(PartData::Sizes),
+                Part::Settings => Ok(PartData::Settings(self.min_isr().await)),
+                Part::Moves => progress::poll(&self.cluster, None).await.map(PartData::Moves),
+                Part::Quorum => quorum::describe_soon(&self.cluster, Side::Brokers).await.map(PartData::Quorum),
+                Part::Transactions => open_transactions::fetch(&self.cluster).await.map(PartData::Transactions),
+            };
+            match part {
+                Part::Partitions if result.is_err() => self.metadata.fail(),
+                Part::Groups if result.is_err() => self.groups.fail(),
+                _ => {}
             }
-            Part::Waiting if self.groups.get().await.is_none() => {
-                return Err("the group list is unavailable".to_owned());
-            }
-            Part::Brokers => self.brokers().await.map(PartData::Brokers),
-            Part::Partitions => self.partitions().await.map(PartData::Partitions),
-            Part::Ends => self.offsets(OffsetAt::Latest).await.map(PartData::Ends),
-            Part::Groups => self.groups().await.map(PartData::Groups),
-            Part::Waiting => Ok(PartData::Waiting(self.waiting().await)),
-            Part::Sizes => self.sizes().await.map(PartData::Sizes),
-            Part::Settings => Ok(PartData::Settings(self.min_isr().await)),
-            Part::Moves => progress::poll(&self.cluster, None).await.map(PartData::Moves),
-            Part::Quorum => quorum::describe_soon(&self.cluster, Side::Brokers).await.map(PartData::Quorum),
-            Part::Transactions => open_transactions::fetch(&self.cluster).await.map(PartData::Transactions),
-        };
-        match part {
-            Part::Partitions if result.is_err() => self.metadata.fail(),
-            Part::Groups if result.is_err() => self.groups.fail(),
-            _ => {}
-        }
-        result.map_err(|e| e.to_string())
- })
+            result.map_err(|e| e.to_string())
+        })
     }
 
     fn inquire_boxed(&self, question: DetailsRequest) -> BoxFuture<'_, Result<DetailsResponse, String>> {
- Box::pin(async move {
-        details::fetch(&self.cluster, Arc::clone(&self.decoder), question).await
- })
+        Box::pin(async move { details::fetch(&self.cluster, Arc::clone(&self.decoder), question).await })
     }
 
     fn search_boxed(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) -> BoxFuture<'_, ()> {
- Box::pin(async move {
-        search::run(&self.cluster, Arc::clone(&self.decoder), request, updates).await;
- })
+        Box::pin(async move {
+            search::run(&self.cluster, Arc::clone(&self.decoder), request, updates).await;
+        })
     }
-
 }
 #[cfg(test)]
 mod tests {

@@ -85,7 +85,12 @@ pub(crate) struct Audit {
 impl Audit {
     /// Starts the event of a change or a read. `subject` is the Schema Registry subject that the request changes.
     pub(crate) fn of_request(
-daemon: &Daemon, request: &Parts, identity: Option<&Identity>, cluster: Option<String>, subject: Option<&str>) -> Audit {
+        daemon: &Daemon,
+        request: &Parts,
+        identity: Option<&Identity>,
+        cluster: Option<String>,
+        subject: Option<&str>,
+    ) -> Audit {
         let is_read = request.method.is_safe() || permissions::is_query_request(&request.extensions);
         let kind = if is_read { EventKind::Read } else { EventKind::Change };
         // The query string of a read can have a search text, which is record content.

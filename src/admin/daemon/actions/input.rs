@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::clusters::undo_files::{Subject, UndoFiles};
 use super::{AclBinding, Action, ConfigResource, ConnectorOperation, NewRecord, ResetTarget, Scalar};
 use crate::clusters::CONNECT_TIMEOUT;
+use crate::clusters::undo_files::{Subject, UndoFiles};
 use logbus_actions::acls::{AclChange, ChangeAcls, parse_principal};
 use logbus_actions::configs::{AlterConfigs, without_unit};
 use logbus_actions::connectors::{ChangeConnector, ConnectorChange};

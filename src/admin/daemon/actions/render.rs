@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::request::{Request, Run, RunResponse};
-use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use super::{Action, ActionContext, Column, NewRecord, Preview, Table, editors, users};
 use crate::ApiResult;
 use crate::clusters::ClusterContext;
+use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use crate::error::one_line;
 use logbus_actions::{ActionError, Confirm, Context, Risk, Undo};
 use logbus_model::{SuggestedCommand, shell_word};

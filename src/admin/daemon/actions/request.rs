@@ -8,10 +8,10 @@ use serde_json::Value;
 use super::action::check_names;
 use super::editors::EditorAction;
 use super::maintenance::Maintenance;
-use crate::clusters::undo_files::UndoFiles;
 use super::{Action, ActionContext, Outcome, Plan, input};
 use crate::ApiResult;
 use crate::access::Role;
+use crate::clusters::undo_files::UndoFiles;
 use logbus_actions::{AnyAction, Undo};
 use logbus_client::BoxFuture;
 

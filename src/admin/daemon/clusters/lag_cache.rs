@@ -31,4 +31,3 @@ impl LagCache {
         last.as_ref().map(|(_, lags)| Arc::clone(lags))
     }
 }
-

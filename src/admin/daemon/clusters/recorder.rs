@@ -9,9 +9,9 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
+use super::monitor::Monitor;
 use crate::history::series::FINE_STEP_MS;
 use crate::history::{History, Sample, file, sample};
-use super::monitor::Monitor;
 use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
 use logbus_watch::{ClusterSnapshot, rows};

@@ -1,6 +1,5 @@
 //! The URL under which users reach the daemon, which differs from its own address behind a reverse proxy.
 
-
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::Uri;
 use axum::http::header::HOST;

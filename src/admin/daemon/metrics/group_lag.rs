@@ -6,7 +6,6 @@ use super::{MetricsSource, broker_names as metrics, exporters};
 use crate::clusters::lag_cache::LagCache;
 use logbus_client::Cluster;
 
-
 pub(super) async fn collect(cluster: &Cluster, node: &dyn MetricsSource, cache: &LagCache, page: &mut Page) {
     let groups = node.groups();
     page.add(&metrics::GROUPS, &[], groups.len() as f64);

@@ -15,8 +15,8 @@ use super::exporters::{
 };
 use super::prometheus::Page;
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Topics};
-use logbus_ops::cluster::Side;
 use logbus_model::CollectRows as _;
+use logbus_ops::cluster::Side;
 use logbus_ops::{features, log_dirs, offsets};
 
 /// Maximum time that a scrape waits. Values that are not available by then are omitted.

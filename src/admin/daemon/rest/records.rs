@@ -18,11 +18,11 @@ use crate::error::{ApiResult, Problem};
 use logbus_client::StartAt;
 use logbus_model::{ErrorCode, TimestampMs, base64_encode};
 use logbus_ops::OpsError;
-use logbus_transfer::read::{self, Bounds, ReadRecord};
 use logbus_ops::times::rfc3339;
 use logbus_records::{Decoder, Encoding, Part, Source, header_number};
 use logbus_registry::SchemaId;
 use logbus_schema::SchemaType;
+use logbus_transfer::read::{self, Bounds, ReadRecord};
 
 /// Default number of records in a response.
 const DEFAULT_LIMIT: usize = 100;

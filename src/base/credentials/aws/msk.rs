@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use logbus_model::{percent_encoded, TimestampMs};
+use logbus_model::{TimestampMs, percent_encoded};
 
 use super::signing::{AwsKey, Scope, presigned};
 use crate::oauth::base64_url;

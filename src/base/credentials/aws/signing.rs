@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use logbus_model::{percent_encoded, TimestampMs};
+use logbus_model::{TimestampMs, percent_encoded};
 use ring::{digest, hmac};
 
 /// An access key.
@@ -54,7 +54,8 @@ pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &[(&str, &str)], now: Ti
     }
     query.sort_by_cached_key(|(name, value)| (percent_encoded(name), percent_encoded(value)));
 
-    let line: Vec<_> = query.iter().map(|(name, value)| format!("{}={}", percent_encoded(name), percent_encoded(value))).collect();
+    let line: Vec<_> =
+        query.iter().map(|(name, value)| format!("{}={}", percent_encoded(name), percent_encoded(value))).collect();
     let request = format!("GET\n/\n{}\nhost:{host}\n\nhost\n{}", line.join("&"), hash(""));
     let text = format!("AWS4-HMAC-SHA256\n{time}\n{credential_scope}\n{}", hash(&request));
     let mut secret = format!("AWS4{}", key.secret).into_bytes();
@@ -75,7 +76,6 @@ fn hex(bytes: &[u8]) -> String {
         text
     })
 }
-
 
 #[cfg(test)]
 mod tests {

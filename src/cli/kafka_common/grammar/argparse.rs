@@ -397,4 +397,3 @@ impl Parser {
 
 #[cfg(test)]
 mod tests;
-

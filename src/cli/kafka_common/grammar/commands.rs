@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 use crate::grammar::argparse::{HELP_INDENT, Namespace, ParseError, Parser, did_you_mean, wrap};
 use crate::grammar::usage::{Stop, Streams};
 
-
 /// A tool with subcommands.
 #[derive(Clone, Copy, Debug)]
 pub struct Commands {

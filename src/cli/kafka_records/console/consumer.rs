@@ -3,19 +3,20 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use logbus_kafka_common::cluster::{Failure, block_on, load, resolved, subscribed};
 use crate::console::formatter::Formatter;
 use crate::console::{options as reading, schemas};
-use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use logbus_kafka_common::grammar::options;
-use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, exactly_one_of, help_or_version, key_values, log4j, name_in_use_old_first, require};
-use logbus_kafka_common::report;
 use logbus_client::{Cluster, Consumer, ConsumerConfig, Properties, StartAt};
 use logbus_java_regex::{JavaRegex, SyntaxError};
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved, subscribed};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{
+    HELP, Stop, Streams, VERSION, exactly_one_of, help_or_version, key_values, log4j, name_in_use_old_first, require,
+};
+use logbus_kafka_common::report;
 use logbus_ops::OpsError;
 use logbus_schema::SchemaType;
 use logbus_wire::batch::{TimestampType, batches};
-
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[

@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use logbus_kafka_common::cluster::{Settings, settings_of};
 use crate::console::{old_formatter, schemas};
+use logbus_kafka_common::cluster::{Settings, settings_of};
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::{Stop, Streams, key_values, log4j};
 use logbus_offline::dump::{CoordinatorRecord, CoordinatorTopic, GROUP_METADATA, Unreadable, jackson};

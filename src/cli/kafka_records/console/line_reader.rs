@@ -2,10 +2,10 @@
 
 use std::ops::Range;
 
+use logbus_java_regex::JavaRegex;
 use logbus_kafka_common::cluster::{Failure, Settings, settings_of};
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::{Stop, key_values};
-use logbus_java_regex::JavaRegex;
 
 /// A header key and its optional value.
 pub type LineHeader<'a> = (&'a [u8], Option<&'a [u8]>);

@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-use logbus_kafka_common::java::{hash_map_order, partition_map_order};
 use logbus_client::At;
+use logbus_kafka_common::java::{hash_map_order, partition_map_order};
 use logbus_offline::dump::{CoordinatorRecord, CoordinatorTopic, GROUP_METADATA};
 
 /// Formats an offset commit, a classic group or a transaction, with its newline.

@@ -2,19 +2,20 @@
 
 use std::io::IsTerminal;
 
-use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
 use crate::console::line_reader::{LineReader, ParsedLine};
 use crate::console::schemas::{self, LineSchemas};
-use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use logbus_kafka_common::grammar::options;
-use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use, require};
-use logbus_kafka_common::report;
 use logbus_cli_common::lines;
 use logbus_client::{ClientError, Cluster, Producer, ProducerConfig, ProducerRecord, Properties, parse_bootstrap};
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{
+    HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use, require,
+};
+use logbus_kafka_common::report;
 use logbus_ops::OpsError;
 use logbus_records::Part;
 use logbus_schema::SchemaType;
-
 
 const READER: &str = "org.apache.kafka.tools.LineMessageReader";
 /// The same class before Kafka 4.0.

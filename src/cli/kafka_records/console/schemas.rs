@@ -3,9 +3,9 @@
 
 use std::io;
 
+use logbus_client::{Properties, effective_properties};
 use logbus_kafka_common::cluster::{Failure, Settings};
 use logbus_kafka_common::grammar::usage::Stop;
-use logbus_client::{Properties, effective_properties};
 use logbus_records::{Decoder, Encoder, Part};
 use logbus_registry::{
     Definition, RegisterOptions, RegistryClient, RegistryError, SchemaFile, SchemaId, URL_CONFIG, URL_VARIABLE,
@@ -176,5 +176,8 @@ impl Source<'_> {
 
 /// Logs the decoder's new warnings. Their records were printed as bytes.
 pub(super) fn log_warnings(decoder: &Decoder, err: &mut dyn io::Write) -> io::Result<()> {
-    decoder.take_warnings().into_iter().try_for_each(|warning| logbus_kafka_common::grammar::usage::log4j("WARN", warning, err))
+    decoder
+        .take_warnings()
+        .into_iter()
+        .try_for_each(|warning| logbus_kafka_common::grammar::usage::log4j("WARN", warning, err))
 }

@@ -3,16 +3,17 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use logbus_kafka_common::cluster::{Failure, block_on, load};
 use crate::console::formatter::Formatter;
 use crate::console::options as reading;
+use logbus_client::{Acknowledge, ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
+use logbus_kafka_common::cluster::{Failure, block_on, load};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
-use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use_old_first, require};
+use logbus_kafka_common::grammar::usage::{
+    HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use_old_first, require,
+};
 use logbus_kafka_common::report;
-use logbus_client::{Acknowledge, ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
 use logbus_ops::OpsError;
-
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[

@@ -2,21 +2,22 @@
 
 use std::time::Duration;
 
-use logbus_kafka_common::cluster::{Failure, block_on, load, resolved, subscribed};
 use crate::console::options as reading;
-use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use logbus_kafka_common::grammar::options;
-use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, require};
-use logbus_kafka_common::java::date_format::DateFormat;
-use logbus_kafka_common::java::millis;
 use crate::perf::consumer_report::{Report, header};
 use crate::perf::options as measuring;
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Target,
 };
 use logbus_java_regex::JavaRegex;
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved, subscribed};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{
+    HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, require,
+};
+use logbus_kafka_common::java::date_format::DateFormat;
+use logbus_kafka_common::java::millis;
 use logbus_ops::OpsError;
-
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
@@ -292,7 +293,11 @@ mod tests {
                 "Option \"[consumer.config]\" can't be used with option \"[command-config]\"",
             ),
         ] {
-            assert_eq!(logbus_kafka_common::captured::run(run, OPTIONS, line), (1, String::new(), expected.to_owned()), "{line}");
+            assert_eq!(
+                logbus_kafka_common::captured::run(run, OPTIONS, line),
+                (1, String::new(), expected.to_owned()),
+                "{line}"
+            );
         }
     }
 
@@ -306,9 +311,17 @@ mod tests {
             ("--num-records 1 --command-config /nowhere", "/nowhere"),
         ] {
             let line = format!("--bootstrap-server 127.0.0.1:1 --topic t {words}");
-            assert_eq!(logbus_kafka_common::captured::run(run, OPTIONS, &line), (1, heads.clone(), expected.to_owned()), "{line}");
+            assert_eq!(
+                logbus_kafka_common::captured::run(run, OPTIONS, &line),
+                (1, heads.clone(), expected.to_owned()),
+                "{line}"
+            );
         }
-        let old = logbus_kafka_common::captured::run(run, OPTIONS, "--bootstrap-server 127.0.0.1:1 --topic t --messages x --hide-header");
+        let old = logbus_kafka_common::captured::run(
+            run,
+            OPTIONS,
+            "--bootstrap-server 127.0.0.1:1 --topic t --messages x --hide-header",
+        );
         assert_eq!(old.1, "Warning: --messages is deprecated. Use --num-records instead.\n");
     }
 }

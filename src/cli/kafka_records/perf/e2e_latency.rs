@@ -6,20 +6,19 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use logbus_client::{
+    ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, Properties,
+    StartAt, Topics,
+};
 use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::java::fixed;
 use logbus_kafka_common::java::random::Random;
 use logbus_kafka_common::report;
-use logbus_client::{
-    ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, Properties,
-    StartAt, Topics,
-};
 use logbus_ops::OpsError;
 use logbus_ops::topics::{NewTopic, create};
 use logbus_wire::batch::Record;
-
 
 /// Maximum time to wait for a produced record to be consumed.
 const POLL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -406,7 +405,11 @@ mod tests {
                 "Cannot parse argument 'x' of option num-records",
             ),
         ] {
-            assert_eq!(logbus_kafka_common::captured::run(run, OPTIONS, line), (1, String::new(), expected.to_owned()), "{line}");
+            assert_eq!(
+                logbus_kafka_common::captured::run(run, OPTIONS, line),
+                (1, String::new(), expected.to_owned()),
+                "{line}"
+            );
         }
     }
 

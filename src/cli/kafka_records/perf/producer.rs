@@ -3,16 +3,15 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
+use crate::perf::producer_plan::Plan;
+use crate::perf::producer_stats::Stats;
+use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_kafka_common::cluster::{Failure, block_on, is_coordinator_unavailable, resolved};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::millis;
-use crate::perf::producer_plan::Plan;
-use crate::perf::producer_stats::Stats;
-use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
-
 
 /// The options of the tool.
 pub const PARSER: Parser = Parser {

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use logbus_client::text_file::reason;
+use logbus_client::{Properties, read_text};
+use logbus_java_regex::JavaRegex;
 use logbus_kafka_common::cluster::load;
 use logbus_kafka_common::grammar::argparse::{Namespace, ParseError, double};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::random::SplittableRandom;
-use logbus_client::text_file::reason;
-use logbus_client::{Properties, read_text};
-use logbus_java_regex::JavaRegex;
 use logbus_model::Uuid;
 
 /// Default transaction duration, in milliseconds.

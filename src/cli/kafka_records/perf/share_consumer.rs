@@ -12,19 +12,20 @@ use tokio::task::JoinSet;
 
 use serde_json::json;
 
-use logbus_kafka_common::cluster::{Failure, block_on, load};
 use crate::console::options as reading;
+use crate::perf::options as measuring;
+use logbus_client::{ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer};
+use logbus_kafka_common::cluster::{Failure, block_on, load};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
-use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, key_values, require};
+use logbus_kafka_common::grammar::usage::{
+    HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, key_values, require,
+};
 use logbus_kafka_common::java::date_format::DateFormat;
 use logbus_kafka_common::java::{fixed, millis};
-use crate::perf::options as measuring;
 use logbus_kafka_common::report;
-use logbus_client::{ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer};
 use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
-
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[

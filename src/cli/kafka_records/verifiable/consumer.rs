@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
-use logbus_kafka_common::cluster::{Failure, block_on};
-use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use logbus_kafka_common::grammar::usage::{Stop, Streams, log4j};
-use logbus_kafka_common::java::{millis, parse_duration};
-use logbus_kafka_common::report;
 use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
 use logbus_client::assignor::Assignor;
 use logbus_client::{
     At, ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Rebalance, StartAt,
 };
+use logbus_kafka_common::cluster::{Failure, block_on};
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
+use logbus_kafka_common::grammar::usage::{Stop, Streams, log4j};
+use logbus_kafka_common::java::{millis, parse_duration};
+use logbus_kafka_common::report;
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
-
 
 /// The options of the tool.
 pub const PARSER: Parser = Parser {

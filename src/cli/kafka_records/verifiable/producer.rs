@@ -5,17 +5,16 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::perf::producer::Throttle;
+use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
+use logbus_client::{ClientConfig, ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_kafka_common::cluster::{Failure, block_on};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::{double, millis};
-use crate::perf::producer::Throttle;
 use logbus_kafka_common::report;
-use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
-use logbus_client::{ClientConfig, ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
-
 
 /// The options of the tool.
 pub const PARSER: Parser = Parser {

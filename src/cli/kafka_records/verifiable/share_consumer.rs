@@ -7,18 +7,17 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::verifiable::{ShutdownSignals, print};
+use logbus_client::{
+    Acknowledge, Acknowledged, ClientConfig, ClientError, Cluster, Properties, ShareConfig, ShareConsumer,
+};
 use logbus_kafka_common::cluster::{Failure, block_on, load};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, ParseError, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams, log4j};
 use logbus_kafka_common::java::{hash_map_order, millis};
 use logbus_kafka_common::report;
-use crate::verifiable::{ShutdownSignals, print};
-use logbus_client::{
-    Acknowledge, Acknowledged, ClientConfig, ClientError, Cluster, Properties, ShareConfig, ShareConsumer,
-};
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Change, Resource, ResourceType};
-
 
 /// The options of the tool.
 pub const PARSER: Parser = Parser {

@@ -1,10 +1,10 @@
 //! Shared code for argparse4j tools that connect to a cluster: bootstrap options and error output.
 
+use logbus_client::{Cluster, Properties};
 use logbus_kafka_common::cluster::{Failure, client_config, load};
 use logbus_kafka_common::grammar::argparse::{Argument, Type};
 use logbus_kafka_common::grammar::commands::Line;
 use logbus_kafka_common::grammar::usage::Stop;
-use logbus_client::{Cluster, Properties};
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 

@@ -5,13 +5,13 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
+use crate::tool::{Grammar, Tool};
+use logbus_client::parse_bootstrap;
 use logbus_kafka_common::cluster::{Failure, block_on, connect};
 use logbus_kafka_common::grammar::jopt::{Opt, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::parse_bootstrap;
 use logbus_ops::brokers::{self, BrokerApis};
 use logbus_ops::cluster::Side;
 use logbus_wire::api::ApiKey;

@@ -5,14 +5,14 @@ use std::io::Write;
 use serde_json::json;
 
 use crate::cluster::admin::{AdminTarget, admin_error, connect_admin_with};
-use logbus_kafka_common::cluster::block_on;
 use crate::cluster::broker_api_versions;
+use crate::tool::{Grammar, Tool};
+use logbus_client::{Capability, ErrorKind};
+use logbus_kafka_common::cluster::block_on;
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Parser, Type};
 use logbus_kafka_common::grammar::commands::{Command, Commands, Line};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{Capability, ErrorKind};
 use logbus_ops::brokers;
 use logbus_ops::cluster::{self, Nodes, Side};
 

@@ -1,13 +1,13 @@
 //! `connect-internal-topics.sh` (`org.apache.kafka.tools.ConnectInternalTopics`): creates the three internal topics of
 //! a Kafka Connect cluster before any worker starts (KIP-1209).
 
+use crate::tool::{Grammar, Tool};
+use logbus_client::{Cluster, Properties};
 use logbus_kafka_common::cluster::{Failure, block_on, client_config, properties_of};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Parser, Type};
 use logbus_kafka_common::grammar::commands::{Command, Commands};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{Cluster, Properties};
 use logbus_model::ErrorCode;
 use logbus_ops::topics::{self, NewTopic};
 

@@ -6,13 +6,13 @@ use std::io::Write;
 use serde_json::{Value, json};
 
 use crate::cluster::admin::{CONTROLLER, SERVER, admin_error, connect_admin};
+use crate::old_flags;
+use crate::tool::{Grammar, Tool};
 use logbus_kafka_common::cluster::block_on;
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use logbus_kafka_common::grammar::commands::{Command, CommandLineError, Commands, Line};
-use crate::old_flags;
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
 use logbus_ops::features::{
     self, Features, LATEST_METADATA_VERSION, METADATA_VERSION, NEWEST_METADATA_VERSION, UpgradeType, level_text,
 };

@@ -4,14 +4,14 @@ use std::io::Write;
 use std::path::Path;
 
 use crate::cluster::admin::{AdminTarget, CONTROLLER, SERVER, admin_error, connect_admin, tabbed};
+use crate::tool::{Grammar, Tool};
+use logbus_client::{Cluster, ErrorKind};
 use logbus_kafka_common::cluster::{Failure, block_on};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use logbus_kafka_common::grammar::commands::{Command, Commands};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::millis;
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{Cluster, ErrorKind};
 use logbus_model::Uuid;
 use logbus_ops::OpsError;
 use logbus_ops::cluster::{self, Side};

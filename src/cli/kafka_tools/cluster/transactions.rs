@@ -6,14 +6,14 @@ use std::io::Write;
 
 pub(crate) use self::commands::COMMANDS;
 use crate::cluster::admin::{connect_admin, tabbed};
+use crate::tool::{Grammar, Tool};
+use logbus_client::{At, ClientError, Cluster};
 use logbus_kafka_common::cluster::{Failure, block_on, is_coordinator_unavailable};
 use logbus_kafka_common::grammar::argparse::Namespace;
 use logbus_kafka_common::grammar::commands::Line;
 use logbus_kafka_common::grammar::usage::{KAFKA_COMMIT, KAFKA_VERSION, Stop, Streams};
 use logbus_kafka_common::java::{hash_map_order_of_longs, millis};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::transactions::{self, AbortSpec, Hanging, ListFilter};

@@ -9,9 +9,6 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::action_error::{ActionError, EXECUTION, RUNTIME, usage_error};
-use logbus_kafka_common::cluster::{Failure, block_on, connect, warn_if_incomplete};
-use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
-use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
 use crate::groups::consumer_text as text;
 use crate::groups::offset_deletion;
 use crate::groups::options as of_groups;
@@ -19,10 +16,13 @@ use crate::groups::resets::{
     NewOffsets, TARGETS, TargetError, at_most_one, export, missing_target_error, ordered_offsets, report_active_group,
     run_reset, target,
 };
-use logbus_kafka_common::java::hash_map_order;
-use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
+use logbus_kafka_common::cluster::{Failure, block_on, connect, warn_if_incomplete};
+use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
+use logbus_kafka_common::java::hash_map_order;
+use logbus_kafka_common::report;
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::groups::reset::Scope;

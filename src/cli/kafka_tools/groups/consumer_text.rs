@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use logbus_kafka_common::grammar::usage::Streams;
 use logbus_client::At;
+use logbus_kafka_common::grammar::usage::Streams;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member, PartitionLag};
 

@@ -2,13 +2,13 @@
 
 use std::io::{self, Write};
 
+use crate::tool::{Grammar, Tool};
 use logbus_kafka_common::cluster::{Failure, block_on, connect, warn_if_incomplete};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
 use logbus_kafka_common::java::hash_map_order;
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
 use logbus_ops::groups::{self, ListedGroup};
 
 /// `kafka-groups`.

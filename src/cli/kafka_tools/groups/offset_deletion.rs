@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use logbus_kafka_common::cluster::Failure;
 use crate::groups::consumer_text::print_deleted;
-use logbus_kafka_common::report;
 use logbus_client::{At, ClientError, Cluster};
+use logbus_kafka_common::cluster::Failure;
+use logbus_kafka_common::report;
 use logbus_model::ErrorCode;
 use logbus_ops::{OpsError, Refusal, groups};
 

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use crate::action_error::{ActionError, RUNTIME, usage_error};
+use logbus_client::{At, Cluster, read_text};
 use logbus_kafka_common::cluster::{Failure, unreadable_file_message};
 use logbus_kafka_common::grammar::jopt::{OptionError, Options};
 use logbus_kafka_common::grammar::usage::{Stop, Streams, forbid, log4j};
 use logbus_kafka_common::java::datetime::parse_datetime;
 use logbus_kafka_common::java::{parse_duration, partition_map_order};
 use logbus_kafka_common::report;
-use logbus_client::{At, Cluster, read_text};
 use logbus_model::TimestampMs;
 use logbus_ops::groups::OffsetRows;
 use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};

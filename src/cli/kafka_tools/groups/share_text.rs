@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use logbus_client::At;
 use logbus_kafka_common::cluster::Failure;
 use logbus_kafka_common::grammar::usage::Streams;
-use logbus_client::At;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::share::StartOffset;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member};

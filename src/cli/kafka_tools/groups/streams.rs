@@ -3,14 +3,14 @@
 //! This module has the options and their validation. The actions are in `streams_actions`.
 
 use crate::action_error::ActionError;
-use logbus_kafka_common::cluster::block_on;
-use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
-use logbus_kafka_common::grammar::options;
-use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
 use crate::groups::options as of_groups;
 use crate::groups::resets::{TARGETS, at_most_one};
 use crate::groups::streams_actions::run_action;
 use crate::tool::{Grammar, Tool};
+use logbus_kafka_common::cluster::block_on;
+use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
 
 /// `kafka-streams-groups`.
 pub(crate) const TOOL: Tool = Tool {

@@ -6,9 +6,6 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::action_error::{ActionError, EXECUTION, RUNTIME, usage_error};
-use logbus_kafka_common::cluster::{Failure, connect};
-use logbus_kafka_common::grammar::jopt::{OptionError, Options};
-use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use crate::groups::consumer::DESCRIBED;
 use crate::groups::offset_deletion;
 use crate::groups::resets::{
@@ -16,9 +13,12 @@ use crate::groups::resets::{
 };
 use crate::groups::streams_text as text;
 use crate::groups::streams_topology;
+use logbus_client::{At, ClientError, Cluster};
+use logbus_kafka_common::cluster::{Failure, connect};
+use logbus_kafka_common::grammar::jopt::{OptionError, Options};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::{hash_map_order, partition_map_order};
 use logbus_kafka_common::report;
-use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::groups::reset::{ResetTo, Scope};
 use logbus_ops::groups::streams::{self, StreamsGroup, Topology};

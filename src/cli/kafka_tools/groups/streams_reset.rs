@@ -5,14 +5,14 @@ mod positions;
 use std::time::Duration;
 
 use crate::action_error::ActionError;
+use crate::groups::options as of_groups;
+use crate::tool::{Grammar, Tool};
+use logbus_client::{At, Cluster, Properties, Topics};
 use logbus_kafka_common::cluster::{Failure, block_on, client_config, load};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
-use crate::groups::options as of_groups;
 use logbus_kafka_common::java::{hash_map_order, partition_map_order};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{At, Cluster, Properties, Topics};
 use logbus_model::ErrorCode;
 use logbus_ops::groups::streams::is_internal_topic;
 use logbus_ops::groups::streams_reset;

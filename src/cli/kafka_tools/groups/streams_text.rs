@@ -4,8 +4,8 @@ use std::io::{self, Write};
 
 use serde_json::{Value, json};
 
-use logbus_kafka_common::cluster::Failure;
 use logbus_client::At;
+use logbus_kafka_common::cluster::Failure;
 use logbus_ops::groups::streams::{StreamsGroup, StreamsMember, TaskIds};
 use logbus_ops::groups::{ListedGroup, PartitionLag};
 

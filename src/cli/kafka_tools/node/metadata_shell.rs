@@ -5,10 +5,10 @@
 
 use std::path::Path;
 
-use logbus_kafka_common::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
-use logbus_kafka_common::grammar::usage::{KAFKA_VERSION, Stop, Streams};
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::prompt::run_shell;
+use logbus_kafka_common::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
+use logbus_kafka_common::grammar::usage::{KAFKA_VERSION, Stop, Streams};
 use logbus_offline::dump::DumpError;
 use logbus_offline::metadata_tree::{Reply, Shell, TreeError, load};
 

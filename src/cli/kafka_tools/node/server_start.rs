@@ -7,10 +7,10 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Map, json};
 
+use crate::tool::{Grammar, Tool};
 use logbus_kafka_common::grammar::jopt::{Opt, Type, parse};
 use logbus_kafka_common::grammar::usage::{KAFKA_VERSION, Stop, Streams, key_values, log4j};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
 
 /// `kafka-server-start`.
 pub(crate) const TOOL: Tool = Tool {

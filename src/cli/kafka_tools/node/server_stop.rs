@@ -1,8 +1,8 @@
 //! `kafka-server-stop.sh`: signals the current user's brokers on this machine.
 
+use crate::tool::{Grammar, Tool};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
 use logbus_machine::local_brokers::{self, LocalBroker};
 
 /// `kafka-server-stop`.

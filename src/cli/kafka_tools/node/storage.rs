@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use crate::cluster::features::{DEPENDENCIES_HELP, VERSION_MAPPING_HELP, dependencies, version_mapping};
-use logbus_kafka_common::grammar::argparse::{Argument, Group, Parser, Type};
-use logbus_kafka_common::grammar::commands::{Command, Commands};
-use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use crate::node::storage_format::{self, parse_level};
-use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_client::read_text;
 use logbus_client::text_file::{how_to_save, not_text, reason};
 use logbus_config::BrokerConfig;
+use logbus_kafka_common::grammar::argparse::{Argument, Group, Parser, Type};
+use logbus_kafka_common::grammar::commands::{Command, Commands};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::report;
 use logbus_log::files::MetaProperties;
 use logbus_model::{Properties, Uuid, text};
 

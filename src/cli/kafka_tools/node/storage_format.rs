@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use crate::node::storage_scram;
+use logbus_config::{BrokerConfig, Role};
 use logbus_kafka_common::grammar::argparse::Namespace;
 use logbus_kafka_common::grammar::usage::Stop;
 use logbus_kafka_common::java::{hash_map_order, hash_map_order_copied};
-use crate::node::storage_scram;
 use logbus_kafka_common::report;
-use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_log::storage::{FormatError, FormatRequest, InitialVoter, VoterEndpoint, format_with_voters};
 use logbus_model::{SortRows as _, TimestampMs, Uuid};

@@ -13,12 +13,12 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use logbus_kafka_common::cluster::{Failure, block_on, require_configs};
-use logbus_kafka_common::grammar::usage::{Stop, Streams};
-use logbus_kafka_common::report;
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::lines;
 use logbus_client::{Broker, Capability, ClientConfig, Cluster, ErrorKind, Properties, Topics};
+use logbus_kafka_common::cluster::{Failure, block_on, require_configs};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_common::report;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::topics::{self, DescribedTopic};

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::tool::{Grammar, Tool};
+use logbus_client::{At, read_text};
 use logbus_kafka_common::cluster::{Failure, block_on, connect, unreadable_file_message};
 use logbus_kafka_common::grammar::jopt::{Opt, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::java::{partition_map_order, partition_map_order_sized};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{At, read_text};
 use logbus_ops::records;
 
 /// `kafka-delete-records`.

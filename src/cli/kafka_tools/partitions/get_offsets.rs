@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::tool::{Grammar, Tool};
+use logbus_client::{Isolation, OffsetAt};
 use logbus_kafka_common::cluster::{Failure, block_on, connect, warn_if_incomplete};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::java::{TopicPattern, plain_addresses};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{Isolation, OffsetAt};
 use logbus_model::TimestampMs;
 use logbus_ops::offsets;
 

@@ -2,13 +2,13 @@
 
 use std::io::Write;
 
+use crate::tool::{Grammar, Tool};
+use logbus_client::{Cluster, Properties, read_text};
 use logbus_kafka_common::cluster::{Failure, block_on, client_config, load, unreadable_file_message};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, KAFKA_VERSION, Stop, Streams, VERSION};
 use logbus_kafka_common::java::partition_map_order;
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{Cluster, Properties, read_text};
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 
 /// `kafka-leader-election`.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use logbus_kafka_common::cluster::Failure;
 use logbus_client::At;
+use logbus_kafka_common::cluster::Failure;
 use logbus_model::SortRows as _;
 use logbus_ops::reassign::file::PlanFileError;
 use logbus_ops::reassign::name;

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::tool::{Grammar, Tool};
+use logbus_client::{At, Cluster, OffsetAt, Properties};
 use logbus_kafka_common::cluster::{Failure, block_on, client_config};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, log4j, require};
 use logbus_kafka_common::java::{TopicPattern, partition_map_order, plain_addresses};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{At, Cluster, OffsetAt, Properties};
 use logbus_model::TimestampMs;
 use logbus_ops::replica_verification::{Difference, FetchLimits, Verification, Verified};
 

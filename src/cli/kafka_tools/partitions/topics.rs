@@ -9,14 +9,14 @@ use serde_json::json;
 
 use self::describe::describe;
 use crate::action_error::ActionError;
+use crate::tool::{Grammar, Tool};
+use logbus_client::{Cluster, Topics};
 use logbus_kafka_common::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, warn_if_incomplete};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
 use logbus_kafka_common::java::TopicPattern;
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::{Cluster, Topics};
 use logbus_model::{ErrorCode, SortRows as _, TopicName};
 use logbus_ops::Outcome;
 use logbus_ops::topics::{self, NewPartitions, NewTopic, PartitionProblem};

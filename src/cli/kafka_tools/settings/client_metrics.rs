@@ -5,13 +5,13 @@ use std::io::Write;
 
 use serde_json::json;
 
+use crate::tool::{Grammar, Tool};
+use logbus_client::Cluster;
 use logbus_kafka_common::cluster::{Failure, block_on, connect};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::Cluster;
 use logbus_model::{ErrorCode, Uuid};
 use logbus_ops::configs::{self, Change, ConfigEntry, Resource, ResourceType};
 use logbus_ops::{OpsError, Result as OpsResult};

@@ -4,13 +4,13 @@
 
 use std::net::ToSocketAddrs as _;
 
+use crate::settings::configs_run;
+use crate::tool::{Grammar, Tool};
+use logbus_client::Properties;
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
 use logbus_kafka_common::java::hash_map_order;
-use crate::settings::configs_run;
-use crate::tool::{Grammar, Tool};
-use logbus_client::Properties;
 
 /// `kafka-configs`.
 pub(crate) const TOOL: Tool = Tool {

@@ -5,13 +5,13 @@ use std::io::Write;
 
 use serde_json::json;
 
+use crate::settings::configs::{Changes, Plan, fail, option_error, plan};
+use logbus_client::{Capability, ClientError, Cluster, ErrorKind, Properties, Topics};
 use logbus_kafka_common::cluster::{Failure, block_on, client_config, load, properties_of};
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java;
 use logbus_kafka_common::report;
-use crate::settings::configs::{Changes, Plan, fail, option_error, plan};
-use logbus_client::{Capability, ClientError, Cluster, ErrorKind, Properties, Topics};
 use logbus_model::{ErrorCode, ScramMechanism, SortRows as _, TopicName};
 use logbus_ops::cluster::{Side, nodes};
 use logbus_ops::configs::{self, Change, ConfigEntry, Resource, ResourceType, Source};

@@ -4,12 +4,12 @@ use std::io::{self, Write};
 
 use jiff::tz::TimeZone;
 
+use crate::tool::{Grammar, Tool};
+use logbus_client::Cluster;
 use logbus_kafka_common::cluster::{Failure, block_on, connect};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
 use logbus_kafka_common::report;
-use crate::tool::{Grammar, Tool};
-use logbus_client::Cluster;
 use logbus_model::base64_decode;
 use logbus_ops::OpsError;
 use logbus_ops::acls::parse_principal;

@@ -16,7 +16,6 @@ fn strict_code(code: u8, stop: Option<Stop>) -> u8 {
     exit_code(code, stop.as_ref())
 }
 
-
 #[test]
 fn reports_failures_that_kafka_tools_ignore() {
     after("kafka-consumer-groups", || missing("Consumer group 'g' does not exist."));

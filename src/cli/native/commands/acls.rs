@@ -7,9 +7,9 @@ mod remove;
 
 use clap::{Args, Subcommand};
 
-use crate::error::{CliError, Exit};
 use crate::actions::{print_lines, print_notes};
 use crate::connection::block_on;
+use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::acls::{AclChange, ChangeAcls, line, parse_principal, table};
 use logbus_actions::{Context, preview_or_run};

@@ -17,7 +17,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use self::access::AccessArgs;
 use self::alerts::AlertArgs;
 use self::clusters::ClusterArgs;
-use logbus_config_file::file::{Config, TlsSection};
 use self::queries::QueryArgs;
 use super::broker::{LogFormat, admin_url, bind_registry, log, notify_service_manager};
 use crate::error::{CliError, Exit};
@@ -25,8 +24,8 @@ use logbus_admin::access::{AuditFile, AuditSink};
 use logbus_admin::metrics::exporters::{KAFKA_EXPORTER, KMINION};
 use logbus_admin::{AllowedHosts, Daemon, DaemonConfig, PublicUrl};
 use logbus_config_file::authenticator::{Exposure, authenticator, session_lifetime};
+use logbus_config_file::file::{Config, TlsSection};
 use logbus_config_file::listen::{DEFAULT_LISTEN, Listen, tls_provider};
-
 
 /// Serve the web console, REST API and metrics for any cluster
 #[derive(Debug, clap::Args)]
@@ -159,8 +158,6 @@ impl Args {
     }
 }
 
-
-
 fn exporters(chosen: Option<Vec<String>>) -> Result<Vec<String>, CliError> {
     let known = [KAFKA_EXPORTER, KMINION];
     let Some(chosen) = chosen else { return Ok(known.map(str::to_owned).into()) };
@@ -173,7 +170,6 @@ fn exporters(chosen: Option<Vec<String>>) -> Result<Vec<String>, CliError> {
         None => Ok(chosen),
     }
 }
-
 
 fn audit_file(path: PathBuf) -> Result<Arc<dyn AuditSink>, CliError> {
     Ok(Arc::new(AuditFile::open(&path).map_err(|e| CliError::file("write to", &path, &e))?))

@@ -16,8 +16,8 @@ use clap::Subcommand;
 
 use crate::error::{CliError, Exit};
 use crate::progress::PercentBar;
-use logbus_transfer::backup::{Backup, BackupError, Location};
 use logbus_ops::topic_patterns::TopicSelection;
+use logbus_transfer::backup::{Backup, BackupError, Location};
 
 /// The `backup` subcommands.
 #[derive(Debug, Subcommand)]

@@ -18,11 +18,11 @@ use crate::interrupt::interrupted;
 use crate::{display, note};
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, plural};
-use logbus_transfer::bounded::Omission;
-use logbus_transfer::read::parse_start;
 use logbus_record_io::consume::format::Formatter;
 use logbus_record_io::consume::{Printer, Stop, Totals};
 use logbus_records::{Decoder, Query};
+use logbus_transfer::bounded::Omission;
+use logbus_transfer::read::parse_start;
 
 /// Maximum duration of a poll.
 const POLL: Duration = Duration::from_secs(1);
@@ -208,9 +208,9 @@ impl Args {
             open: BTreeSet::new(),
             totals,
             progress: indicatif::ProgressBar::hidden(),
-print_warnings,
-positions: BTreeMap::new(),
-deleted: BTreeMap::new(),
+            print_warnings,
+            positions: BTreeMap::new(),
+            deleted: BTreeMap::new(),
         };
         let offsets = printer.start(&mut consumer);
         if !query.is_empty() && !self.quiet {
@@ -260,8 +260,6 @@ deleted: BTreeMap::new(),
         Ok(ends)
     }
 }
-
-
 
 #[cfg(test)]
 mod tests {

@@ -4,8 +4,8 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use crate::app::command;
 use super::complete::scripts::{Shell, script};
+use crate::app::command;
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
 

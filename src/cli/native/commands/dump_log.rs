@@ -439,7 +439,7 @@ impl DumpLog {
                 schemas: self.schemas(decode),
                 filter,
                 format: self.output.format,
- columns: &self.output.chosen_columns(&Table::new(&lines::COLUMNS))?,
+                columns: &self.output.chosen_columns(&Table::new(&lines::COLUMNS))?,
             };
             return Ok(lines::log(path, &options, progress, out)?);
         }

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::connection::ConnectionArgs;
 use super::connectors::ConnectUrl;
+use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::partial_result;
-use crate::table::Table;
 use crate::style::Style;
+use crate::table::Table;
 use logbus_cli_common::terminal::cell;
 use logbus_findings::{CheckId, Finding, Options};
 use logbus_model::plural;

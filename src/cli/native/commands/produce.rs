@@ -13,8 +13,6 @@ use logbus_client::{Cluster, Producer, ProducerConfig};
 use logbus_model::plural;
 use logbus_record_io::produce::{Sender, Totals};
 
-
-
 /// Produce records from the lines of stdin or a file
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -133,9 +131,20 @@ impl Args {
         };
         let mut encoders = self.schemas.encoders(&self.topic, lines, &self.connect, self.quiet).await?;
         let sender = Sender {
-            topic: &self.topic, file: self.file.as_deref(), is_json: self.input_format == InputFormat::Json, repartition: self.repartition, key_separator: self.key_separator.as_deref(), key: self.key.as_deref(), partition: self.partition, headers: &self.headers, null: self.null.as_deref(), quiet: self.quiet, note: note::line,
+            topic: &self.topic,
+            file: self.file.as_deref(),
+            is_json: self.input_format == InputFormat::Json,
+            repartition: self.repartition,
+            key_separator: self.key_separator.as_deref(),
+            key: self.key.as_deref(),
+            partition: self.partition,
+            headers: &self.headers,
+            null: self.null.as_deref(),
+            quiet: self.quiet,
+            note: note::line,
         };
-        let read = sender.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent).await.map_err(CliError::from);
+        let read =
+            sender.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent).await.map_err(CliError::from);
         if sent.changed > 1 {
             note!(
                 "warning: {} records are sent with other bytes than were consumed",
@@ -163,12 +172,7 @@ impl Args {
             }
         }
     }
-
-
-
-
 }
-
 
 fn delivery_error(error: logbus_client::ClientError, producer: &Producer) -> CliError {
     let done = producer.delivered();
@@ -182,4 +186,3 @@ fn delivery_error(error: logbus_client::ClientError, producer: &Producer) -> Cli
         error
     }
 }
-

@@ -6,8 +6,8 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::table::Table;
 use crate::style::Style;
+use crate::table::Table;
 use logbus_client::At;
 use logbus_ops::transactions::{self, Producer};
 

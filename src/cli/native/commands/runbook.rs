@@ -9,11 +9,11 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde::Serialize;
 
+use super::migrate;
+use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use crate::display;
-use super::migrate;
 pub(crate) use common::{Common, parse_hook};
 use logbus_actions::partitions::throttle::parse_rate;
 use logbus_model::TimestampMs;
@@ -196,7 +196,7 @@ For a rolling restart, use `logbus brokers restart`.")]
 }
 
 impl Args {
-    pub(super) fn run(self) -> Result<Exit, CliError> {
+    pub fn run(self) -> Result<Exit, CliError> {
         let Some(runbook) = self.runbook else { return list(&self.output) };
         match runbook {
             Verb::UnderReplicatedPartitions { start_with, common } => common.run(&UnderReplicated { start_with }),

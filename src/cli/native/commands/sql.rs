@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 
 use self::row_format::RowFormat;
 use crate::connection::{ConnectionArgs, with_io_thread};
-use crate::interrupt::interrupted;
 use crate::decoding::{Decoding, print_warnings};
 use crate::error::{CliError, Exit};
+use crate::interrupt::interrupted;
 use crate::{display, note};
 use logbus_client::{ProducerConfig, text_file};
 use logbus_model::{format, plural};

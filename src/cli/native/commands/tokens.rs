@@ -6,8 +6,8 @@ mod list;
 use clap::Subcommand;
 
 use crate::error::{CliError, Exit};
-use crate::table::Table;
 use crate::style::Style;
+use crate::table::Table;
 use logbus_ops::tokens::{Principal, Token};
 
 /// Subcommands of `logbus tokens`.

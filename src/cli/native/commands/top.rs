@@ -10,13 +10,13 @@ use std::time::Duration;
 use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::connection::ConnectionArgs;
 use super::connectors::ConnectUrl;
+use super::partitions::execute;
+use crate::connection::ConnectionArgs;
 use crate::decoding::Decoding;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use super::partitions::execute;
 use crate::table::Table;
 use logbus_actions::partitions::ThrottleWatcher;
 use logbus_actions::{Context, with_connection_options};

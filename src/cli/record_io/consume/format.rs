@@ -2,9 +2,9 @@
 
 use std::io::{self, Write};
 
-use logbus_text::display;
 use logbus_cli_common::record_json;
 use logbus_records::{self as records, Decoder, Encoding, Format, Source, header_number};
+use logbus_text::display;
 use logbus_wire::batch::Record;
 
 /// An output format for records.

@@ -57,4 +57,3 @@ pub fn search(
     results.sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, matches)| matches).collect()
 }
-

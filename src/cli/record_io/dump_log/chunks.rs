@@ -37,10 +37,6 @@ struct Stream<'a, 'p> {
 }
 
 impl ChunkedOutput<'_> {
-
-
-
-
     fn send_buffered(&self) -> io::Result<()> {
         let stdout = std::mem::take(&mut *self.stdout.borrow_mut());
         let stderr = std::mem::take(&mut *self.stderr.borrow_mut());

@@ -51,8 +51,24 @@ fn encode_as(part: Part, format: Format, json: &[u8], schema: Option<&Encoder>) 
 
 impl Encoders {
     /// Creates the encoders of a topic. Each array has the entry for keys, then that for values.
-    pub fn new(topic: &str, registry: Option<RegistryClient>, chosen: [Option<Chosen>; 2], formats: [Format; 2], names_format: [bool; 2], converts: [bool; 2]) -> Encoders {
-        Encoders { topic: topic.to_owned(), registry, chosen, formats, names_format, converts, changed: None, by_line: Default::default() }
+    pub fn new(
+        topic: &str,
+        registry: Option<RegistryClient>,
+        chosen: [Option<Chosen>; 2],
+        formats: [Format; 2],
+        names_format: [bool; 2],
+        converts: [bool; 2],
+    ) -> Encoders {
+        Encoders {
+            topic: topic.to_owned(),
+            registry,
+            chosen,
+            formats,
+            names_format,
+            converts,
+            changed: None,
+            by_line: Default::default(),
+        }
     }
 
     /// Encodes the text of a line, or returns `None` if it is sent unchanged.
@@ -166,8 +182,10 @@ impl Encoders {
         let key = (schema.clone(), in_header);
         if !self.by_line[part as usize].contains_key(&key) {
             let needs = |option| format!("the {} was decoded, so sending it needs {option}", part.name());
-            let id =
-                schema.id().map_err(ActionError::failed)?.ok_or_else(|| ActionError::failed(needs("its schema file")))?;
+            let id = schema
+                .id()
+                .map_err(ActionError::failed)?
+                .ok_or_else(|| ActionError::failed(needs("its schema file")))?;
             let registry = self.registry.as_ref().ok_or_else(|| {
                 ActionError::failed(needs("its schema")).with_hint("add --schema-registry URL, or consume with --raw")
             })?;
@@ -188,4 +206,3 @@ impl Encoders {
         Ok(&self.by_line[part as usize][&key])
     }
 }
-

@@ -97,7 +97,12 @@ impl Producer {
         self.send_offsets_to_transaction_boxed(group, topic, offsets).await
     }
 
-    fn send_offsets_to_transaction_boxed<'f>(&'f mut self, group: &'f str, topic: &'f str, offsets: &'f [(i32, CommittedOffset)]) -> BoxFuture<'f, Result<()>> {
+    fn send_offsets_to_transaction_boxed<'f>(
+        &'f mut self,
+        group: &'f str,
+        topic: &'f str,
+        offsets: &'f [(i32, CommittedOffset)],
+    ) -> BoxFuture<'f, Result<()>> {
         Box::pin(async move {
             let transaction = self.transaction()?;
             transaction.add_offsets()?;

@@ -13,7 +13,7 @@ use super::records::ShareRecords;
 use super::session::{Acknowledge, Acknowledgements, Session, SessionUpdate, TopicIdPartition, runs};
 use crate::outage::Outage;
 use crate::routing::is_leader_error;
-use crate::{BoxFuture, At, ClientError, Cluster, Result, Target, Topics};
+use crate::{At, BoxFuture, ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch as AcknowledgeBatch, ShareAcknowledgeRequest,

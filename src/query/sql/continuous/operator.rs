@@ -12,8 +12,8 @@ use crate::database::{Database, Prepared};
 use crate::table::{Input, TopicTable};
 use crate::{Result, Value};
 use logbus_model::TimestampMs;
-use logbus_transfer::fetch::Chunk;
 use logbus_ops::times::rfc3339;
+use logbus_transfer::fetch::Chunk;
 
 /// The time by which an event time may be ahead of the clock without a warning: an hour.
 const WARN_AHEAD_MS: i64 = 3_600_000;

@@ -165,7 +165,6 @@ pub(super) fn token(r: &DelegationTokenRecord) -> String {
     )
 }
 
-
 /// Formats a UTC time like `DateTimeFormatter.ISO_ZONED_DATE_TIME`, without trailing zeros in the fraction.
 pub(super) fn time(ms: i64) -> String {
     let Ok(at) = jiff::Timestamp::from_millisecond(ms) else { return ms.to_string() };

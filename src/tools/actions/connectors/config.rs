@@ -6,8 +6,10 @@
 use super::{client, suggest};
 use crate::command::Optional as _;
 use crate::runner::check_grants;
-use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result};
-use logbus_connect::{Change, Config, ConnectClient, ConnectError, Creation, Definition, NAME_KEY, Update, as_placeholder, connector_id};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result};
+use logbus_connect::{
+    Change, Config, ConnectClient, ConnectError, Creation, Definition, NAME_KEY, Update, as_placeholder, connector_id,
+};
 use logbus_findings::connectors::health;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_text::table::Table;

@@ -2,7 +2,7 @@
 
 use super::backup::{Backup, no_undo};
 use super::{hidden_offsets, members_hint};
-use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Risk, Undo};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Undo};
 use logbus_client::{Cluster, ErrorKind};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};

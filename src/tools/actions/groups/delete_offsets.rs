@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::backup::{Backup, no_undo};
 use super::{Selection, members_hint, offsets_hint, with_topics};
-use crate::{Purpose, Action, ActionError, Context, Item, Report, Resources, Result, Risk, Undo, list};
+use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, Undo, list};
 use logbus_client::At;
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -53,7 +53,8 @@ impl Action for DeleteOffsets {
             };
             partitions.extend(indexes.into_iter().map(|index| (topic.clone(), index)));
         }
-        let backup = Backup::read(&context.cluster, &self.group, Some(&partitions), purpose == Purpose::Preview).await?;
+        let backup =
+            Backup::read(&context.cluster, &self.group, Some(&partitions), purpose == Purpose::Preview).await?;
         Ok(Plan { partitions, backup })
     }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::{OffsetChanges, hidden_offsets, with_topics};
-use crate::{Purpose, Action, Context, Report, Resources, Result, Role, Undo};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Role, Undo};
 use logbus_grants::Resource;
 use logbus_model::SuggestedCommand;
 use logbus_ops::groups::reset::{ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::{OffsetChanges, Selection, hidden_offsets, offsets_hint, with_topics};
-use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Role, Undo};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Partitions;
 use super::throttle::cleared_lines;
 use crate::command::Optional as _;
-use crate::{Purpose, Action, Context, Report, Resources, Result, Role};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Role};
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;

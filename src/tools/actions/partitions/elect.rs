@@ -2,7 +2,7 @@
 
 use super::{Partitions, describe};
 use crate::command::Optional as _;
-use crate::{Purpose, Action, ActionError, Context, Item, Report, Resources, Result, Risk, Role, list};
+use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, Role, list};
 use logbus_client::{At, Partition};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Role, list};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, list};
 use logbus_client::{At, ClientError};
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::reassign::name;

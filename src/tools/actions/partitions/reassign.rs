@@ -9,7 +9,9 @@ use super::throttle::rate_argument;
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
 use crate::groups::Selection;
-use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Risk, Role, Undo, list, with_connection_options};
+use crate::{
+    Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list, with_connection_options,
+};
 use logbus_client::{At, Cluster, read_text};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::configs::impact::min_isr_above;

@@ -1,7 +1,7 @@
 //! Sets and removes replication throttles.
 
 use crate::command::Optional as _;
-use crate::{Purpose, Action, ActionError, Context, Item, Report, Resources, Result, Role};
+use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Role};
 use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::requests;

@@ -2,7 +2,7 @@
 
 use super::client;
 use crate::command::Optional as _;
-use crate::{Purpose, Action, ActionError, Context, Report, Result, Risk, with_connection_options};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, with_connection_options};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_registry::check_may_delete;

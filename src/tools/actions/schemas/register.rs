@@ -2,7 +2,7 @@
 
 use super::client;
 use crate::command::Optional as _;
-use crate::{Purpose, Action, ActionError, Context, Report, Result, Role, with_connection_options};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Role, with_connection_options};
 use logbus_grants::Resource;
 use logbus_model::SuggestedCommand;
 use logbus_registry::check::rejections;

@@ -1,7 +1,7 @@
 //! Adds partitions to a topic.
 
 use super::{fetch, refused};
-use crate::{Purpose, Action, Context, Report, Resources, Result, Role};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Role};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, plural};

@@ -2,7 +2,7 @@
 
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
-use crate::{Purpose, Action, Context, Report, Result, Role, list};
+use crate::{Action, Context, Purpose, Report, Result, Role, list};
 use logbus_client::{Cluster, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};

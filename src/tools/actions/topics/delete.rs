@@ -6,13 +6,13 @@ use tokio::time::timeout;
 
 use super::{find, readers, refused};
 use crate::command::Optional as _;
-use crate::{Purpose, Action, ActionError, Context, Report, Resources, Result, Risk, list};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_ops::log_size::{self, Logs};
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
-use logbus_ops::log_size::{self, Logs};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
 use logbus_ops::{Outcome, topics};
 use logbus_text::display;

@@ -2,7 +2,7 @@
 
 use super::readers::{self, Reader};
 use crate::command::Optional as _;
-use crate::{Purpose, Action, ActionError, Context, Item, Report, Resources, Result, Risk, list};
+use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, list};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};

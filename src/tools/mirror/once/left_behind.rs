@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use logbus_client::{At, Isolation, Topics};
 use logbus_model::{CollectRows as _, format, plural};
+use logbus_ops::groups::translated::SourceOffsets;
 use logbus_transfer::bounded::{Extents, Leaders};
 use logbus_transfer::copy::{Copied, TopicPair, Translation};
-use logbus_ops::groups::translated::SourceOffsets;
 use logbus_transfer::transfer::Translated;
 
 use crate::{Plan, Result};

@@ -13,8 +13,8 @@ use super::{GroupCounts, Health, Notice, Standby};
 use crate::Result;
 use logbus_client::{At, Isolation, OffsetAt};
 use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs};
-use logbus_transfer::copy::Copied;
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
+use logbus_transfer::copy::Copied;
 use logbus_transfer::transfer::Translated;
 
 const MAX_CONCURRENT_COMMITS: usize = 16;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::impact::Proposal;
-use super::{Change, ResourceType};
 use super::software::{Software, broker_software};
+use super::{Change, ResourceType};
 use logbus_client::{Cluster, Topics};
 use logbus_config::{Scope, effect, table, validate_broker_config};
 

@@ -47,4 +47,3 @@ pub(crate) async fn broker_software(cluster: &Cluster, id: i32) -> Result<Softwa
     let is_logbus = entries.iter().any(|entry| entry.name == LOGBUS_CONFIG && !entry.sensitive);
     Ok(if is_logbus { Software::Logbus } else { Software::Kafka })
 }
-

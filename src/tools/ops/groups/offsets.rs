@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
+use super::position::GroupPosition;
 use super::{DescribedGroup, share};
 use crate::Result;
-use super::position::GroupPosition;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode};
 

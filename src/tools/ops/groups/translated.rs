@@ -275,7 +275,8 @@ impl GroupTranslation {
     }
 
     /// Commits the offsets. The group is inspected again first, because a long time may have passed since the plan.
-    pub(crate) async fn commit(&mut self, cluster: &Cluster) {
+    #[doc(hidden)]
+    pub async fn commit(&mut self, cluster: &Cluster) {
         match self.inspect(cluster).await {
             Ok(()) => self.apply(cluster, true).await,
             Err(e) => self.skip(e.to_string()),

@@ -60,4 +60,3 @@ pub(crate) async fn outcome(
         }
     }
 }
-

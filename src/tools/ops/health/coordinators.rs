@@ -32,4 +32,3 @@ pub(super) async fn check(cluster: &Cluster, brokers: impl Iterator<Item = i32>)
         next: None,
     })
 }
-

@@ -10,8 +10,8 @@ use crate::configs::impact::Proposal;
 use crate::configs::{self, ResourceType};
 use crate::topics::{self, NewPartitions};
 use crate::{OpsError, Outcome, Refusal, Result};
-use logbus_model::CollectRows as _;
 use logbus_client::{ClientError, Cluster, ErrorKind};
+use logbus_model::CollectRows as _;
 
 /// ACLs per request; a controller rejects more than 10,000.
 const ACLS_PER_REQUEST: usize = 2_000;
@@ -43,8 +43,7 @@ impl<'a> Results<'a> {
 
     /// Matches the outcomes of a request to the changes with the same names.
     pub fn add_outcomes<T>(&mut self, changes: &[&'a Change], outcomes: Vec<Outcome<T>>) {
-        let by_name: BTreeMap<&str, &'a Change> =
-            changes.iter().map(|change| (change.name.as_str(), *change)).to_map();
+        let by_name: BTreeMap<&str, &'a Change> = changes.iter().map(|change| (change.name.as_str(), *change)).to_map();
         for outcome in outcomes {
             if let Some(change) = by_name.get(outcome.name.as_str()) {
                 self.0.push((change, outcome.result.map(drop).map_err(Failure::from)));

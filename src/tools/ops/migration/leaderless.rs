@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use crate::configs::software::broker_software;
 use super::status::{controller_software, software_at};
 use super::{Node, Software, Status};
 use crate::Result;
 use crate::cluster::{self, Side};
+use crate::configs::software::broker_software;
 use crate::quorum::Quorum;
 use logbus_client::{ClientConfig, Cluster, Connection};
 use logbus_model::CollectRows as _;

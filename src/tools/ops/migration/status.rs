@@ -136,7 +136,6 @@ fn out_of_sync(metadata: &Metadata, id: i32) -> Option<String> {
     (count > 0).then(|| format!("{} out of sync", plural(count, "replica")))
 }
 
-
 pub(super) async fn controller_software(
     quorum: &Quorum,
     id: i32,

@@ -10,8 +10,8 @@ use super::throttle::{self, FOLLOWER_RATE, LEADER_RATE};
 use super::{Plan, file, gather, name, requests};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Topics};
-use logbus_model::{CollectRows as _, SuggestedCommand};
 use logbus_model::plural;
+use logbus_model::{CollectRows as _, SuggestedCommand};
 
 pub use crate::compat::reassign_apply::*;
 

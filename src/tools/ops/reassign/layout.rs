@@ -1,6 +1,6 @@
 //! The input for planning: brokers with their racks, and partitions with their replicas and sizes.
 
-use std::collections::{BTreeMap};
+use std::collections::BTreeMap;
 
 use crate::cluster::listed_brokers;
 use crate::{Result, log_dirs};

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::throttle::{self, ALL_REPLICAS, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, Limits};
 use crate::Result;
 use crate::configs::{self, Change, Resource, Source};
-use logbus_model::CollectRows as _;
 use logbus_client::{Cluster, Topics};
+use logbus_model::CollectRows as _;
 
 pub use crate::compat::reassign_prior_throttles::*;
 

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::requests::{self, Moving, OnDisk};
 use crate::Result;
-use logbus_model::CollectRows as _;
 use logbus_client::{At, Cluster, Topics};
+use logbus_model::CollectRows as _;
 
 pub use crate::compat::reassign_progress::*;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::log_dirs::Directories;
-use crate::topics::DescribedTopic;
 use crate::log_size::{self, Logs, ReplicaSizes};
+use crate::topics::DescribedTopic;
 use crate::{Result, groups, topics};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use crate::remote_metadata::coverage::ANY_HISTORY;
 use super::poller::offsets;
 use crate::Result;
 use crate::log_size::fetch_at;
+use crate::remote_metadata::coverage::ANY_HISTORY;
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::{ErrorCode, Offset};
 use logbus_tiering::RemoteLog;

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::remote_metadata::coverage::coverage;
 use super::gaps::{self, Gap};
-use crate::remote_metadata::Read;
 use super::uploads::{Observed, Recorded, Sample};
 use super::{Discovery, METADATA_TOPIC, PartitionTiers, TierSize, TieredTopic, Tiers, Uploads, discover};
 use crate::Result;
 use crate::in_sync::{self, MinIsrRule};
 use crate::log_size::{self, Logs, PartitionLog, RemoteCache};
+use crate::remote_metadata::Read;
+use crate::remote_metadata::coverage::coverage;
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Peeked, Topics};
 use logbus_model::{CollectRows as _, TimestampMs};
 

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use crate::log_size::{self, LogSize, RemoteTier};
 use crate::{Result, in_sync, log_dirs};
-use logbus_model::CollectRows as _;
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Topics};
+use logbus_model::CollectRows as _;
 
 /// A topic in a list.
 #[derive(Clone, Debug, Serialize)]

@@ -5,11 +5,11 @@
 
 use std::path::Path;
 
+use crate::Result;
 use crate::groups::reset::{self, ResetPlan, ResetTo, Scope};
 use crate::groups::undoable::outcome;
 pub use crate::groups::undoable::{OffsetsChanged, OffsetsError, restore};
 use crate::groups::{execute_evicting, share, undo_file};
-use crate::Result;
 use logbus_client::{At, Cluster};
 
 /// How a reset treats a group that has members.
@@ -20,9 +20,6 @@ pub enum ActiveMembers {
     /// Remove them from the group first.
     Evict,
 }
-
-
-
 
 /// Computes the new offsets without changing anything. Waits out leader elections until the client's API timeout.
 ///
@@ -55,5 +52,3 @@ pub async fn apply(
     };
     outcome(cluster, evicted, undo_file).await
 }
-
-

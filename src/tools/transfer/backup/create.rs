@@ -18,11 +18,11 @@ use super::writer::{Output, Writer};
 use super::{BackupError, OnProgress};
 use crate::bounded::Omission;
 use crate::fetch::Chunk;
-use logbus_ops::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
 use crate::transfer::SourceReader;
-use logbus_ops::{OpsError, Result};
-use logbus_client::{LocalBoxFuture, Cluster, Topics};
+use logbus_client::{Cluster, LocalBoxFuture, Topics};
 use logbus_model::TimestampMs;
+use logbus_ops::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
+use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
 
 /// The place to write a backup to.
@@ -107,7 +107,13 @@ pub async fn create(
     create_boxed(cluster, destination, options, stop, on_progress).await
 }
 
-fn create_boxed<'f>(cluster: &'f Cluster, destination: Destination, options: &'f CreateOptions, stop: &'f AtomicBool, on_progress: OnProgress<'f>) -> LocalBoxFuture<'f, Result<CreateReport, BackupError>> {
+fn create_boxed<'f>(
+    cluster: &'f Cluster,
+    destination: Destination,
+    options: &'f CreateOptions,
+    stop: &'f AtomicBool,
+    on_progress: OnProgress<'f>,
+) -> LocalBoxFuture<'f, Result<CreateReport, BackupError>> {
     Box::pin(async move {
         let target = match destination {
             Destination::Directory(path) => Target::Place(Location::directory(&path)),
@@ -131,10 +137,14 @@ pub async fn create_at(
     create_at_boxed(cluster, location, options, stop, on_progress).await
 }
 
-fn create_at_boxed<'f>(cluster: &'f Cluster, location: Location, options: &'f CreateOptions, stop: &'f AtomicBool, on_progress: OnProgress<'f>) -> LocalBoxFuture<'f, Result<CreateReport, BackupError>> {
-    Box::pin(async move {
-        run(cluster, Target::Place(location), options, stop, on_progress).await
-    })
+fn create_at_boxed<'f>(
+    cluster: &'f Cluster,
+    location: Location,
+    options: &'f CreateOptions,
+    stop: &'f AtomicBool,
+    on_progress: OnProgress<'f>,
+) -> LocalBoxFuture<'f, Result<CreateReport, BackupError>> {
+    Box::pin(async move { run(cluster, Target::Place(location), options, stop, on_progress).await })
 }
 
 enum Target {

@@ -8,8 +8,8 @@ use crc_fast::{CrcAlgorithm, Digest};
 use super::manifest::{DataFile, FORMAT, unsupported_format};
 use super::{damaged, io_error};
 use crate::fetch::Batch;
-use logbus_ops::{OpsError, Result};
 use logbus_client::At;
+use logbus_ops::{OpsError, Result};
 use logbus_wire::batch::batches;
 
 /// The first bytes of a data file or stream. The format version follows as 16 bits.

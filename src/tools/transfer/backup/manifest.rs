@@ -7,13 +7,13 @@ use serde_json::value::RawValue;
 
 use super::damaged;
 use super::frame::crc32c;
-use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use crate::fetch::Batch;
-use logbus_ops::groups::translated::PositionKind;
 use crate::transfer::Position;
 use crate::transfer::preflight::{Configs, SourceConfigs};
-use logbus_ops::{OpsError, Result};
 use logbus_client::At;
+use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
+use logbus_ops::groups::translated::PositionKind;
+use logbus_ops::{OpsError, Result};
 
 /// The format of data files, and of a manifest whose data files are numbered.
 pub(super) const FORMAT: u16 = 1;

@@ -20,9 +20,9 @@ use bytes::Bytes;
 
 use super::damaged;
 use super::manifest::Manifest;
-use logbus_ops::{OpsError, Result};
 pub(super) use bucket::{BucketPlace, bucket_error};
 use logbus_bucket::{Bucket, BucketOptions, BucketUrl, Version};
+use logbus_ops::{OpsError, Result};
 
 pub(super) const MANIFEST: &str = "manifest.json";
 pub(super) const LOCK: &str = "lock";

@@ -17,10 +17,10 @@ use super::place::{Location, Place};
 use super::reader::DataReader;
 use super::session::Session;
 use super::{Backup, OnProgress};
+use logbus_client::At;
+use logbus_model::CollectRows as _;
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
-use logbus_model::CollectRows as _;
-use logbus_client::At;
 
 /// Options for [`prune`].
 #[derive(Clone, Debug, Default)]

@@ -22,13 +22,13 @@ use self::target::TargetTopic;
 use super::manifest::Manifest;
 use super::pace::Pace;
 use super::{Backup, BackupError, OnProgress};
-use logbus_ops::acls::Acl;
 use crate::fetch::batch_error;
+use logbus_client::{Cluster, LocalBoxFuture};
+use logbus_model::plural;
+use logbus_ops::acls::Acl;
 use logbus_ops::groups::translated::{GroupTranslation, PositionKind, TranslatedOffset};
 use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, rename_all};
 use logbus_ops::{OpsError, Result};
-use logbus_client::{LocalBoxFuture, Cluster};
-use logbus_model::plural;
 use logbus_registry::RegistryClient;
 use logbus_registry::backup::Import;
 
@@ -127,7 +127,15 @@ impl<'a> Restore<'a> {
         Self::plan_boxed(cluster, backup, options, on_progress).await
     }
 
-    fn plan_boxed<'f>(cluster: &'a Cluster, backup: &'a Backup, options: &'a RestoreOptions, on_progress: OnProgress<'f>) -> LocalBoxFuture<'f, Result<Restore<'a>, BackupError>> where 'a: 'f {
+    fn plan_boxed<'f>(
+        cluster: &'a Cluster,
+        backup: &'a Backup,
+        options: &'a RestoreOptions,
+        on_progress: OnProgress<'f>,
+    ) -> LocalBoxFuture<'f, Result<Restore<'a>, BackupError>>
+    where
+        'a: 'f,
+    {
         Box::pin(async move {
             let manifest = backup.manifest();
             if !manifest.is_complete() && !options.allow_incomplete {
@@ -157,7 +165,8 @@ impl<'a> Restore<'a> {
             if options.acls {
                 report.acls = access::plan(cluster, manifest, &pairs, options).await?;
             }
-            report.schema_versions = schemas.as_ref().map_or(0, |(_, import)| import.versions_by_subject().values().sum());
+            report.schema_versions =
+                schemas.as_ref().map_or(0, |(_, import)| import.versions_by_subject().values().sum());
             Ok(Restore { cluster, backup, options, topics, schemas, report })
         })
     }
@@ -175,7 +184,14 @@ impl<'a> Restore<'a> {
         self.execute_boxed(stop, on_progress).await
     }
 
-    fn execute_boxed<'f>(self, stop: &'f AtomicBool, on_progress: OnProgress<'f>) -> LocalBoxFuture<'f, Result<RestoreReport, BackupError>> where 'a: 'f {
+    fn execute_boxed<'f>(
+        self,
+        stop: &'f AtomicBool,
+        on_progress: OnProgress<'f>,
+    ) -> LocalBoxFuture<'f, Result<RestoreReport, BackupError>>
+    where
+        'a: 'f,
+    {
         Box::pin(async move {
             let Restore { cluster, backup, options, topics, schemas, mut report } = self;
             report.executed = true;

@@ -14,9 +14,9 @@ use super::frame::{self, Records};
 use super::io_error;
 use super::manifest::{FileEntry, Manifest, is_data_file, numbered_name};
 use super::place::{self, LOCK, Listing, Location, MANIFEST, NewFile, Place, Stored};
-use logbus_ops::{OpsError, Result};
 use logbus_bucket::Version;
 use logbus_model::TimestampMs;
+use logbus_ops::{OpsError, Result};
 
 /// The files that a new file system, or a run that was killed at its start, leaves in a place.
 const HARMLESS_FILES: [&str; 3] = [LOCK, "manifest.json.tmp", "lost+found"];

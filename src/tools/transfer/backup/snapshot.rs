@@ -9,16 +9,16 @@ use std::ops::Range;
 use super::BackupError;
 use super::create::CreateOptions;
 use super::manifest::{Manifest, Partition, StoredOffset};
-use logbus_ops::acls::{self, Filter};
 use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
+use crate::transfer::preflight::{self, SourceConfigs};
+use crate::transfer::{Position, describe_truncations, find_truncations};
+use logbus_client::{At, Cluster, Isolation};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
+use logbus_ops::acls::{self, Filter};
 use logbus_ops::cluster::Side;
 use logbus_ops::groups::translated::{PositionKind, SourceOffsets};
 use logbus_ops::topics::{self, DescribedTopic};
-use crate::transfer::preflight::{self, SourceConfigs};
-use crate::transfer::{Position, describe_truncations, find_truncations};
 use logbus_ops::{OpsError, Result};
-use logbus_client::{At, Cluster, Isolation};
-use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 

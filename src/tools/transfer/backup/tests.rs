@@ -11,9 +11,9 @@ use super::manifest::numbered_name;
 use super::session::Session;
 use super::writer::{Output, Writer};
 use super::{Backup, Location, Manifest, Run};
-use logbus_ops::Result;
 use crate::fetch::Batch;
 use logbus_model::{Offset, TimestampMs};
+use logbus_ops::Result;
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite};
 
 /// Builds a batch from pairs of offset and timestamp.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use logbus_ops::Result;
 use crate::fetch::{Chunk, Fetcher};
+use logbus_client::{At, BoxFuture, Cluster};
 use logbus_model::CollectRows as _;
-use logbus_client::{BoxFuture, At, Cluster};
+use logbus_ops::Result;
 
 /// Reads ranges of many partitions as committed batches, each partition in offset order.
 pub struct Reader {

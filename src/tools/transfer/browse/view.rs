@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::Start;
 use crate::read::parse_start;
-use logbus_ops::times::parse_time;
 use logbus_client::StartAt;
+use logbus_ops::times::parse_time;
 use logbus_records::{Decoder, Query, Search};
 use logbus_wire::batch::Record;
 

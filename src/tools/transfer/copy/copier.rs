@@ -22,12 +22,12 @@ use super::route::{Partitioning, Route};
 use super::state::Checkpoint;
 use super::tail::Tail;
 use super::translate::Copied;
-use logbus_ops::OpsError;
 use crate::bounded::Omission;
 use crate::fetch::{self, Batch, Chunk};
 use crate::transfer::{OffsetMap, Position, SourceReader, TransferError, Writer};
 use logbus_client::{At, OffsetAt};
 use logbus_model::{CollectRows as _, TimestampMs, format, plural};
+use logbus_ops::OpsError;
 
 /// Interval at which the stop flag is checked while the copy waits.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);

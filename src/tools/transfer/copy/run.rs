@@ -9,9 +9,9 @@ use super::job::{CopyProgress, Job, Options, Report, Until};
 use super::translate::Copied;
 use crate::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::transfer::TransferError;
-use logbus_ops::{OpsError, Result};
-use logbus_client::{LocalBoxFuture, At, Isolation};
+use logbus_client::{At, Isolation, LocalBoxFuture};
 use logbus_model::CollectRows as _;
+use logbus_ops::{OpsError, Result};
 use logbus_wire::compression::Codec;
 
 /// Time between two looks at the end offsets of a source that has no new records.
@@ -52,7 +52,12 @@ pub async fn run(job: &Job, stop: &AtomicBool, on_progress: impl FnMut(CopyProgr
 ///
 /// # Errors
 /// As for [`run`], and if the schemas cannot be transferred.
-pub fn run_with<'f>(job: &'f Job, options: &'f Options, stop: &'f AtomicBool, on_progress: &'f mut dyn FnMut(CopyProgress)) -> LocalBoxFuture<'f, Result<Outcome, TransferError>> {
+pub fn run_with<'f>(
+    job: &'f Job,
+    options: &'f Options,
+    stop: &'f AtomicBool,
+    on_progress: &'f mut dyn FnMut(CopyProgress),
+) -> LocalBoxFuture<'f, Result<Outcome, TransferError>> {
     Box::pin(copy_all(job, options, stop, on_progress))
 }
 

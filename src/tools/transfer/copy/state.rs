@@ -10,10 +10,10 @@ use super::job::Job;
 use super::progress::CompletedOffsets;
 use super::route::Route;
 use crate::transfer::{OffsetMap, Position, TopicIdentity};
-use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Cluster, CommittedOffset};
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::{CollectRows as _, ErrorCode, Uuid};
+use logbus_ops::{OpsError, Result};
 
 /// Value of the `kind` field that identifies a state file.
 const KIND: &str = "logbus-copy";

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use logbus_ops::Result;
 use crate::fetch::{self, Fetcher, batch_error};
 use crate::transfer::{Fingerprint, fingerprint};
 use logbus_client::{At, Cluster, OffsetAt};
+use logbus_ops::Result;
 
 /// The records at the tail of the destination partitions that may be copies.
 #[derive(Debug, Default)]

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use super::job::Job;
 use super::route::Partitioning;
+use crate::fetch;
+use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
+use logbus_client::{At, BoxFuture, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
+use logbus_ops::log_size;
 use logbus_ops::tiering::protection;
 use logbus_ops::topic_patterns::{Rename, TopicSelection, rename_all};
 use logbus_ops::topics::{self, DescribedTopic, NewPartitions, NewTopic};
-use logbus_ops::log_size;
-use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
 use logbus_ops::{OpsError, Result};
-use crate::fetch;
-use logbus_client::{BoxFuture, At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
-use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const AFTER_MAX: &str = "message.timestamp.after.max.ms";
@@ -150,7 +150,11 @@ pub async fn create_destinations(job: &Job, pairs: &mut [TopicPair], create: boo
     create_destinations_boxed(job, pairs, create).await
 }
 
-fn create_destinations_boxed<'f>(job: &'f Job, pairs: &'f mut [TopicPair], create: bool) -> BoxFuture<'f, Result<Prepared>> {
+fn create_destinations_boxed<'f>(
+    job: &'f Job,
+    pairs: &'f mut [TopicPair],
+    create: bool,
+) -> BoxFuture<'f, Result<Prepared>> {
     Box::pin(async move {
         let mut prepared = Prepared::default();
         let mut missing: Vec<&mut TopicPair> =
@@ -166,15 +170,17 @@ fn create_destinations_boxed<'f>(job: &'f Job, pairs: &'f mut [TopicPair], creat
         prepared.warnings = create_topics(job, &mut missing).await?;
         let is_narrow = |pair: &&mut TopicPair| create && pair.needs_partitions(job);
         for pair in pairs.iter_mut().filter(is_narrow) {
-            let grown = [NewPartitions { topic: pair.to.clone(), count: pair.partitions as i32, assignment: Vec::new() }];
+            let grown =
+                [NewPartitions { topic: pair.to.clone(), count: pair.partitions as i32, assignment: Vec::new() }];
             for outcome in topics::create_partitions(&job.destination, &grown, job.dry_run).await? {
                 outcome.result.map_err(|refusal| refusal.about(format!("cannot add partitions to {}", pair.to)))?;
             }
             pair.destination_partitions = Some(pair.partitions);
             prepared.grown.push((pair.to.clone(), pair.partitions));
         }
-        let is_changed =
-            |pair: &&TopicPair| prepared.created.contains(&pair.to) || prepared.grown.iter().any(|(to, _)| *to == pair.to);
+        let is_changed = |pair: &&TopicPair| {
+            prepared.created.contains(&pair.to) || prepared.grown.iter().any(|(to, _)| *to == pair.to)
+        };
         let partitions = pairs.iter().filter(is_changed).flat_map(|pair| partitions_of(&pair.to, pair.partitions));
         if !job.dry_run {
             fetch::log_offsets(&job.destination, &partitions.collect::<Vec<_>>(), OffsetAt::Latest).await?;

@@ -16,12 +16,12 @@ use super::copier::readable_configs;
 use super::job::{Job, Report};
 use super::route::{Partitioning, Route};
 use super::state::Resume;
-use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
-use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
-use logbus_ops::{OpsError, Result};
 use crate::fetch;
-use logbus_client::{BoxFuture, At, OffsetAt, glob_matches};
+use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
+use logbus_client::{At, BoxFuture, OffsetAt, glob_matches};
 use logbus_model::{CollectRows as _, TimestampMs, plural};
+use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
+use logbus_ops::{OpsError, Result};
 use logbus_wire::batch::Record;
 
 /// Number of records after a group's offset to search for. Compaction may have removed the first ones from the copy.
@@ -174,7 +174,8 @@ fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> B
             let messages = if glob == "*" { &mut result.warnings } else { &mut result.failures };
             messages.push(format!("no group that matches {glob} has committed offsets for the copied partitions"));
         }
-        let active: Vec<&str> = seen.iter().filter(|group| source.active.contains(**group)).map(|g| g.as_str()).collect();
+        let active: Vec<&str> =
+            seen.iter().filter(|group| source.active.contains(**group)).map(|g| g.as_str()).collect();
         if !active.is_empty() {
             let (groups, names) = (plural(active.len(), "group"), active.join(", "));
             result.warnings.push(format!("{groups} with members in the source may still move on: {names}"));

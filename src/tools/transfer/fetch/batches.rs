@@ -7,9 +7,9 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::batch_error;
-use logbus_ops::Result;
 use crate::transfer::Position;
 use logbus_client::At;
+use logbus_ops::Result;
 use logbus_wire::batch::{
     BatchBuilder, BatchError, BatchHeader, BuilderOptions, ControlRecordType, Record, RecordToWrite, RecordsIter,
     batches, validate_crc,

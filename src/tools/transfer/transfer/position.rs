@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use logbus_ops::{OpsError, Result};
 use crate::fetch;
 use logbus_client::{At, Backoff, ClientError, Cluster, Metadata, OffsetAt, Topic, Topics};
 use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_ops::{OpsError, Result};
 use logbus_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };

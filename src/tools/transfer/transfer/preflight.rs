@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use logbus_ops::topics::{DescribedTopic, NewTopic};
-use logbus_ops::{OpsError, Refusal, Result};
 use logbus_client::{Cluster, Target};
 use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_ops::topics::{DescribedTopic, NewTopic};
+use logbus_ops::{OpsError, Refusal, Result};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
 /// Topic configs by name.

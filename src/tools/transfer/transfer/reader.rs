@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use super::position::{Position, describe_truncations, find_truncations};
 use crate::bounded::Reader;
 use crate::fetch::Chunk;
-use logbus_ops::{OpsError, Result};
-use logbus_model::CollectRows as _;
 use logbus_client::{At, Cluster, Topics};
+use logbus_model::CollectRows as _;
+use logbus_ops::{OpsError, Result};
 
 /// Time for which a topic ID is trusted. Fetch requests name their topics, so they do not notice a new one.
 const ID_LIFETIME: Duration = Duration::from_secs(1);

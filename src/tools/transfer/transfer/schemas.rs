@@ -13,10 +13,10 @@ use bytes::Bytes;
 use tokio::sync::Mutex;
 
 use super::TransferError;
-use logbus_ops::OpsError;
 use crate::fetch::{Batch, batch_error};
 use logbus_client::At;
 use logbus_model::plural;
+use logbus_ops::OpsError;
 use logbus_records::framing::{Frame, header_name, prefix};
 use logbus_records::{Ownership, Part};
 use logbus_registry::backup::{Import, export};

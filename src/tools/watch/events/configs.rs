@@ -1,14 +1,14 @@
 //! Events of configs and ACLs. Only resources that are in both inventories are compared.
 
-use std::collections::{BTreeMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::topics::is_other_topic;
 use super::{Batch, MAX_ALIKE, some_of};
 use crate::inventory::{Configs, Inventory, Origin, Value};
 use logbus_connect::MASK;
-use logbus_ops::acls::Acl;
 use logbus_model::CollectRows as _;
+use logbus_ops::acls::Acl;
 use logbus_ops::configs::Resource;
 
 /// Longer values, such as lists of throttled replicas, are shortened.

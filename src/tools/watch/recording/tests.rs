@@ -230,4 +230,3 @@ fn records_offsets_only_as_often_as_the_budget_allows() {
     let later = polls(&mut recorder, 200) + polls(&mut recorder, 201);
     assert!(without * 5 < later, "{without} bytes without offsets, {later} with them");
 }
-

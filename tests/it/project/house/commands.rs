@@ -4,7 +4,8 @@ use super::source::{Source, sources};
 
 #[test]
 fn every_read_only_command_verifies_that_the_cluster_responded() {
-    let commands: Vec<Source> = sources().into_iter().filter(|file| file.code.contains("connect: ConnectionArgs,")).collect();
+    let commands: Vec<Source> =
+        sources().into_iter().filter(|file| file.code.contains("connect: ConnectionArgs,")).collect();
     assert!(commands.len() > 40, "{}", commands.len());
     for file in commands {
         let (read_only, verified) =
@@ -12,4 +13,3 @@ fn every_read_only_command_verifies_that_the_cluster_responded() {
         assert_eq!(read_only, verified, "{} must call `ConnectionArgs::verify_after`", file.path.display());
     }
 }
-

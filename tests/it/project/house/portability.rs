@@ -41,4 +41,3 @@ fn linux_only(text: &str) -> Vec<&'static str> {
     let names = LINUX_NAMES.split_whitespace().filter(|name| code.contains(name));
     names.chain(LINUX_TEXTS.into_iter().filter(|literal| with_literals.contains(literal))).collect()
 }
-

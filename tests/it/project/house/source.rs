@@ -208,4 +208,3 @@ fn the_import_parser_sees_groups_supers_and_paths_in_expressions() {
         ["api::Plan", "api::net", "api::state::Machine", "format::open", "net::Thing", "runtime::Task", "server"];
     assert_eq!(paths.into_iter().collect::<Vec<_>>(), expected);
 }
-

@@ -17,8 +17,8 @@ use logbus_actions::with_connection_options;
 use logbus_findings::explanation::{self, LATER_RECORD, Observed, StuckPartition};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::OpsError;
-use logbus_transfer::browse::View;
 use logbus_ops::evidence::Evidence;
+use logbus_transfer::browse::View;
 
 /// Time for which the group's offsets are watched, as in the command.
 const SAMPLE: Duration = Duration::from_secs(2);

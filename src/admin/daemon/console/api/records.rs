@@ -11,9 +11,9 @@ use crate::rest::records::{FormatsQuery, MAX_BYTES, check_limit};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_client::StartAt;
 use logbus_model::{TimestampMs, base64_encode};
+use logbus_records::{Encoding, SchemaInfo, header_number};
 use logbus_transfer::browse::{self, Cursor, Field, Limits, PageRecord, Position, Start, View};
 use logbus_transfer::read::parse_start;
-use logbus_records::{Encoding, SchemaInfo, header_number};
 
 /// The size to which a key or value is truncated.
 const MAX_FIELD_BYTES: usize = 256 << 10;

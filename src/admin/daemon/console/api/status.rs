@@ -1,6 +1,5 @@
 //! The verdict on a cluster, which every view shows first.
 
-
 use axum::Json;
 use axum::extract::{RawQuery, State};
 use serde::Serialize;

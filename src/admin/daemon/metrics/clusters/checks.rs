@@ -8,9 +8,9 @@ use super::{Family, gauge};
 use crate::clusters::health;
 use crate::metrics::prometheus::{Samples, flag};
 use logbus_findings::{CheckId, Finding, Kind, Subject};
+use logbus_model::CollectRows as _;
 use logbus_ops::health::{Check, Level, Unit};
 use logbus_watch::parts::Part;
-use logbus_model::CollectRows as _;
 use logbus_watch::rows;
 
 pub(super) const FAMILIES: &[Family] = &[

@@ -1,7 +1,6 @@
 //! The metrics of a cluster under the names and labels of KMinion. A label whose value the daemon does not poll is
 //! left out, which Prometheus treats as an empty value.
 
-
 use super::Source::{Cluster, Group, GroupPartition, GroupTopic, Groups, Partition, Topic, Topics, Total};
 use super::view::{View, sum};
 use super::{Family, Labels, family, gauge, groups, like, state};

@@ -15,8 +15,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::request;
 use crate::error::ApiResult;
-use crate::http::server::BodyStatus;
 use crate::http::BODY_LIMIT;
+use crate::http::server::BodyStatus;
 use crate::idempotency;
 
 /// The time after which a chunked body that has not ended is a stream. The first receipts wait this long.

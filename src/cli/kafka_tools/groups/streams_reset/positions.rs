@@ -6,13 +6,13 @@ use serde_json::{Map, json};
 
 use super::{NULL_OFFSET_MESSAGE, Reset, consumer_error, failed};
 use crate::action_error::ActionError;
-use logbus_kafka_common::grammar::usage::Streams;
 use crate::groups::resets::last_offsets;
+use logbus_client::text_file::{how_to_save, reason};
+use logbus_client::{At, read_text};
+use logbus_kafka_common::grammar::usage::Streams;
 use logbus_kafka_common::java::datetime::parse_datetime;
 use logbus_kafka_common::java::{parse_duration, partition_map_order, partition_map_order_sized};
 use logbus_kafka_common::report;
-use logbus_client::text_file::{how_to_save, reason};
-use logbus_client::{At, read_text};
 use logbus_model::TimestampMs;
 use logbus_ops::csv;
 use logbus_ops::groups::OffsetRows;

@@ -7,13 +7,13 @@ use super::{
     ReassignClient, ReassignError, assignments, clear_throttles, command_failed, execution_error, log_dirs, read,
     wrap_in_execution,
 };
+use crate::partitions::reassign_text as text;
+use logbus_client::{At, Cluster, Topics};
 use logbus_kafka_common::cluster::Failure;
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::Streams;
 use logbus_kafka_common::java::number_set_order;
-use crate::partitions::reassign_text as text;
 use logbus_kafka_common::report;
-use logbus_client::{At, Cluster, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::file::{self, Entry};

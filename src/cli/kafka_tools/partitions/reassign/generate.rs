@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{ReassignError, assignments, command_failed, execution_error, log_dirs, read};
+use logbus_client::{At, Cluster};
 use logbus_kafka_common::cluster::Failure;
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::Streams;
 use logbus_kafka_common::report;
-use logbus_client::{At, Cluster};
 use logbus_ops::reassign::file;
 use logbus_ops::reassign::requests::LogDirs;
 use logbus_ops::reassign::{Layout, PlanError, balance, gather};

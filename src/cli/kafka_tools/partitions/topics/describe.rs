@@ -5,11 +5,11 @@ use std::io::{self, Write};
 
 use super::{PROBLEM_FILTERS, existing_topics, illegal_argument};
 use crate::action_error::ActionError;
+use logbus_client::{Cluster, Topics};
 use logbus_kafka_common::cluster::{Failure, require_configs};
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::java::hash_map_order_sized;
 use logbus_kafka_common::report;
-use logbus_client::{Cluster, Topics};
 use logbus_model::Uuid;
 use logbus_ops::configs::Source;
 use logbus_ops::topics::{self, DescribedPartition, DescribedTopic, PartitionProblem, Problem};

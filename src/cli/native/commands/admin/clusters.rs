@@ -6,8 +6,6 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use logbus_config_file::file::ClusterSection;
-use logbus_config_file::secret::Secret;
 use crate::connection::{ConnectionArgs, DEFAULT_TIMEOUT};
 use crate::error::CliError;
 use crate::note;
@@ -15,6 +13,8 @@ use crate::route::RouteOptions;
 use logbus_admin::metrics::ProbeConfig;
 use logbus_admin::{ClusterConfig, Polling};
 use logbus_client::{ClientConfig, Cluster, Properties};
+use logbus_config_file::file::ClusterSection;
+use logbus_config_file::secret::Secret;
 use logbus_connect::{ConnectClusters, DEFAULT_NAME};
 use logbus_machine::profiles::{Profiles, is_secret};
 use logbus_registry::{self as registry, RegistryClient};
@@ -99,8 +99,8 @@ impl ClusterArgs {
     }
 
     fn cluster(&self, profile: Option<&String>) -> Result<ClusterConfig, CliError> {
-        let connect =
-            ConnectionArgs::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone()).with_route(&self.route);
+        let connect = ConnectionArgs::new(self.bootstrap.clone(), profile.cloned(), self.command_config.clone())
+            .with_route(&self.route);
         let (client, mut properties) = connect.settings()?;
         set_connect_urls(&mut properties, self.connect_url.clone(), [])?;
         let from_env = std::env::var(registry::URL_VARIABLE)

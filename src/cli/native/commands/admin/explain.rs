@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use logbus_config_file::file::Config;
-use logbus_config_file::grants;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_admin::access::ClusterGrant;
+use logbus_config_file::file::Config;
+use logbus_config_file::grants;
 use logbus_grants::{Privilege, Resource, Role};
 use logbus_model::visible_line;
 use logbus_text::table::Table;

@@ -1,9 +1,9 @@
 //! The options that limit the daemon's SQL queries.
 
-use logbus_config_file::file::QuerySection;
 use crate::display::{parse_duration, parse_size};
 use crate::error::CliError;
 use logbus_admin::QueryLimits;
+use logbus_config_file::file::QuerySection;
 use logbus_model::format;
 
 /// With less memory, even small queries would fail.

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use super::{BucketArgs, Contents, count_if_included};
 use crate::connection::{ConnectionArgs, with_io_thread};
-use crate::interrupt::stop_on_interrupt;
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
+use crate::interrupt::stop_on_interrupt;
 use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::style::Style;

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use super::BucketArgs;
 use crate::connection::with_io_thread;
-use crate::interrupt::stop_on_interrupt;
 use crate::display;
 use crate::error::{CliError, Exit};
+use crate::interrupt::stop_on_interrupt;
 use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, plural};
-use logbus_transfer::backup::{self, PruneOptions, PruneReport};
 use logbus_ops::topic_patterns::TopicSelection;
+use logbus_transfer::backup::{self, PruneOptions, PruneReport};
 
 /// Remove old records from a backup; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]

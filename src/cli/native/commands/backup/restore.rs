@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use super::{Contents, Source};
+use crate::commands::groups::translated;
 use crate::connection::{ConnectionArgs, block_on};
-use crate::interrupt::stop_on_interrupt;
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
-use crate::commands::groups::translated;
+use crate::interrupt::stop_on_interrupt;
 use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::style::Style;
@@ -15,9 +15,9 @@ use crate::table::Table;
 use crate::{display, note};
 use logbus_client::Topics;
 use logbus_model::plural;
-use logbus_transfer::backup::{Restore, RestoreOptions, RestoreReport};
 use logbus_ops::groups::translated::TranslationState;
 use logbus_ops::topic_patterns::Rename;
+use logbus_transfer::backup::{Restore, RestoreOptions, RestoreReport};
 
 /// Restore a backup; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]

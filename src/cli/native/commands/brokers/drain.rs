@@ -1,10 +1,10 @@
 //! `logbus brokers drain` and `rebalance`.
 
 use super::leaders;
+use crate::commands::partitions::execute::{self, ExecuteArgs};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::commands::partitions::execute::{self, ExecuteArgs};
 use logbus_actions::partitions::Goal;
 use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, gather};

@@ -114,7 +114,6 @@ pub(super) fn cells(load: Option<&BrokerLoad>, style: Style) -> [String; 4] {
     ]
 }
 
-
 fn latency(load: &BrokerLoad, ms: Option<f64>, style: Style) -> String {
     match style {
         Style::Exact => display::or_empty(ms, |ms| format!("{:.6}", ms / 1000.0)),

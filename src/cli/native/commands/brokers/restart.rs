@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use crate::connection::ConnectionArgs;
-use crate::interrupt::interrupted;
 use crate::error::{CliError, Exit};
+use crate::interrupt::interrupted;
 use crate::output::{Output, print_out};
 use crate::table::Table;
 use crate::{display, note};

@@ -1,10 +1,10 @@
 //! `logbus brokers throttle`.
 
 use crate::actions::Actions;
+use crate::commands::partitions::execute::parse_rate;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::commands::partitions::execute::parse_rate;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_actions::partitions::ChangeThrottles;

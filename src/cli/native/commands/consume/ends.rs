@@ -52,8 +52,6 @@ impl Ends {
         Ok(ends)
     }
 
-
-
     /// Prints what was left out. `is_satisfied` means that the user got as many records as they asked for.
     pub fn report(&self, is_satisfied: bool) -> Exit {
         let mut omissions = Omission::deleted(&self.deleted);

@@ -6,7 +6,6 @@ use crate::commands::configs::parse_pair;
 use logbus_cli_common::terminal;
 use logbus_records::{FieldCondition, Literal, Query};
 
-
 /// The conditions of a search.
 #[derive(Debug, clap::Args)]
 pub struct Conditions {
@@ -35,8 +34,6 @@ impl Conditions {
         }
     }
 }
-
-
 
 /// Returns a progress bar for this many offsets, which is hidden unless stderr is a terminal.
 pub fn progress_bar(offsets: u64) -> ProgressBar {

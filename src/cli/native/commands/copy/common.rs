@@ -14,9 +14,9 @@ use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_machine::profiles::Profiles;
 use logbus_mirror::StateLock;
 use logbus_model::TimestampMs;
+use logbus_registry::{RegistryClient, URL_CONFIG};
 use logbus_transfer::copy::{Filter, Job, Options, Partitioning, Resume, Route, Until};
 use logbus_transfer::transfer::{IdConflict, SchemaTransfer};
-use logbus_registry::{RegistryClient, URL_CONFIG};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Common {

@@ -3,8 +3,8 @@
 use crate::error::CliError;
 use logbus_client::Properties;
 use logbus_java_regex::JavaRegex;
-use logbus_transfer::copy::Filter;
 use logbus_records::{Format, FormatRules, Part};
+use logbus_transfer::copy::Filter;
 
 /// Returns the filter with its key in the named format, or else in the one that the properties have for the topic.
 pub fn serialized(

@@ -5,8 +5,8 @@ use serde_json::json;
 
 use super::CopyArgs;
 use crate::actions::Actions;
-use crate::connection::block_on;
 use crate::commands::connectors::{one_client, require_url};
+use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;

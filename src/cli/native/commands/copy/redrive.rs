@@ -4,8 +4,8 @@ use super::bar::Bar;
 use super::common::Common;
 use super::report;
 use crate::connection::block_on;
-use crate::interrupt::stop_on_interrupt;
 use crate::error::{CliError, Exit};
+use crate::interrupt::stop_on_interrupt;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_transfer::copy::{self, Job, Partitioning, Report, Resume, Route};
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::commands::groups::translated;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::commands::groups::translated;
 use crate::note;
 use crate::output::Output;
 use crate::style::Style;

@@ -4,7 +4,6 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use super::ShowError;
-use logbus_record_io::dump_log::progress::Progress;
 use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
@@ -12,6 +11,7 @@ use logbus_cli_common::dump_json::partition_of;
 use logbus_model::plural;
 use logbus_offline::dump::{cores, in_order, segments};
 use logbus_offline::reindex::{Index, lock, reindex};
+use logbus_record_io::dump_log::progress::Progress;
 
 /// Verifies the indexes of `partitions`, and rebuilds missing or incorrect ones unless `dry_run` is set.
 pub(super) fn run(

@@ -17,12 +17,12 @@ use tokio::runtime::Handle;
 use self::failure::{Failure, Outcome};
 use self::find::Segment;
 use self::staging::Staging;
-use logbus_record_io::dump_log::progress::Progress;
 use super::{DumpLog, ShowError};
 use crate::connection::with_io_thread;
 use crate::error::{CliError, Exit};
 use logbus_cli_common::terminal::line_for_err;
 use logbus_offline::dump::Filter;
+use logbus_record_io::dump_log::progress::Progress;
 use logbus_segment_objects::{ObjectKind, SegmentObjects};
 
 /// Returns the arguments as URLs, or `None` if all are paths.

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::ShowError;
-use logbus_record_io::dump_log::progress::Progress;
 use crate::display;
 use crate::output::Output;
 use crate::style::Style;
@@ -14,6 +13,7 @@ use crate::table::Table;
 use logbus_cli_common::dump_json::partition_of;
 use logbus_model::SuggestedCommand;
 use logbus_offline::dump::{DumpError, Fault, SegmentSummary, cores, in_order, segments};
+use logbus_record_io::dump_log::progress::Progress;
 
 #[derive(Serialize)]
 struct Row {

@@ -7,7 +7,6 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use super::ShowError;
-use logbus_record_io::dump_log::progress::Progress;
 use super::segments::signed;
 use crate::display;
 use crate::output::Output;
@@ -18,6 +17,7 @@ use logbus_model::SortRows as _;
 use logbus_offline::dump::{
     Activity, DumpError, Filter, ProducerActivity, TransactionActivity, TransactionEnd, cores, in_order,
 };
+use logbus_record_io::dump_log::progress::Progress;
 
 /// Kind of summary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

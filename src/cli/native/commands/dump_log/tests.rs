@@ -123,7 +123,8 @@ fn rebuilds_indexes_unless_a_broker_has_locked_the_directory() {
     std::fs::create_dir(&partition).unwrap();
     std::fs::write(data.path().join("meta.properties"), "").unwrap();
     for file in ["00000000000000000000.log", "00000000000000000000.index", "00000000000000000000.timeindex"] {
-        std::fs::copy(Path::new("../../../../tests/data/golden/dump-log/txn-0").join(file), partition.join(file)).unwrap();
+        std::fs::copy(Path::new("../../../../tests/data/golden/dump-log/txn-0").join(file), partition.join(file))
+            .unwrap();
     }
     let times = partition.join("00000000000000000000.timeindex");
     let before = std::fs::read(&times).unwrap();

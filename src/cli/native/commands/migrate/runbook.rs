@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use super::node_file::NodeConfig;
 use super::{Destination, check, check_nodes, describe};
-use crate::error::{CliError, Exit};
 use crate::commands::runbook::{Common, parse_hook};
+use crate::error::{CliError, Exit};
 use logbus_actions::{ActionError, Failure};
 use logbus_client::Cluster;
 use logbus_ops::migration::{Finding, Software, Status};

@@ -40,8 +40,6 @@ pub enum Lines {
     Records,
 }
 
-
-
 impl Options {
     /// Fetches the schemas.
     pub async fn encoders(
@@ -193,7 +191,3 @@ async fn report_missing_subject(topic: &str, part: Part, registry: Option<&Regis
         None => {}
     }
 }
-
-
-
-

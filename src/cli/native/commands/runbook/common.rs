@@ -4,9 +4,9 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use crate::connection::{ConnectionArgs, block_on};
-use crate::interrupt::interrupted;
 use crate::display;
 use crate::error::{CliError, Exit};
+use crate::interrupt::interrupted;
 use crate::output::Output;
 use crate::table::Table;
 use logbus_actions::Context;

@@ -8,8 +8,8 @@ use clap::builder::NonEmptyStringValueParser;
 use tokio::runtime::Handle;
 
 use super::Args;
-use crate::interrupt::interrupted;
 use crate::error::{CliError, Exit};
+use crate::interrupt::interrupted;
 use crate::output::print_out;
 use crate::{display, note};
 use logbus_flink::{Catalog, Connection, FlinkError, Gateway, JobId, Outcome, ScanOptions, Script, Session, Statement};

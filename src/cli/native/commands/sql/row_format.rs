@@ -33,4 +33,3 @@ impl RowFormat {
         Printer::new(self.format, !self.no_headers, write_stdout, |message| note::warn(&[message.to_owned()]))
     }
 }
-

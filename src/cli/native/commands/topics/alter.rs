@@ -3,10 +3,10 @@
 use crate::actions::Actions;
 use crate::commands::configs::set::{self, Mode};
 use crate::commands::configs::{self, ConfigResourceArgs};
+use crate::commands::partitions::execute::ExecuteArgs;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use crate::commands::partitions::execute::ExecuteArgs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::topics::AddPartitions;
 

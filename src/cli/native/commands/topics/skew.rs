@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use crate::commands::offsets::LEADERLESS_HINT;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::commands::offsets::LEADERLESS_HINT;
 use crate::output::Listing;
 use crate::style::Style;
 use crate::table::Table;

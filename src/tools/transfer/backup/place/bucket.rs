@@ -16,8 +16,8 @@ use super::super::io_error;
 use super::blocking::{self, wait};
 use super::lease::Lease;
 use super::{Listing, MANIFEST, NewFile, Place};
-use logbus_ops::{OpsError, Result};
 use logbus_bucket::{Bucket, BucketError, BucketErrorKind, Upload, Version};
+use logbus_ops::{OpsError, Result};
 
 const MAX_MANIFEST_BYTES: u64 = 1 << 30;
 const READ_BYTES: u64 = 4 << 20;

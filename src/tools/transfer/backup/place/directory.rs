@@ -13,9 +13,9 @@ use bytes::Bytes;
 
 use super::super::io_error;
 use super::{LOCK, Listing, MANIFEST, NewFile, Place, in_use};
-use logbus_ops::{OpsError, Result};
 use logbus_bucket::Version;
 use logbus_log::files::write_atomically;
+use logbus_ops::{OpsError, Result};
 
 /// Number of bytes after which writeback is started.
 const WRITEBACK_BYTES: u64 = 8 << 20;

@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::blocking::wait;
 use super::bucket::{CLEANUP_TIMEOUT, bucket_error};
 use super::{LOCK, in_use};
-use logbus_ops::{OpsError, Result};
 use logbus_bucket::{Bucket, BucketError, BucketErrorKind, Version};
+use logbus_ops::{OpsError, Result};
 
 /// Time without a renewal after which the holder counts as dead.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(15);

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use super::super::manifest::{Manifest, StoredAcl};
 use super::RestoreOptions;
+use logbus_client::Cluster;
+use logbus_model::plural;
 use logbus_ops::acls::{self, Acl, Filter, Pattern, PatternType, ResourceType};
 use logbus_ops::cluster::Side;
 use logbus_ops::{OpsError, Result};
-use logbus_client::Cluster;
-use logbus_model::plural;
 
 /// Maximum number of ACLs per request, well below the controller's limit of records per operation.
 const MAX_ACLS_PER_REQUEST: usize = 1_000;

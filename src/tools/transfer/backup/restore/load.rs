@@ -12,8 +12,8 @@ use super::super::{Backup, OnProgress};
 use super::target::TargetTopic;
 use crate::fetch::{Batch, batch_error};
 use crate::transfer::{Ack, QueueId, Writer, WriterOptions};
-use logbus_ops::{OpsError, Result};
 use logbus_client::{At, Cluster};
+use logbus_ops::{OpsError, Result};
 
 /// A partition that lacks records.
 struct Load {

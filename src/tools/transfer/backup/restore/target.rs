@@ -6,14 +6,14 @@ use super::super::manifest::{Manifest, Topic};
 use super::configs::{self, LOADING_MARKER};
 use super::survey::Survey;
 use super::{RestoreOptions, RestoredTopic};
-use logbus_ops::configs::{Change, Resource};
-use logbus_ops::topics::{self, DescribedTopic, NewTopic};
+use crate::fetch;
 use crate::transfer::preflight::{self, Configs, Contents, Hints, max_message_bytes};
 use crate::transfer::{ProducerState, fingerprint};
-use logbus_ops::{OpsError, Result};
-use crate::fetch;
 use logbus_client::{At, Cluster, OffsetAt};
 use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, format, plural};
+use logbus_ops::configs::{Change, Resource};
+use logbus_ops::topics::{self, DescribedTopic, NewTopic};
+use logbus_ops::{OpsError, Result};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const CONFLICT_HINT: &str = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";

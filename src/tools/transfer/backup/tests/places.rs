@@ -15,8 +15,8 @@ use crate::backup::frame::Records;
 use crate::backup::place::{BucketPlace, Listing, NewFile, Place};
 use crate::backup::session::Session;
 use crate::backup::{Backup, Location, Manifest, PruneOptions, PruneReport, Run, Topic, prune};
-use logbus_ops::{OpsError, Result};
 use logbus_bucket::{Bucket, BucketOptions, Version};
+use logbus_ops::{OpsError, Result};
 
 static RUNNING: AtomicBool = AtomicBool::new(false);
 const KINDS: [fn(&Path) -> Location; 2] = [Location::directory, bucket];

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use super::{Copier, Result};
 use crate::copy::state::{self, Checkpoint};
-use crate::transfer::{Position, TopicIdentity, describe_truncations, find_truncations};
-use logbus_ops::OpsError;
 use crate::fetch;
-use logbus_model::CollectRows as _;
+use crate::transfer::{Position, TopicIdentity, describe_truncations, find_truncations};
 use logbus_client::{At, OffsetAt};
+use logbus_model::CollectRows as _;
+use logbus_ops::OpsError;
 
 /// Maximum number of offsets of a partition to process between checkpoints. This bounds the range that recovery must
 /// check after a kill.

@@ -1,15 +1,15 @@
 //! The topics that a copy writes to, and what they have acknowledged.
 
 use super::{Copier, Result};
-use logbus_ops::configs::{self, Resource};
 use crate::copy::job::{Job, Options};
-use logbus_ops::tiering::protection;
+use crate::fetch;
 use crate::transfer::preflight::{self, Configs};
 use crate::transfer::{Ack, Position, QueueId, Writer, WriterOptions};
-use logbus_ops::OpsError;
-use crate::fetch;
 use logbus_client::{At, ClientError, Cluster, OffsetAt};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_ops::OpsError;
+use logbus_ops::configs::{self, Resource};
+use logbus_ops::tiering::protection;
 
 /// Maximum number of entries in the offset map of a partition.
 const MAX_MAP_RUNS: usize = 256;

@@ -1,6 +1,6 @@
 //! Starts or resumes a copy. Saved progress counts only if both topics are the same, and neither has lost records.
 
-use std::collections::{BTreeMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use crate::copy::progress::{CompletedOffsets, OffsetTracker};
 use crate::copy::state::{self, Checkpoint, Since};
 use crate::copy::tail::Tail;
 use crate::copy::{Partitioning, Resume, Route};
+use crate::fetch;
 use crate::transfer::preflight::may_have_removed_tombstones;
 use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
-use logbus_ops::OpsError;
-use crate::fetch;
 use logbus_client::{At, Cluster, ErrorKind, Isolation, OffsetAt, StartAt, Topic, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
+use logbus_ops::OpsError;
 
 impl Copier {
     /// Loads the saved progress, checks it, and prepares the destination. It may be called again after an error, and

@@ -3,10 +3,10 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::{SchemaTransfer, State};
-use logbus_ops::OpsError;
 use crate::transfer::TransferError;
-use logbus_registry::backup::{Backup, Version};
 use logbus_model::CollectRows as _;
+use logbus_ops::OpsError;
+use logbus_registry::backup::{Backup, Version};
 use logbus_registry::{Definition, RegisterOptions, Registered, RegistryClient, RegistryError, Setting};
 
 /// Registers the live versions of an export, those that they refer to, and the one with the ID `needed`.

@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use super::packer::split;
 use crate::fetch::{Batch, batch_error};
-use logbus_ops::{OpsError, Result};
 use logbus_client::{At, ClientError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence};
+use logbus_ops::{OpsError, Result};
 use logbus_wire::batch::{Attributes, BatchHeader, HEADER_LEN, TimestampType, compute_crc};
 
 /// Time after an acknowledgement for which the leader is trusted to remember the producer. A leader that does not

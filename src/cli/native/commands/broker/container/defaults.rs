@@ -2,8 +2,8 @@
 
 use super::variables::variable_name;
 use super::volumes;
-use crate::error::CliError;
 use crate::commands::storage::format::names_other_controllers;
+use crate::error::CliError;
 use logbus_config::{BrokerConfig, Role};
 use logbus_model::Properties;
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use tracing::{info, warn};
 
 use super::variables::{BITNAMI_CLUSTER_ID, Variables};
-use crate::error::CliError;
 use crate::commands::storage::format::{controller_endpoints, names_other_controllers};
+use crate::error::CliError;
 use logbus_broker::format::bootstrap_values;
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::MetaProperties;

@@ -29,7 +29,11 @@ impl Volumes {
     }
 
     /// Sets `log.dirs` if it is missing. `has_roles` is whether the user set `process.roles`.
-    pub(in crate::commands::broker) fn apply(&self, properties: &mut Properties, has_roles: bool) -> Result<(), CliError> {
+    pub(in crate::commands::broker) fn apply(
+        &self,
+        properties: &mut Properties,
+        has_roles: bool,
+    ) -> Result<(), CliError> {
         let Some(dir) = self.choose(properties, has_roles)? else { return Ok(()) };
         if self.0.contains(&dir) {
             info!("log.dirs is not set: using the existing data in {dir}");

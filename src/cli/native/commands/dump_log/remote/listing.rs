@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::ShowError;
 use super::find::Segment;
-use crate::display::or_empty;
 use crate::commands::dump_log::segments::signed;
+use crate::display::or_empty;
 use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;

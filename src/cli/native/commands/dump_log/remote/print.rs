@@ -9,9 +9,7 @@ use super::failure::Failure;
 use super::find::Segment;
 use super::staging::{Staged, index_url};
 use super::{RemoteDump, ShowError};
-use logbus_record_io::dump_log::progress::Progress;
 use crate::commands::dump_log::summary::{self, Summary};
-use logbus_record_io::dump_log as lines;
 use crate::commands::dump_log::{rebuild, segments};
 use crate::error::CliError;
 use crate::output::Format;
@@ -20,6 +18,8 @@ use logbus_log::files::parse_leader_epochs;
 use logbus_model::SortRows as _;
 use logbus_offline::dump::{Activity, Filter, SegmentSummary, read_producer_snapshot};
 use logbus_offline::reindex::{Index, reindex};
+use logbus_record_io::dump_log as lines;
+use logbus_record_io::dump_log::progress::Progress;
 use logbus_segment_objects::{IndexKind, SegmentObjects};
 
 impl RemoteDump<'_> {

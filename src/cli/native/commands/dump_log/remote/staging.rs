@@ -11,9 +11,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::failure::Failure;
 use super::find::Segment;
-use logbus_record_io::dump_log::progress::Progress;
 use crate::error::CliError;
 use logbus_model::Uuid;
+use logbus_record_io::dump_log::progress::Progress;
 use logbus_segment_objects::{IndexKind, SegmentObjects};
 
 /// The size of one read from a `.log` object.

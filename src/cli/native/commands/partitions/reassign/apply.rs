@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use crate::commands::partitions::execute::ExecuteArgs;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use crate::commands::partitions::execute::ExecuteArgs;
 use logbus_actions::partitions::Goal;
 
 /// Execute a reassignment plan

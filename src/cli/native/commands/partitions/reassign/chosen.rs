@@ -1,10 +1,10 @@
 //! `logbus partitions reassign move`.
 
+use crate::commands::groups::parse_topic;
+use crate::commands::partitions::execute::ExecuteArgs;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
-use crate::commands::groups::parse_topic;
 use crate::output::Output;
-use crate::commands::partitions::execute::ExecuteArgs;
 use logbus_actions::groups::Selection;
 use logbus_actions::partitions::{Goal, Placement};
 

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::ArgGroup;
 
+use crate::commands::partitions::execute;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::commands::partitions::execute;
 use logbus_actions::partitions::BALANCE_TOLERANCE;
 use logbus_actions::partitions::reassign;
 use logbus_client::Cluster;
