@@ -1,6 +1,6 @@
 //! What to copy, and the checks before the first record moves.
 
-use logbus_client::{BoxFuture, Topics};
+use logbus_client::{LocalBoxFuture, Topics};
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::is_pattern;
@@ -89,7 +89,7 @@ impl Plan {
         self.preflight_boxed().await
     }
 
-    fn preflight_boxed(&self) -> BoxFuture<'_, Result<Preflight>> {
+    fn preflight_boxed(&self) -> LocalBoxFuture<'_, Result<Preflight>> {
         Box::pin(async move {
             let (names, [source, destination]) = (self.topics().await?, self.cluster_ids().await?);
             let is_same_cluster = source.is_some() && source == destination;

@@ -24,7 +24,7 @@ use tokio::task::{JoinSet, LocalSet};
 
 pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
 use crate::{Finished, Plan, Preflight, Result};
-use logbus_client::BoxFuture;
+use logbus_client::LocalBoxFuture;
 use logbus_transfer::copy::{Copied, Outcome, TopicPair};
 use logbus_transfer::transfer::TransferError;
 
@@ -123,7 +123,7 @@ fn follow_boxed(
     interval: Duration,
     status: Arc<Mutex<Status>>,
     stop: Arc<AtomicBool>,
-) -> BoxFuture<'_, Finished> {
+) -> LocalBoxFuture<'_, Finished> {
     Box::pin(async move {
         // Each checkpoint of each topic syncs a file.
         plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;

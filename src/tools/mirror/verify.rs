@@ -68,7 +68,7 @@ pub async fn verify(plan: &Plan, on_topic: &mut dyn FnMut(&str)) -> Result<Verif
     verify_boxed(plan, on_topic).await
 }
 
-fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&'f str)) -> LocalBoxFuture<'f, Result<Verification>> {
+fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBoxFuture<'f, Result<Verification>> {
     Box::pin(async move {
         let (job, names) = (&plan.template, plan.topics().await?);
         let [source, destination] = plan.cluster_ids().await?;

@@ -44,7 +44,7 @@ impl Identity {
     }
 
     /// Returns the caller's grants in all clusters together, for a request that reaches none.
-    pub(super) fn all_grants(&self) -> Grants {
+    pub(crate) fn all_grants(&self) -> Grants {
         self.grants.iter().map(|each| each.grant.clone()).collect()
     }
 

@@ -60,7 +60,7 @@ pub(super) fn parse(
             });
             Box::new(AlterConfigs {
                 resource: resource(resource_type, name)?,
-                changes: changes.to_map(),
+                changes: changes.collect(),
                 measures_impact: true,
             })
         }

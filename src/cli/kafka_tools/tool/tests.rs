@@ -1,6 +1,5 @@
 //! The results and exit codes that the tools report.
 
-use logbus_cli_common::Exit;
 use logbus_kafka_common::grammar::usage::Stop;
 use logbus_kafka_common::report::*;
 use serde_json::{Value, json};

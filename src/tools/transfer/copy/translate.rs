@@ -18,7 +18,7 @@ use super::route::{Partitioning, Route};
 use super::state::Resume;
 use crate::fetch;
 use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
-use logbus_client::{At, BoxFuture, OffsetAt, glob_matches};
+use logbus_client::{At, LocalBoxFuture, OffsetAt, glob_matches};
 use logbus_model::{CollectRows as _, TimestampMs, plural};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
 use logbus_ops::{OpsError, Result};
@@ -140,7 +140,7 @@ pub async fn translate_copied(copies: &[Copied], patterns: &[String]) -> Result<
     translate_copied_boxed(copies, patterns).await
 }
 
-fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> BoxFuture<'f, Result<Translation>> {
+fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> LocalBoxFuture<'f, Result<Translation>> {
     Box::pin(async move {
         let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
         let source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;

@@ -90,7 +90,8 @@ impl Parser {
     }
 
     /// Returns the full help text, with `commands` between the description and the options.
-    pub(crate) fn help_with(&self, commands: &str) -> String {
+    #[doc(hidden)]
+    pub fn help_with(&self, commands: &str) -> String {
         report::help_shown();
         let mut out = self.usage();
         if !self.description.is_empty() {

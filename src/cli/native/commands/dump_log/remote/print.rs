@@ -74,7 +74,7 @@ impl RemoteDump<'_> {
             }
             let partition = segment.name.partition.to_string();
             let line = json!({"kind": "leader_epoch", "partition": partition, "epoch": epoch, "start_offset": offset});
-            lines::write_value(self.args.output.format, &line, self.out)?;
+            lines::write_value(self.args.output.format, &line, self.out).map_err(ShowError::from)?;
         }
         Ok(())
     }
@@ -94,7 +94,7 @@ impl RemoteDump<'_> {
         }
         let partition = segment.name.partition.to_string();
         let line = json!({"kind": "manifest", "partition": partition, "url": url, "manifest": segment.manifest});
-        Ok(lines::write_value(self.args.output.format, &line, self.out)?)
+        Ok(lines::write_value(self.args.output.format, &line, self.out).map_err(ShowError::from)?)
     }
 
     fn check_document_format(&self) -> Result<(), CliError> {
