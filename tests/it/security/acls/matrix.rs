@@ -13,7 +13,6 @@ use logbus::model::Uuid;
 use logbus::wire::api::ApiKey;
 use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use logbus::wire::messages::delete_topics::DeleteTopicsRequest;
-use logbus::wire::messages::describe_cluster::DescribeClusterRequest;
 use logbus::wire::messages::list_groups::ListGroupsRequest;
 use logbus::wire::messages::list_transactions::ListTransactionsRequest;
 use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
@@ -58,7 +57,7 @@ fn wait_for_topic(admin: &mut HostClient, name: &str) -> Uuid {
 }
 
 /// Creates the topics that the probes may have deleted, and deletes the one that they may have created.
-pub(super) fn prepare(admin: &mut HostClient, cluster_id: &str) -> ClusterIds {
+pub(super) fn prepare(admin: &mut HostClient) -> ClusterIds {
     let delete = DeleteTopicsRequest { topic_names: vec!["m-auto".into()], timeout_ms: 30_000, ..Default::default() };
     admin.send(&delete, 5).unwrap();
     let topics = ["m-topic", "m-gone", "m-doomed"].map(|name| CreatableTopic {
@@ -71,11 +70,7 @@ pub(super) fn prepare(admin: &mut HostClient, cluster_id: &str) -> ClusterIds {
     let created = admin.send(&request, 7).unwrap();
     assert!(created.topics.iter().all(|topic| [0, 36].contains(&topic.error_code)), "{created:?}");
     wait_for_topic(admin, "m-gone");
-    ClusterIds {
-        cluster_id: cluster_id.to_owned(),
-        topic: wait_for_topic(admin, "m-topic"),
-        doomed: wait_for_topic(admin, "m-doomed"),
-    }
+    ClusterIds { topic: wait_for_topic(admin, "m-topic"), doomed: wait_for_topic(admin, "m-doomed") }
 }
 
 /// Creates the group and the transactional id that the probes use, and waits for their coordinators.
@@ -113,26 +108,23 @@ fn column(all: &[Probe], ports: Ports, world: &ClusterIds) -> BTreeMap<String, S
 /// Builds the whole matrix for a server. `start` starts a node with extra configs and returns it with its ports.
 fn matrix<N>(start: impl Fn(&[&str]) -> (N, Ports)) -> Matrix {
     let all = probes::all();
-    let cluster_id = |admin: &mut HostClient| admin.send(&DescribeClusterRequest::default(), 1).unwrap().cluster_id;
     let mut columns = Matrix::new();
     let (node, ports) = start(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true"]);
     let mut admin = HostClient::new([127, 0, 0, 1].into(), ports.broker);
-    let cluster = cluster_id(&mut admin);
     rules::allow_localhost(&mut admin);
-    prepare(&mut admin, &cluster);
+    prepare(&mut admin);
     create_group_and_transaction(&mut admin);
     for set in rules::all() {
-        let world = prepare(&mut admin, &cluster);
+        let world = prepare(&mut admin);
         set.apply(&mut admin);
         columns.insert(set.name.clone(), column(&all, ports, &world));
     }
     drop(node);
     let (_node, ports) = start(&[AUTHORIZER, "super.users=User:admin;User:ANONYMOUS"]);
     let mut admin = HostClient::new([127, 0, 0, 1].into(), ports.broker);
-    let cluster = cluster_id(&mut admin);
-    prepare(&mut admin, &cluster);
+    prepare(&mut admin);
     create_group_and_transaction(&mut admin);
-    let world = prepare(&mut admin, &cluster);
+    let world = prepare(&mut admin);
     columns.insert(SUPER_USER.to_owned(), column(&all, ports, &world));
     columns
 }

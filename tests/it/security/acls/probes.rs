@@ -20,8 +20,6 @@ use super::host_client::HostClient;
 /// The server-assigned ids that the requests need.
 #[derive(Clone)]
 pub struct ClusterIds {
-    /// The cluster id.
-    pub cluster_id: String,
     /// The id of `m-topic`.
     pub topic: Uuid,
     /// The id of `m-doomed`, which one of the requests deletes.

@@ -152,8 +152,8 @@ fn disagreements(
 
 #[test]
 fn the_authorization_matrix_holds_while_topics_groups_and_acls_change() {
-    let (_node, ports, mut admin, cluster_id) = start();
-    let world = Arc::new(Mutex::new(prepare(&mut admin, &cluster_id)));
+    let (_node, ports, mut admin, _) = start();
+    let world = Arc::new(Mutex::new(prepare(&mut admin)));
     create_group_and_transaction(&mut admin);
     let mut wrong = Vec::new();
     for name in ["+topic:describe", "+group:read", "none"] {
