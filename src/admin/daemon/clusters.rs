@@ -5,9 +5,13 @@ mod caller;
 mod connectors;
 mod evidence;
 pub(crate) mod health;
+pub(crate) mod lag_cache;
 pub(crate) mod monitor;
+pub(crate) mod probe;
+pub(crate) mod recorder;
 mod renewal;
 mod scoped;
+pub(crate) mod undo_files;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,12 +28,12 @@ pub(crate) use connectors::CONNECT_TIMEOUT;
 pub use renewal::ReadProperties;
 
 use self::caller::{CachedData, Callers};
+use self::lag_cache::LagCache;
+use self::probe::Probe;
+use self::probe::ProbeConfig;
+use self::recorder::Recorder;
+use self::undo_files::UndoFiles;
 use crate::access::{GrantTable, Identity};
-use crate::actions::undo_files::UndoFiles;
-use crate::history::recorder::Recorder;
-use crate::metrics::ProbeConfig;
-use crate::metrics::group_lag::LagCache;
-use crate::metrics::probe::Probe;
 use crate::{ApiResult, Daemon, Problem};
 use logbus_actions::partitions::ThrottleWatcher;
 use logbus_alerts::Alerter;
@@ -117,7 +121,7 @@ impl ClusterConfig {
 
     /// Returns `command_options` for the commands that do not talk to brokers, and so have no `-b`.
     pub(crate) fn options_without_brokers(&self) -> &str {
-        logbus_connect::health::without_brokers(&self.command_options)
+        logbus_findings::connectors::health::without_brokers(&self.command_options)
     }
 
     /// Returns the options that select a Connect cluster in a suggested command.

@@ -1,10 +1,9 @@
 //! The last 24 hours of a cluster: lag, rates, disk usage and events. This module and `series` are pure; `recorder`
 //! feeds them, and `file` keeps them across restarts.
 
-mod file;
-pub(crate) mod recorder;
-mod sample;
-mod series;
+pub(crate) mod file;
+pub(crate) mod sample;
+pub(crate) mod series;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,6 +12,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use series::Points;
 
 use self::series::Series;
+use logbus_model::CollectRows as _;
 use logbus_watch::events::Incident;
 
 /// How long everything is kept, in milliseconds.
@@ -64,7 +64,7 @@ impl Measure {
 }
 
 /// The known values at one time.
-type Sample = Vec<(Subject, Measure, f64)>;
+pub(crate) type Sample = Vec<(Subject, Measure, f64)>;
 
 /// The history of one cluster.
 #[derive(Debug, Default, PartialEq)]
@@ -77,8 +77,16 @@ pub(crate) struct History {
 }
 
 impl History {
+    pub(crate) fn series_count(&self) -> usize {
+        self.series.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.series.is_empty() && self.events.is_empty()
+    }
+
     /// Adds the values at a time, and drops what has expired. A series without a value gets a gap.
-    fn record(&mut self, sample: &Sample, at: i64) {
+    pub(crate) fn record(&mut self, sample: &Sample, at: i64) {
         self.series.retain(|_, series| at - series.last_time() < RETENTION_MS);
         self.events.drain(..self.events.partition_point(|event| at - event.at > RETENTION_MS));
         let mut new = Vec::new();
@@ -123,7 +131,7 @@ impl History {
     /// Returns each series of a subject over the `span_ms` before `now`.
     pub(crate) fn points(&self, subject: &Subject, span_ms: i64, now: i64) -> BTreeMap<Measure, Points> {
         let own = self.series.range((subject.clone(), Measure::RecordsIn)..).take_while(|((of, _), _)| of == subject);
-        own.map(|((_, measure), series)| (*measure, series.points(span_ms, now))).collect()
+        own.map(|((_, measure), series)| (*measure, series.points(span_ms, now))).to_map()
     }
 
     /// Returns whether some topics or groups have no history, because there are too many.

@@ -6,6 +6,7 @@ mod address;
 mod base64;
 mod compat;
 pub mod durations;
+mod encodings;
 mod error_code;
 pub mod feature_levels;
 pub mod format;
@@ -23,13 +24,14 @@ mod visible;
 
 pub use address::address;
 pub use base64::{base64_decode, base64_encode};
+pub use encodings::{java_double, percent_encoded};
 pub use error_code::ErrorCode;
 pub use ids::{BrokerId, ProducerEpoch, ProducerId, Sequence, Uuid, UuidParseError, uuid_as_text};
 pub use offset::{LeaderEpoch, Offset, TimestampMs};
 pub use plural::plural;
 pub use principal::Principal;
 pub use properties::Properties;
-pub use rows::SortRows;
+pub use rows::{CollectRows, SortRows};
 pub use scram::ScramMechanism;
 pub use suggested_command::{SuggestedCommand, shell_quoted, shell_word};
 pub use topic::{

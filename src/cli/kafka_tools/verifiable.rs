@@ -1,155 +1,52 @@
-//! Shared code of the verifiable clients: JSON events and signal handling.
+//! The clients of Kafka's system tests. Their code is in `kafka_records`.
 
-pub mod consumer;
-pub mod producer;
-pub mod share_consumer;
+/// `kafka-verifiable-consumer`.
+pub mod consumer {
+    use crate::tool::{Grammar, Tool};
+    use logbus_kafka_records::verifiable::consumer::PARSER;
+    pub use logbus_kafka_records::verifiable::consumer::run;
 
-use std::fmt;
-use std::io::{self, Write};
-
-use serde_json::Value;
-use tokio::signal::unix::{Signal, SignalKind, signal};
-
-use crate::cluster::load;
-use crate::grammar::argparse::{Namespace, ParseError, Parser};
-use crate::grammar::usage::{Stop, Streams};
-use crate::java::millis;
-use crate::report;
-use logbus_client::Properties;
-
-/// Parses a tool's arguments. Without arguments, prints the help and exits with 0.
-pub(crate) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>) -> Result<Namespace, Stop> {
-    if args.is_empty() {
-        streams.out.write_all(parser.help().as_bytes())?;
-        return Err(Stop::Exit(0));
-    }
-    match parser.parse(args) {
-        Ok(options) => Ok(options),
-        // Kafka's tools exit with 1 after printing their help.
-        Err(ParseError::Help) => {
-            streams.out.write_all(parser.help().as_bytes())?;
-            Err(Stop::Exit(1))
-        }
-        Err(ParseError::Error(message, unknown)) => Err(parse_failure(parser, &message, unknown.as_deref())),
-    }
-}
-
-/// Returns the error for an invalid command line.
-pub(crate) fn parse_failure(parser: &Parser, message: &str, unknown: Option<&str>) -> Stop {
-    Stop::Failure(parser.error(message, unknown).trim_end().to_owned())
-}
-
-/// Loads the properties from `--command-config` or its deprecated name `old`.
-///
-/// # Errors
-/// Fails if both options are given, or if the file cannot be read.
-pub(crate) fn load_command_config(
-    parser: &Parser,
-    options: &Namespace,
-    old: &str,
-    streams: &mut Streams<'_>,
-) -> Result<Properties, Stop> {
-    let (file, deprecated) = match (options.value("--command-config"), options.value(old)) {
-        (Some(_), Some(_)) => {
-            let text = format!("Options {old} and --command-config are mutually exclusive.");
-            return Err(parse_failure(parser, &text, None));
-        }
-        (Some(file), None) => (file, false),
-        (None, Some(file)) => (file, true),
-        (None, None) => return Ok(Properties::default()),
+    pub(crate) const TOOL: Tool = Tool {
+        name: "kafka-verifiable-consumer",
+        classes: &["org.apache.kafka.tools.VerifiableConsumer"],
+        grammar: Grammar::Options(&PARSER),
+        kinds: &["event"],
+        lines: true,
+        offline: false,
+        run,
     };
-    if deprecated {
-        writeln!(
-            streams.out,
-            "Option {old} has been deprecated and will be removed in a future version. Use --command-config instead."
-        )?;
-    }
-    load(file).map_err(|failure| parse_failure(parser, &failure.message, None))
 }
 
-/// A JSON object that keeps its fields in insertion order.
-#[derive(Debug, Default)]
-pub(crate) struct Object(String);
+/// `kafka-verifiable-producer`.
+pub mod producer {
+    use crate::tool::{Grammar, Tool};
+    use logbus_kafka_records::verifiable::producer::PARSER;
+    pub use logbus_kafka_records::verifiable::producer::run;
 
-impl Object {
-    /// Adds a field.
-    pub(crate) fn with(mut self, key: &str, value: impl Into<Value>) -> Object {
-        self.add(key, &value.into().to_string());
-        self
-    }
-
-    /// Adds a field that holds a list of objects.
-    pub(crate) fn with_all(mut self, key: &str, values: impl IntoIterator<Item = Object>) -> Object {
-        let values: Vec<String> = values.into_iter().map(|object| object.to_string()).collect();
-        self.add(key, &format!("[{}]", values.join(",")));
-        self
-    }
-
-    fn add(&mut self, key: &str, value: &str) {
-        if !self.0.is_empty() {
-            self.0.push(',');
-        }
-        self.0.push_str(&format!("\"{key}\":{value}"));
-    }
+    pub(crate) const TOOL: Tool = Tool {
+        name: "kafka-verifiable-producer",
+        classes: &["org.apache.kafka.tools.VerifiableProducer"],
+        grammar: Grammar::Options(&PARSER),
+        kinds: &["event"],
+        lines: true,
+        offline: false,
+        run,
+    };
 }
 
-impl fmt::Display for Object {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{{{}}}", self.0)
-    }
-}
+/// `kafka-verifiable-share-consumer`.
+pub mod share_consumer {
+    use crate::tool::{Grammar, Tool};
+    use logbus_kafka_records::verifiable::share_consumer::PARSER;
+    pub use logbus_kafka_records::verifiable::share_consumer::run;
 
-/// Prints an event as one line of JSON: the timestamp, the name, and then the other fields.
-pub(crate) fn event(out: &mut dyn Write, name: &str, rest: Object) -> io::Result<()> {
-    let mut line = Object::default().with("timestamp", millis()).with("name", name);
-    if !rest.0.is_empty() {
-        line.0.push(',');
-        line.0.push_str(&rest.0);
-    }
-    print(out, &line.to_string())
-}
-
-/// Prints a line of JSON, which is the same in every output format.
-pub(crate) fn print(out: &mut dyn Write, line: &str) -> io::Result<()> {
-    report::event(line)?;
-    writeln!(out, "{line}")?;
-    out.flush()
-}
-
-/// Listeners for SIGTERM and SIGINT.
-pub(crate) struct ShutdownSignals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl ShutdownSignals {
-    /// Starts listening for the signals.
-    pub(crate) fn listen() -> io::Result<ShutdownSignals> {
-        Ok(ShutdownSignals { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
-    }
-
-    /// Waits for a signal, and returns the exit code that a JVM would use for it.
-    pub(crate) async fn recv(&mut self) -> u8 {
-        tokio::select! {
-            _ = self.terminate.recv() => report::TERMINATED,
-            _ = self.interrupt.recv() => report::INTERRUPTED,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn fields_keep_their_order_and_none_is_null() {
-        let mut out = Vec::new();
-        let part = Object::default().with("z", 1).with("a", "\"");
-        event(&mut out, "records_consumed", Object::default().with("key", None::<String>).with_all("parts", [part]))
-            .unwrap();
-        let line = String::from_utf8(out).unwrap();
-        let (head, rest) = line.split_once(",\"name\"").unwrap();
-        assert!(head.starts_with("{\"timestamp\":1"), "{head}");
-        assert_eq!(rest, ":\"records_consumed\",\"key\":null,\"parts\":[{\"z\":1,\"a\":\"\\\"\"}]}\n");
-    }
+    pub(crate) const TOOL: Tool = Tool {
+        name: "kafka-verifiable-share-consumer",
+        classes: &["org.apache.kafka.tools.VerifiableShareConsumer"],
+        grammar: Grammar::Options(&PARSER),
+        kinds: &["event"],
+        lines: true,
+        offline: false,
+        run,
+    };
 }

@@ -6,7 +6,6 @@ mod server;
 mod webhook;
 
 use std::error::Error;
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -14,6 +13,7 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use logbus_client::security::TlsFailure;
 use logbus_model::format;
+pub use logbus_model::percent_encoded;
 use parking_lot::RwLock;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap};
 use tokio::time::Instant;
@@ -259,20 +259,6 @@ fn inner_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 
 pub fn path_segment(name: &str) -> Option<String> {
     // URL parsers resolve these even when they are encoded, so the request would go to another resource.
     (!matches!(name, "" | "." | "..")).then(|| percent_encoded(name))
-}
-
-/// Percent-encodes all characters that are reserved in a URL.
-pub fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            // Writing to a `String` cannot fail.
-            _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
 }
 
 #[cfg(test)]

@@ -10,11 +10,11 @@ pub use self::config::{CreateConnector, UpdateConnector, UpdateResult};
 
 use crate::command::Optional as _;
 use crate::{
-    Action, ActionError, Context, Failure, Report, Resources, Result, Risk, Role, Undo, with_connection_options,
+    Action, ActionError, Context, Failure, Purpose, Report, Resources, Result, Risk, Role, Undo,
+    with_connection_options,
 };
-use logbus_connect::{
-    ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id, health,
-};
+use logbus_connect::{ConnectClient, ConnectError, Connector, Restart, State, Transition, URL_CONFIG, connector_id};
+use logbus_findings::connectors::health;
 use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_text::{display, table::Table};
@@ -88,7 +88,7 @@ impl Action for ChangeConnector {
         }]
     }
 
-    async fn plan(&self, context: &Context, _: bool) -> Result<Connector> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Connector> {
         Ok(self.client(context)?.connector(&self.name).await?)
     }
 

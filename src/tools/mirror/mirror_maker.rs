@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use logbus_client::Properties;
+use logbus_model::CollectRows as _;
 use logbus_model::plural;
 use logbus_ops::OpsError;
-use logbus_ops::copy;
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::Rename;
+use logbus_transfer::copy;
 
 use crate::origins::Origins;
 use crate::{Plan, Result, blocked};
@@ -182,7 +183,7 @@ impl MirrorMaker {
         }
         let checkpoint = self.groups.as_ref().map(|groups| {
             // Connect rejects a list with duplicates.
-            let groups: BTreeSet<String> = groups.iter().map(|glob| glob_to_regex(glob)).collect();
+            let groups: BTreeSet<String> = groups.iter().map(|glob| glob_to_regex(glob)).to_set();
             connector(
                 "checkpoint",
                 "MirrorCheckpointConnector",

@@ -12,14 +12,14 @@ use serde::Serialize;
 use self::comparison::{Comparison, Remaining};
 use self::entries::{Entries, Side};
 use crate::{Plan, Result};
-use logbus_client::{At, Cluster, Isolation};
-use logbus_model::{format, plural};
+use logbus_client::{At, Cluster, Isolation, LocalBoxFuture};
+use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::OpsError;
-use logbus_ops::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
-use logbus_ops::copy::{self, Filter, Partitioning, TopicPair};
 use logbus_ops::groups::translated::SourceOffsets;
-use logbus_ops::transfer::preflight::{self, SourceConfigs};
-use logbus_ops::transfer::{Fingerprint, SchemaTransfer, TransferError};
+use logbus_transfer::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
+use logbus_transfer::copy::{self, Filter, Partitioning, TopicPair};
+use logbus_transfer::transfer::preflight::{self, SourceConfigs};
+use logbus_transfer::transfer::{Fingerprint, SchemaTransfer, TransferError};
 
 /// The result of a verification.
 #[derive(Debug, Default, Serialize)]
@@ -65,48 +65,55 @@ struct Verifier<'a> {
 /// # Errors
 /// Fails if a cluster or a registry does not respond.
 pub async fn verify(plan: &Plan, on_topic: &mut dyn FnMut(&str)) -> Result<Verification> {
-    let (job, names) = (&plan.template, plan.topics().await?);
-    let [source, destination] = plan.cluster_ids().await?;
-    if source.is_some() && source == destination && plan.from == plan.to {
-        return Err(OpsError::Invalid(format!("cannot compare topic {} with itself", plan.from)).into());
-    }
-    let mut verifier = Verifier {
-        plan,
-        schemas: plan.options.schemas.as_deref(),
-        offsets: Default::default(),
-        result: Default::default(),
-    };
-    if let Some(patterns) = &plan.groups {
-        for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
-            *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
-            verifier.result.unverified.extend_from_slice(&offsets.failures);
+    verify_boxed(plan, on_topic).await
+}
+
+fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBoxFuture<'f, Result<Verification>> {
+    Box::pin(async move {
+        let (job, names) = (&plan.template, plan.topics().await?);
+        let [source, destination] = plan.cluster_ids().await?;
+        if source.is_some() && source == destination && plan.from == plan.to {
+            return Err(OpsError::Invalid(format!("cannot compare topic {} with itself", plan.from)).into());
         }
-    }
-    if let Some(schemas) = verifier.schemas {
-        let topics: Vec<String> = names.iter().map(|(from, _)| from.clone()).collect();
-        let transferred = schemas.transfer_subjects(Some(&topics[..]).filter(|_| plan.from != "*")).await;
-        verifier.tolerate_conflict(transferred)?;
-    }
-    for pair in copy::describe_pairs(job, &names).await? {
-        on_topic(&pair.from);
-        let compared = verifier.compare_topic(&pair).await;
-        if verifier.schemas.is_none() {
-            compared?;
-        } else if verifier.tolerate_conflict(compared)? {
-            verifier.compare_topic(&pair).await?;
+        let mut verifier = Verifier {
+            plan,
+            schemas: plan.options.schemas.as_deref(),
+            offsets: Default::default(),
+            result: Default::default(),
+        };
+        if let Some(patterns) = &plan.groups {
+            for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
+                *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
+                verifier.result.unverified.extend_from_slice(&offsets.failures);
+            }
         }
-    }
-    let mut result = verifier.result;
-    if let Some(schemas) = &plan.options.schemas {
-        let describe = |(subject, version)| format!("the destination's registry lacks version {version} of {subject}");
-        result.differences.extend(schemas.missing_versions().await.into_iter().map(describe));
-    }
-    for glob in plan.groups.iter().flatten().filter(|glob| *glob != "*") {
-        if !result.groups.iter().any(|group| logbus_client::glob_matches(glob, group)) {
-            result.unverified.push(format!("no group that matches {glob} has offsets that could be compared"));
+        if let Some(schemas) = verifier.schemas {
+            let topics: Vec<String> = names.iter().map(|(from, _)| from.clone()).collect();
+            let transferred = schemas.transfer_subjects(Some(&topics[..]).filter(|_| plan.from != "*")).await;
+            verifier.tolerate_conflict(transferred)?;
         }
-    }
-    Ok(result)
+        for pair in copy::describe_pairs(job, &names).await? {
+            on_topic(&pair.from);
+            let compared = verifier.compare_topic(&pair).await;
+            if verifier.schemas.is_none() {
+                compared?;
+            } else if verifier.tolerate_conflict(compared)? {
+                verifier.compare_topic(&pair).await?;
+            }
+        }
+        let mut result = verifier.result;
+        if let Some(schemas) = &plan.options.schemas {
+            let describe =
+                |(subject, version)| format!("the destination's registry lacks version {version} of {subject}");
+            result.differences.extend(schemas.missing_versions().await.into_iter().map(describe));
+        }
+        for glob in plan.groups.iter().flatten().filter(|glob| *glob != "*") {
+            if !result.groups.iter().any(|group| logbus_client::glob_matches(glob, group)) {
+                result.unverified.push(format!("no group that matches {glob} has offsets that could be compared"));
+            }
+        }
+        Ok(result)
+    })
 }
 
 async fn extents(cluster: &Cluster, topic: &str, partitions: impl Iterator<Item = i32>) -> Result<Extents> {
@@ -176,7 +183,7 @@ impl Verifier<'_> {
             self.compare_unordered(&mut counts, sides, [&source, &copy]).await?;
         }
         let indexes: BTreeSet<i32> =
-            source.iter().chain(copy.iter()).map(|(at, _)| at.1).filter(|_| !is_by_key).collect();
+            source.iter().chain(copy.iter()).map(|(at, _)| at.1).filter(|_| !is_by_key).to_set();
         for index in indexes {
             let partitions = [(pair.from.clone(), index), (pair.to.clone(), index)];
             // A partition that one side lacks counts as empty.
@@ -253,7 +260,7 @@ impl Verifier<'_> {
     }
 
     fn compare_groups(&mut self, [from, to]: &[At; 2], name: &str, [source, copy]: &[Remaining; 2]) {
-        let copied: BTreeMap<_, _> = self.offsets[1].of(to.clone()).collect();
+        let copied: BTreeMap<_, _> = self.offsets[1].of(to.clone()).to_map();
         for (group, offsets) in &self.offsets[0].groups {
             // Without an offset in the source, the group may start at the first record.
             let Some(offset) = offsets.get(from).map(|each| each.offset).or(copied.get(group).map(|_| 0)) else {

@@ -5,41 +5,36 @@
 
 pub mod acls;
 pub mod authorization;
-pub mod backup;
 pub mod batching;
-pub mod bench;
-#[doc(hidden)]
-pub mod bounded;
 pub mod brokers;
-pub mod browse;
 pub mod causes;
 pub mod cluster;
 mod compat;
 pub mod configs;
 mod coordinators;
-pub mod copy;
 pub mod csv;
 pub mod doctor;
 pub mod elections;
 pub mod error;
 pub mod evidence;
 pub mod features;
-pub mod fetch;
 pub mod groups;
 pub mod health;
 pub mod in_sync;
 pub mod isr;
 pub mod lag;
 pub mod log_dirs;
+#[doc(hidden)]
+pub mod log_size;
 pub mod manifest;
 pub mod metrics;
 pub mod migration;
 pub mod offsets;
 pub mod quorum;
 pub mod quotas;
-pub mod read;
 pub mod reassign;
 pub mod records;
+mod remote_metadata;
 pub mod replica_verification;
 pub mod report;
 pub mod restart;
@@ -52,8 +47,6 @@ pub mod tokens;
 pub mod topic_patterns;
 pub mod topics;
 pub mod transactions;
-#[doc(hidden)]
-pub mod transfer;
 pub mod undo;
 pub mod wait;
 pub mod workflows;

@@ -7,18 +7,15 @@ use super::requests::Moving;
 use crate::configs::{self, Change, Resource, ResourceType, Source};
 use crate::{OpsError, Refusal, Result};
 use logbus_client::{At, Cluster, ErrorKind, Target, Topics};
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 
+pub use crate::configs::throttle_rates::{FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
+
 pub use crate::compat::reassign_throttle::*;
 
-/// Broker config: bytes per second sent by throttled leader replicas.
-pub const LEADER_RATE: &str = "leader.replication.throttled.rate";
-/// Broker config: bytes per second fetched by throttled follower replicas.
-pub const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
-/// Broker config: bytes per second for moves between log directories.
-pub const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 /// Topic config: the replicas that are throttled as leaders.
 pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 /// Topic config: the replicas that are throttled as followers.
@@ -45,7 +42,7 @@ pub fn routes(
 ) -> BTreeMap<At, Route> {
     let under_way = moving.iter().map(|(at, m)| {
         let sources = m.replicas.iter().copied().filter(|id| !m.adding.contains(id)).collect();
-        (at.clone(), Route { sources, destinations: m.adding.iter().copied().collect() })
+        (at.clone(), Route { sources, destinations: m.adding.iter().copied().to_set() })
     });
     let mut routes: BTreeMap<At, Route> = under_way.collect();
     for (at, replicas) in wanted {
@@ -67,12 +64,12 @@ pub fn replica_lists(routes: &BTreeMap<At, Route>) -> BTreeMap<String, (String, 
         followers.extend(new.map(|id| format!("{partition}:{id}")));
     }
     let joined = |set: BTreeSet<String>| set.into_iter().collect::<Vec<_>>().join(",");
-    sets.into_iter().map(|(topic, (leaders, followers))| (topic, (joined(leaders), joined(followers)))).collect()
+    sets.into_iter().map(|(topic, (leaders, followers))| (topic, (joined(leaders), joined(followers)))).to_map()
 }
 
 /// Returns all source and destination brokers.
 pub fn brokers(routes: &BTreeMap<At, Route>) -> BTreeSet<i32> {
-    routes.values().flat_map(|route| route.sources.union(&route.destinations)).copied().collect()
+    routes.values().flat_map(|route| route.sources.union(&route.destinations)).copied().to_set()
 }
 
 /// Sets the throttled replica lists of topics.

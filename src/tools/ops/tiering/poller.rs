@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::coverage::coverage;
 use super::gaps::{self, Gap};
-use super::metadata::Read;
 use super::uploads::{Observed, Recorded, Sample};
 use super::{Discovery, METADATA_TOPIC, PartitionTiers, TierSize, TieredTopic, Tiers, Uploads, discover};
 use crate::Result;
 use crate::in_sync::{self, MinIsrRule};
-use crate::topics::log_size::{self, Logs, PartitionLog, RemoteCache};
+use crate::log_size::{self, Logs, PartitionLog, RemoteCache};
+use crate::remote_metadata::Read;
+use crate::remote_metadata::coverage::coverage;
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Peeked, Topics};
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows as _, TimestampMs};
 
 /// The state that one poll keeps for the next. Its futures may be dropped at any point.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl Poller {
         let metadata = cluster.metadata(Topics::Named(&names)).await?;
         let all = || metadata.topics.values().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
         let partitions: Vec<At> = all().map(|(topic, p)| (topic.name.clone(), p.index)).collect();
-        let leaders: BTreeSet<i32> = all().map(|(_, p)| p.leader).filter(|id| *id >= 0).collect();
+        let leaders: BTreeSet<i32> = all().map(|(_, p)| p.leader).filter(|id| *id >= 0).to_set();
         let logs = self.measure(cluster, &partitions, &Vec::from_iter(leaders)).await?;
         Ok(Tiers { is_incomplete: found.is_incomplete, ..self.evaluate(cluster, &found.topics, &logs).await? })
     }
@@ -119,7 +119,7 @@ impl Poller {
         log: &PartitionLog,
         last_tiered: Option<i64>,
         leader: Option<i32>,
-        key: std::result::Result<super::metadata::Key, String>,
+        key: std::result::Result<crate::remote_metadata::Key, String>,
     ) -> (PartitionTiers, Option<Sample>) {
         let (Some(start), Some(local_start), Some(end)) = (log.start, log.local_start, log.end) else {
             return (PartitionTiers::default(), None);
@@ -193,7 +193,7 @@ async fn unwritable_partitions(cluster: &Cluster, read: &Read) -> Result<BTreeSe
     let rule = MinIsrRule::of(cluster).await?;
     let unwritable =
         topic.partitions.iter().filter(|p| p.leader < 0 || p.isr.len() < rule.needed(min_isr, p.replicas.len()));
-    Ok(unwritable.map(|p| p.index).collect())
+    Ok(unwritable.map(|p| p.index).to_set())
 }
 
 /// Returns the offsets that the leaders know.

@@ -1,0 +1,364 @@
+//! `kafka-console-share-consumer.sh` (`org.apache.kafka.tools.consumer.ConsoleShareConsumer`).
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use crate::console::formatter::Formatter;
+use crate::console::options as reading;
+use logbus_client::{Acknowledge, ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
+use logbus_kafka_common::cluster::{Failure, block_on, load};
+use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use logbus_kafka_common::grammar::options;
+use logbus_kafka_common::grammar::usage::{
+    HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use_old_first, require,
+};
+use logbus_kafka_common::report;
+use logbus_ops::OpsError;
+
+/// The options, in the order of the help table.
+pub const OPTIONS: &[Opt] = &[
+    options::BOOTSTRAP_SERVER,
+    reading::COMMAND_CONFIG,
+    reading::COMMAND_PROPERTY,
+    Opt::required("consumer-config", Type::String, "config file", "(DEPRECATED) The old name of --command-config."),
+    reading::CONSUMER_PROPERTY,
+    reading::ENABLE_SYSTEST_EVENTS,
+    reading::FORMATTER,
+    reading::FORMATTER_CONFIG,
+    Opt::required(
+        "formatter-property",
+        Type::String,
+        "prop",
+        "A formatter setting, key=value; may be repeated:\n print.timestamp=true|false\n print.key=true|false\n print.offset=true|false\n print.delivery=true|false\n print.epoch=true|false\n print.partition=true|false\n print.headers=true|false\n print.value=true|false\n key.separator=<key.separator>\n line.separator=<line.separator>\n headers.separator=<headers.separator>\n null.literal=<null.literal>\n key.deserializer=<key.deserializer>\n value.deserializer=<value.deserializer>\n headers.deserializer=<headers.deserializer>",
+    ),
+    Opt::required("group", Type::String, "share group id", "The share group to join."),
+    HELP,
+    reading::KEY_DESERIALIZER,
+    reading::MAX_MESSAGES,
+    reading::PROPERTY,
+    Opt::flag("reject", "Reject each record, so that it is not delivered again."),
+    Opt::flag("reject-message-on-error", "Reject a record that cannot be printed, and continue."),
+    Opt::flag("release", "Release each record, so that it can be delivered again."),
+    Opt::required("timeout-ms", Type::Integer, "timeout_ms", "Exit if no record arrives for this many milliseconds."),
+    reading::TOPIC,
+    reading::VALUE_DESERIALIZER,
+    VERSION,
+];
+
+const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleShareConsumer";
+const NAME: &str = "console-share-consumer";
+const ABOUT: &str =
+    "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.";
+
+/// Runs the tool.
+pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+    let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
+    help_or_version(&options, args.is_empty(), ABOUT, streams)?;
+    let plan = Plan::from_options(&options, streams)?;
+    let mut count = 0;
+    let done = block_on(async { Ok(consume(&plan, &options, &mut count, streams).await) })?;
+    streams.out.flush()?;
+    let fatal = match done {
+        Ok(()) => None,
+        Err(ConsumeError::Timeout) => {
+            let timeout = "org.apache.kafka.common.errors.TimeoutException";
+            log4j(
+                "ERROR",
+                format!("{}\n{timeout}", termination_message("Error processing message, terminating")),
+                streams.err,
+            )?;
+            None
+        }
+        Err(ConsumeError::Closed) => {
+            writeln!(streams.err, "Unable to write to standard out, closing consumer.")?;
+            None
+        }
+        Err(ConsumeError::Poll(failure)) => {
+            log4j(
+                "ERROR",
+                format!("{}\n{failure}", termination_message("Error processing message, terminating")),
+                streams.err,
+            )?;
+            None
+        }
+        // The consumer never started, so no message count is printed.
+        Err(ConsumeError::Setup(failure)) => return Err(log_fatal_error(&failure, streams)?),
+        Err(ConsumeError::Fatal(failure)) => Some(failure),
+    };
+    writeln!(streams.err, "Processed a total of {count} messages")?;
+    if let Some(failure) = &fatal {
+        return Err(log_fatal_error(failure, streams)?);
+    }
+    if options.has("enable-systest-events") {
+        writeln!(streams.out, "shutdown_complete")?;
+    }
+    Ok(())
+}
+
+fn termination_message(what: &str) -> String {
+    format!("{what} consumer process:  ({CLASS})")
+}
+
+fn log_fatal_error(failure: &Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
+    log4j("ERROR", format!("Unknown error when running consumer:  ({CLASS})\n{failure}"), streams.err)?;
+    Ok(Stop::Exit(1))
+}
+
+/// The validated command line.
+struct Plan {
+    properties: Properties,
+    formatter: Formatter,
+    ack_type: Acknowledge,
+    topic: String,
+}
+
+impl Plan {
+    fn from_options(options: &Options, streams: &mut Streams<'_>) -> Result<Plan, Stop> {
+        let usage_error = |message: &str| Err(Stop::Usage(message.to_owned()));
+        if !options.has("topic") {
+            return usage_error("--topic is a required argument");
+        }
+        require(options, &["bootstrap-server"])?;
+        if options.has("reject") && options.has("release") {
+            return usage_error("At most one of --reject and --release may be specified.");
+        }
+        let property_option = name_in_use_old_first(options, "consumer-property", "command-property")?;
+        let file = name_in_use_old_first(options, "consumer-config", "command-config")?;
+        for (new, used) in [("command-property", property_option), ("command-config", file)] {
+            if used != new {
+                writeln!(
+                    streams.out,
+                    "Option --{used} is deprecated and will be removed in a future version. Use --{new} instead."
+                )?;
+            }
+        }
+        let mut properties = match options.value(file).map_err(Stop::uncaught_option)? {
+            Some(path) => load(path).map_err(|failure| Stop::uncaught(&failure.exception, &failure.message))?,
+            None => Properties::default(),
+        };
+        let pairs = key_values(&options.values(property_option));
+        let group = group_id(options, &properties, &pairs)?;
+        for (key, value) in pairs {
+            properties.set(key, value);
+        }
+        if properties.get("client.id").is_none() {
+            properties.set("client.id", NAME);
+        }
+        properties.set("group.id", group);
+        properties.set("share.acknowledgement.mode", "explicit");
+        let ack_type = match () {
+            () if options.has("reject") => Acknowledge::Reject,
+            () if options.has("release") => Acknowledge::Release,
+            () => Acknowledge::Accept,
+        };
+        let formatter = Formatter::from_options(false, options, streams)?;
+        let topic = options.value("topic").map_err(Stop::uncaught_option)?.unwrap_or_default().to_owned();
+        Ok(Plan { properties, formatter, ack_type, topic })
+    }
+}
+
+/// Returns the group ID, which can be set in three places and must be the same in all of them.
+fn group_id(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Result<String, Stop> {
+    let from_flag = options.value("group").map_err(Stop::uncaught_option)?;
+    let pair = pairs.iter().find(|(key, _)| key == "group.id").map(|(_, value)| value.as_str());
+    let mut named: Vec<&str> = [from_flag, file.get("group.id"), pair].into_iter().flatten().collect();
+    named.sort_unstable();
+    named.dedup();
+    logbus_kafka_common::java::hash_map_order(&mut named, |group| group);
+    if named.len() > 1 {
+        let quoted: Vec<String> = named.iter().map(|group| format!("'{group}'")).collect();
+        return Err(Stop::Usage(format!(
+            "The group ids provided in different places (directly using '--group', via '--consumer-property', or via '--consumer-config') do not match. Detected group ids: {}",
+            quoted.join(", ")
+        )));
+    }
+    Ok(named.first().map_or(NAME, |&group| group).to_owned())
+}
+
+/// The reason why consuming stopped early.
+enum ConsumeError {
+    Timeout,
+    /// The reader closed stdout.
+    Closed,
+    /// A poll error. It is logged, and the tool still exits with 0.
+    Poll(Failure),
+    /// An error before the consumer was created.
+    Setup(Failure),
+    /// A record that cannot be printed.
+    Fatal(Failure),
+}
+
+impl From<io::Error> for ConsumeError {
+    fn from(_: io::Error) -> ConsumeError {
+        ConsumeError::Closed
+    }
+}
+
+async fn consume(
+    plan: &Plan,
+    options: &Options,
+    count: &mut u64,
+    streams: &mut Streams<'_>,
+) -> Result<(), ConsumeError> {
+    let illegal = |error: OptionError| Failure::new("joptsimple.OptionException", error.to_string());
+    let setup = |error: logbus_client::ClientError| {
+        ConsumeError::Setup(Failure::from_config_error(&error, "Failed to construct Kafka share consumer"))
+    };
+    let timeout: Option<i32> = options.number("timeout-ms").map_err(|error| ConsumeError::Setup(illegal(error)))?;
+    let timeout = timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
+    let bootstrap = options.value("bootstrap-server").map_err(|error| ConsumeError::Setup(illegal(error)))?;
+    let config = ClientConfig::from_properties(bootstrap, &plan.properties).map_err(setup)?.patient();
+    let settings = ShareConfig::from_properties(&plan.properties).map_err(setup)?;
+    let mut consumer = ShareConsumer::subscribe(Cluster::new(config), settings, vec![plan.topic.clone()]);
+    let result = match options.number::<i32>("max-messages") {
+        Ok(limit) => {
+            // -1 means no limit. Any other negative value acts like 0.
+            let limit = limit.filter(|limit| *limit != -1).map(|limit| u64::try_from(limit).unwrap_or(0));
+            let reader = Reader { plan, limit, timeout, rejects_errors: options.has("reject-message-on-error") };
+            reader.read(&mut consumer, count, streams).await
+        }
+        Err(error) => Err(ConsumeError::Fatal(illegal(error))),
+    };
+    // A failure to close does not affect the records that were printed.
+    let _ = consumer.close().await;
+    result
+}
+
+struct Reader<'a> {
+    plan: &'a Plan,
+    limit: Option<u64>,
+    timeout: Option<Duration>,
+    rejects_errors: bool,
+}
+
+impl Reader<'_> {
+    fn limit_reached(&self, count: u64) -> bool {
+        self.limit.is_some_and(|limit| count >= limit)
+    }
+
+    async fn read(
+        &self,
+        consumer: &mut ShareConsumer,
+        count: &mut u64,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), ConsumeError> {
+        let failed = |error: logbus_client::ClientError| {
+            ConsumeError::Poll(Failure::from_ops_error(&OpsError::Client(error), "fetch"))
+        };
+        let mut last = Instant::now();
+        let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
+        while !self.limit_reached(*count) {
+            let poll_timeout = Duration::from_millis(100).min(self.timeout.unwrap_or(Duration::MAX));
+            let polled = tokio::select! {
+                polled = consumer.poll(poll_timeout) => polled.map_err(failed)?,
+                _ = &mut interrupted => return Ok(()),
+            };
+            if polled.is_empty() {
+                streams.out.flush()?;
+                report::flush();
+                if self.timeout.is_some_and(|timeout| last.elapsed() > timeout) {
+                    return Err(ConsumeError::Timeout);
+                }
+                continue;
+            }
+            for records in polled {
+                self.print(&records, consumer, count, streams)?;
+            }
+            last = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// Prints and acknowledges records until the message limit is reached.
+    fn print(
+        &self,
+        records: &ShareRecords,
+        consumer: &mut ShareConsumer,
+        count: &mut u64,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), ConsumeError> {
+        if self.limit_reached(*count) {
+            return Ok(());
+        }
+        let (topic, partition) = (records.topic.as_str(), records.partition);
+        let mut failed: Option<io::Error> = None;
+        let mut logged: io::Result<()> = Ok(());
+        let read = records.for_each(|delivery| {
+            *count += 1;
+            let offset = delivery.record.offset.0;
+            let delivered = Some(delivery.delivery_count);
+            let written = if report::is_json() {
+                report::line(|| {
+                    let mut document = logbus_cli_common::record_json::document(topic, partition, delivery.record);
+                    document["delivery_count"] = delivery.delivery_count.into();
+                    document
+                });
+                if report::is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+            } else {
+                report::count_success();
+                self.plan.formatter.write(topic, partition, delivery.times, delivery.record, delivered, streams.out)
+            };
+            let ack_type = match written {
+                Ok(()) => self.plan.ack_type,
+                Err(error) if error.kind() == io::ErrorKind::InvalidData && self.rejects_errors => {
+                    let text = format!("Error processing message, rejecting this message:  ({CLASS})\n{error}");
+                    logged = log4j("ERROR", text, streams.err);
+                    Acknowledge::Reject
+                }
+                Err(error) => {
+                    failed = Some(error);
+                    return false;
+                }
+            };
+            consumer.acknowledge(topic, partition, offset, ack_type);
+            logged.is_ok() && !self.limit_reached(*count)
+        });
+        read.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;
+        logged?;
+        match failed {
+            Some(error) if error.kind() == io::ErrorKind::InvalidData => {
+                let class = "org.apache.kafka.common.errors.SerializationException";
+                Err(ConsumeError::Fatal(Failure::new(class, error.to_string())))
+            }
+            Some(_) => Err(ConsumeError::Closed),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn usage_errors_match_kafka() {
+        for (line, expected) in [
+            ("", ABOUT),
+            ("--bootstrap-server a:1", "--topic is a required argument"),
+            ("--topic t", "Missing required argument \"[bootstrap-server]\""),
+            (
+                "--topic t --bootstrap-server a:1 --reject --release",
+                "At most one of --reject and --release may be specified.",
+            ),
+            (
+                "--topic t --bootstrap-server a:1 --consumer-config f --command-config f",
+                "Options --consumer-config and --command-config cannot be specified together.",
+            ),
+            ("--topic t --bootstrap-server a:1 --formatter x", "x"),
+        ] {
+            let (code, _, err) = logbus_kafka_common::captured::run(run, OPTIONS, line);
+            assert_eq!((code, err.as_str()), (1, expected), "{line}");
+        }
+    }
+
+    #[test]
+    fn group_id_has_a_default_and_must_not_conflict() {
+        let read = |line: &str, pairs: &[(String, String)]| {
+            let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+            group_id(&parse(OPTIONS, &args).unwrap(), &Properties::default(), pairs)
+        };
+        assert_eq!(read("", &[]).unwrap(), NAME);
+        assert_eq!(read("--group g", &[]).unwrap(), "g");
+        assert!(read("--group g", &[("group.id".to_owned(), "h".to_owned())]).is_err());
+    }
+}

@@ -1,8 +1,0 @@
-//! Command-line parsers that behave like the Java libraries that Kafka's tools use.
-
-pub mod argparse;
-pub mod commands;
-pub mod jopt;
-pub(super) mod old_flags;
-pub(super) mod options;
-pub mod usage;

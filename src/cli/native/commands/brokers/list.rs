@@ -1,0 +1,89 @@
+//! `logbus brokers list`.
+
+use super::load;
+use super::viewed::Viewed;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::{Format, Listing};
+use crate::style::Style;
+use crate::table::Table;
+use logbus_client::Cluster;
+use logbus_load::BrokerLoads;
+use logbus_model::plural;
+use logbus_ops::OpsError;
+use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
+
+/// List brokers with their leader and replica counts
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        // Only the wide table has the load, because an estimate takes a second.
+        let has_load = self.output.is_wide() || self.output.is_arranged() || self.output.format == Format::Csv;
+        let timeout = self.connect.timeout();
+        let operation = |cluster: Cluster| async move {
+            let loads = if has_load { load::alongside(&cluster, timeout, None).await } else { BrokerLoads::default() };
+            Ok::<_, OpsError>((brokers::list(&cluster).await?, loads, cluster.visibility().await?))
+        };
+        let ((mut cluster, loads, visibility), evidence) =
+            self.connect.run_with_evidence("querying all brokers", operation)?;
+        // In KRaft mode, Metadata names a random broker.
+        cluster.controller = evidence.controller.unwrap_or(-1);
+        let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
+        let shown = Viewed::new(&cluster, visibility);
+        let is_verified = evidence.has_controller() && !shown.partial_view;
+        self.output.show("brokers", &shown, names, |wide, style| table(&cluster, &loads, is_verified, wide, style))?;
+        shown.print_note();
+        Ok(load::finish(&loads.notes, &loads.missing, &evidence))
+    }
+}
+
+/// Returns the STATE cell. Without an active controller the ISR is unknown, so no broker is "ok".
+fn state(broker: &BrokerSummary, is_verified: bool) -> String {
+    match (broker.fenced, &broker.silent, broker.out_of_sync) {
+        (true, ..) => display::fenced(&broker.host).into(),
+        (false, Some(cause), _) => format!("unreachable: {cause}"),
+        (false, None, 0) if is_verified => "ok".into(),
+        (false, None, 0) => "answers".into(),
+        (false, None, n) => format!("{} out of sync", plural(n, "replica")),
+    }
+}
+
+fn table(cluster: &ClusterSummary, loads: &BrokerLoads, is_verified: bool, wide: bool, style: Style) -> Table {
+    let mut columns = vec![">ID", "ADDRESS", "RACK", ">LEADERS", ">REPLICAS", ">SIZE", ">DISK FREE", "STATE"];
+    if wide {
+        columns.push("LOG DIRS");
+        columns.extend(load::COLUMNS);
+    }
+    let mut table = Table::new(&columns);
+    for b in &cluster.brokers {
+        let free: Option<i64> = b.log_dirs.iter().map(|d| d.usable_bytes).sum();
+        let mut row = vec![
+            b.id.to_string(),
+            display::address(&b.host, b.port),
+            b.rack.clone().unwrap_or_default(),
+            b.leaders.to_string(),
+            b.replicas.to_string(),
+            display::or_empty(b.bytes, |bytes| style.size(bytes)),
+            display::or_empty(free.filter(|_| !b.log_dirs.is_empty()), |bytes| style.size(bytes)),
+            state(b, is_verified),
+        ];
+        if wide {
+            row.push(b.log_dirs.iter().map(|d| d.path.as_str()).collect::<Vec<_>>().join(","));
+            row.extend(load::cells(loads.of(b.id), style));
+        }
+        table.row(row);
+    }
+    table
+}

@@ -1,0 +1,104 @@
+//! `logbus brokers log-dirs`.
+
+use serde::Serialize;
+
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_client::Topics;
+use logbus_model::ErrorCode;
+use logbus_ops::log_dirs::{self, LogDirDescription};
+
+/// Show log directories with their disk usage and state
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Broker IDs [default: all brokers]
+    #[arg(value_name = "ID")]
+    brokers: Vec<i32>,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+#[derive(Serialize)]
+struct Row {
+    broker: i32,
+    #[serde(flatten)]
+    dir: LogDirDescription,
+}
+
+impl Args {
+    pub(crate) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let wanted = self.brokers;
+        let found = self.connect.run(|cluster| async move {
+            let known = cluster.metadata(Topics::None).await?.brokers;
+            let all: Vec<i32> = known.keys().copied().collect();
+            let queried = if wanted.is_empty() { all } else { wanted };
+            if let Some(unknown) = queried.iter().find(|id| !known.contains_key(id)) {
+                return Err(CliError::failed(format!("broker {unknown} is fenced or not registered"))
+                    .with_hint("`logbus brokers list` lists the brokers"));
+            }
+            Ok(log_dirs::describe(&cluster, &queried).await)
+        })?;
+        let (mut rows, mut failed) = (Vec::new(), 0);
+        let queried = found.len();
+        for (broker, directories) in found {
+            match directories {
+                Ok(directories) => rows.extend(directories.into_iter().map(|dir| Row { broker, dir })),
+                Err(e) => {
+                    failed += 1;
+                    let error = CliError::from(e);
+                    let has_hint = error.has_hint();
+                    let hint = "`logbus brokers list` lists the brokers";
+                    if has_hint { error.print() } else { error.with_hint(hint).print() }
+                }
+            }
+        }
+        let names = || rows.iter().map(|row| format!("{}:{}", row.broker, row.dir.path)).collect();
+        self.output.show("log-dirs", &rows, names, |_, style| table(&rows, style))?;
+        Ok(match failed {
+            0 => Exit::Done,
+            n if n == queried => Exit::Failed,
+            _ => Exit::Partly,
+        })
+    }
+}
+
+/// Returns the STATE cell: the directory's error, or the number and lag of its future replicas.
+fn state(dir: &LogDirDescription) -> String {
+    if dir.error != ErrorCode::None {
+        return dir.error.message().to_owned();
+    }
+    let lags: Vec<i64> = dir.replicas.iter().filter(|r| r.is_future).map(|r| r.offset_lag).collect();
+    match lags.iter().max() {
+        Some(max_lag) => format!("ok, {} moving in, max lag {max_lag}", lags.len()),
+        None => "ok".to_owned(),
+    }
+}
+
+fn table(rows: &[Row], style: Style) -> Table {
+    let columns = [">BROKER", "DIR", ">REPLICAS", ">SIZE", ">DISK", ">DISK FREE", ">MOST BEHIND", "STATE"];
+    let mut table = Table::new(&columns);
+    for Row { broker, dir } in rows {
+        let behind = dir.replicas.iter().filter(|r| !r.is_future).map(|r| r.offset_lag).max();
+        table.row([
+            broker.to_string(),
+            dir.path.clone(),
+            dir.replicas.iter().filter(|r| !r.is_future).count().to_string(),
+            style.size(dir.replicas.iter().map(|r| r.size).sum()),
+            display::or_empty(dir.total_bytes, |bytes| style.size(bytes)),
+            display::or_empty(dir.usable_bytes, |bytes| style.size(bytes)),
+            display::or_empty(behind, |records| records.to_string()),
+            state(dir),
+        ]);
+    }
+    table
+}

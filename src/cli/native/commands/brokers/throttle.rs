@@ -1,0 +1,86 @@
+//! `logbus brokers throttle`.
+
+use crate::actions::Actions;
+use crate::commands::partitions::execute::parse_rate;
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use crate::output::{Output, print_out};
+use crate::style::Style;
+use crate::table::Table;
+use logbus_actions::partitions::ChangeThrottles;
+use logbus_ops::reassign::throttle::{self, Limits};
+
+/// Set, show or remove replication throttles
+///
+/// The throttle applies to all replicas of all existing topics, or of the given topics. That includes followers that
+/// are catching up, so a rate that is too low keeps them out of sync. Topics created later are not throttled.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Maximum bytes per second that each broker sends and receives, such as 50MB
+    #[arg(long, value_name = "RATE", value_parser = parse_rate)]
+    rate: Option<u64>,
+    /// Remove all throttles, including those of reassignments
+    #[arg(long, conflicts_with = "rate")]
+    clear: bool,
+    /// Only this broker; may be repeated
+    #[arg(long = "broker", value_name = "ID")]
+    brokers: Vec<i32>,
+    /// Only this topic; may be repeated
+    #[arg(long = "topic", value_name = "TOPIC")]
+    topics: Vec<String>,
+    /// Validate the change without applying it
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        if self.clear || self.rate.is_some() {
+            let (verb, effect) =
+                if self.clear { ("clear throttle", "remove the throttles") } else { ("throttle", "set the throttle") };
+            let mut actions = Actions::new(&self.output, verb, "broker", self.dry_run)?;
+            let action = ChangeThrottles { rate: self.rate, brokers: self.brokers, topics: self.topics };
+            let (report, scope) = self.connect.act(action, self.dry_run)?;
+            actions.report(&report)?;
+            actions.all_succeeded("topic", scope.whole_topics.union(&scope.moved_topics).cloned());
+            if !self.clear && !self.dry_run && report.errors().next().is_none() {
+                note!("next: logbus brokers throttle --clear   to remove the throttle");
+            }
+            return actions.finish(&format!("leave out --dry-run to {effect}"));
+        }
+        let (limits, unreachable) =
+            self.connect.run(|cluster| async move { throttle::available_limits(&cluster).await })?;
+        if limits == Limits::default() && self.output.is_table() {
+            print_out("No throttle is set.\n")?;
+        } else {
+            self.output.show("throttles", &limits, || names(&limits), |_, style| table(&limits, style))?;
+        }
+        for (id, error) in &unreachable {
+            let error = CliError::failed(format!("broker {id} did not report its throttle: {error}"));
+            error.with_hint("when the broker is back, run: logbus brokers throttle").print();
+        }
+        Ok(if unreachable.is_empty() { Exit::Done } else { Exit::Partly })
+    }
+}
+
+fn names(limits: &Limits) -> Vec<String> {
+    limits.brokers.keys().map(i32::to_string).collect()
+}
+
+fn table(limits: &Limits, style: Style) -> Table {
+    let mut table = Table::new(&["LIMITED", ">RATE B/S", "REPLICAS"]);
+    for (id, rate) in &limits.brokers {
+        table.row([format!("broker {id}"), style.grouped(i64::try_from(*rate).unwrap_or(i64::MAX)), String::new()]);
+    }
+    for topic in &limits.whole_topics {
+        table.row([format!("topic {topic}"), String::new(), "all".to_owned()]);
+    }
+    for topic in &limits.moved_topics {
+        table.row([format!("topic {topic}"), String::new(), "reassigning".to_owned()]);
+    }
+    table
+}

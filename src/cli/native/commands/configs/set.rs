@@ -1,0 +1,128 @@
+//! `logbus configs set` and `unset`.
+
+use serde_json::json;
+
+use super::{ConfigResourceArgs, impact};
+use crate::actions::Actions;
+use crate::confirm;
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use logbus_actions::configs::{AlterConfigs, impact::value_line, without_unit};
+use logbus_actions::{Context, Report, preview};
+use logbus_ops::configs::Change;
+use logbus_ops::configs::impact::Impact;
+
+/// Set configs
+#[derive(Debug, clap::Args)]
+pub struct SetArgs {
+    #[command(flatten)]
+    subject: ConfigResourceArgs,
+    /// Configs to set; NAME+=VALUE appends to a list, NAME-=VALUE removes from it
+    #[arg(required = true, value_name = "NAME=VALUE", value_parser = super::parse_pair)]
+    pairs: Vec<(String, String)>,
+    #[command(flatten)]
+    mode: Mode,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Remove config overrides, restoring the inherited values
+#[derive(Debug, clap::Args)]
+pub struct UnsetArgs {
+    #[command(flatten)]
+    subject: ConfigResourceArgs,
+    /// Configs to remove
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+    #[command(flatten)]
+    mode: Mode,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Mode {
+    /// Validate the change and show the old values and records at risk, without applying it
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Skip the prompt before a change that deletes records (only shown on a terminal)
+    #[arg(short, long, alias = "execute", conflicts_with = "dry_run")]
+    pub yes: bool,
+}
+
+impl SetArgs {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        apply_pairs(&self.connect, &self.output, &self.subject, self.pairs, self.mode)
+    }
+}
+
+impl UnsetArgs {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let changes = self.names.into_iter().map(|name| (name, Change::Unset)).collect();
+        apply(&self.connect, &self.output, &self.subject, changes, self.mode)
+    }
+}
+
+/// Applies `NAME=VALUE` arguments to a resource.
+pub fn apply_pairs(
+    connect: &ConnectionArgs,
+    output: &Output,
+    subject: &ConfigResourceArgs,
+    pairs: Vec<(String, String)>,
+    mode: Mode,
+) -> Result<Exit, CliError> {
+    apply(connect, output, subject, pairs.into_iter().map(parse_change).collect(), mode)
+}
+
+/// Parses the operation: `+=` appends to a list, `-=` subtracts from it, and `=` sets the value.
+fn parse_change((name, value): (String, String)) -> (String, Change) {
+    match (name.strip_suffix('+'), name.strip_suffix('-')) {
+        (Some(name), _) => (name.to_owned(), Change::Append(value)),
+        (_, Some(name)) => (name.to_owned(), Change::Subtract(value)),
+        _ => (name.clone(), Change::Set(without_unit(&name, value))),
+    }
+}
+
+fn apply(
+    connect: &ConnectionArgs,
+    output: &Output,
+    subject: &ConfigResourceArgs,
+    changes: Vec<(String, Change)>,
+    Mode { dry_run, yes }: Mode,
+) -> Result<Exit, CliError> {
+    let resource = subject.resource();
+    let mut actions = Actions::new(output, "alter", resource.kind.name(), dry_run)?;
+    let action = AlterConfigs { resource: resource.clone(), changes, measures_impact: true };
+    let values =
+        |effects: &Impact| -> Vec<_> { effects.values.iter().map(|v| format!("  {}", value_line(v))).collect() };
+    let mut was_shown = false;
+    let (report, effects) = if dry_run || yes || !confirm::is_interactive() {
+        connect.act(action, dry_run)?
+    } else {
+        let previewed = connect.run(|cluster| async move { preview(&Context::new(cluster), action).await })?;
+        was_shown = previewed.output.may_remove_records() && previewed.report.denied.is_none();
+        if was_shown {
+            note!("about to change the configs of {resource}\n{}", values(&previewed.output).join("\n"));
+            impact::warn(&previewed.output, output, false)?;
+            confirm::ask("Apply this change?")?;
+        }
+        connect.run(|cluster| async move { previewed.run(&Context::new(cluster)).await })?
+    };
+    actions.succeeded(if resource.name.is_empty() { "(default)" } else { &resource.name }, &report.lines[0])?;
+    if dry_run || effects.may_remove_records() {
+        actions.detail("changes", json!(effects.values));
+        actions.detail("records_at_risk", json!(effects.at_risk));
+        actions.detail("uncounted_risks", json!(effects.uncounted));
+    }
+    if !was_shown {
+        values(&effects).iter().try_for_each(|line| actions.print(line))?;
+        impact::warn(&effects, output, dry_run)?;
+    }
+    let rest = Report { lines: Vec::new(), warnings: Vec::new(), ..report };
+    actions.finish_with(&rest, "leave out --dry-run to apply the change")
+}

@@ -1,0 +1,279 @@
+//! `logbus consume`.
+
+mod ends;
+mod search;
+mod stalls;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufWriter, IsTerminal as _};
+use std::time::{Duration, Instant};
+
+use ends::Ends;
+use stalls::Stalls;
+
+use crate::connection::{ConnectionArgs, block_on};
+use crate::decoding::{Decoding, print_warnings};
+use crate::error::{CliError, Exit};
+use crate::interrupt::interrupted;
+use crate::{display, note};
+use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
+use logbus_model::{TimestampMs, plural};
+use logbus_record_io::consume::format::Formatter;
+use logbus_record_io::consume::{Printer, Stop, Totals};
+use logbus_records::{Decoder, Query};
+use logbus_transfer::bounded::Omission;
+use logbus_transfer::read::parse_start;
+
+/// Maximum duration of a poll.
+const POLL: Duration = Duration::from_secs(1);
+
+/// Consume records from a topic
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Topic to read
+    topic: String,
+    /// Read only these partitions
+    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',', conflicts_with = "group")]
+    partitions: Vec<i32>,
+    /// Start position: earliest, latest, an offset, -N for the last N records of each partition, or a time such as
+    /// `yesterday 14:00Z`, @1700000000 or -1h [default: latest]
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = parse_from, conflicts_with = "group")]
+    from: Option<StartAt>,
+    /// Start at the earliest offset; with --group, only in partitions that have no committed offset
+    #[arg(long, conflicts_with = "from")]
+    from_beginning: bool,
+    /// Stop before this position: `end` (the current end offset), an offset or a time
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = parse_until, conflicts_with = "group")]
+    until: Option<Until>,
+    /// Stop after this many records
+    #[arg(short = 'n', long, value_name = "N")]
+    max_messages: Option<u64>,
+    /// Stop when no record has arrived for this long
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
+    idle: Option<Duration>,
+    /// Join this consumer group and commit offsets
+    #[arg(short, long, value_name = "GROUP")]
+    group: Option<String>,
+    /// Skip records of open and aborted transactions
+    #[arg(long)]
+    read_committed: bool,
+    /// Output format: value, json, or a template with {topic} {partition} {offset} {time} {timestamp} {key} {value}
+    /// {headers}, \t and \n
+    #[arg(short, long, visible_short_alias = 'o', visible_alias = "output", value_name = "FORMAT", default_value = "value", value_parser = Formatter::parse)]
+    format: Formatter,
+    /// Set a consumer property; may be repeated
+    #[arg(short = 'X', long = "property", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
+    properties: Vec<(String, String)>,
+    /// Do not print the summary
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    conditions: search::Conditions,
+    #[command(flatten)]
+    decoding: Decoding,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Until {
+    End,
+    Offset(i64),
+    Time(i64),
+}
+
+fn parse_from(text: &str) -> Result<StartAt, String> {
+    parse_start(text, TimestampMs::now().0)
+}
+
+fn parse_until(text: &str) -> Result<Until, String> {
+    Ok(match (text, text.parse::<i64>()) {
+        ("end" | "latest", _) => Until::End,
+        (_, Ok(n)) if n >= 0 => Until::Offset(n),
+        _ => Until::Time(display::parse_time(text, TimestampMs::now().0)?),
+    })
+}
+
+impl Args {
+    /// Runs the command.
+    pub fn run(mut self) -> Result<Exit, CliError> {
+        let (client, mut properties) = self.connect.settings()?;
+        for (key, value) in &self.properties {
+            properties.set(key.as_str(), value.as_str());
+        }
+        note::warn_about_properties("-X", &self.properties.iter().cloned().collect());
+        let mut config = ConsumerConfig::from_properties(&properties)?;
+        if self.read_committed {
+            config.isolation = Isolation::ReadCommitted;
+        }
+        if self.from_beginning {
+            config.reset = Some(StartAt::Earliest);
+        }
+        if self.group.is_some() {
+            config.group.clone_from(&self.group);
+        }
+        let (query, decoder) = (self.conditions.query(), self.decoding.decoder(&self.connect)?);
+        if !query.is_empty() && (config.group.is_none() || self.from.is_some() || !self.partitions.is_empty()) {
+            let from = *self.from.get_or_insert(StartAt::Earliest);
+            let waits_for_records = self.idle.is_some() || from == StartAt::Latest;
+            self.until = self.until.or((!waits_for_records).then_some(Until::End));
+        }
+        if matches!(self.until, Some(Until::End | Until::Time(_))) && properties.get("auto.offset.reset").is_none() {
+            // If retention overtakes the read, it goes on with the oldest record that is left.
+            config.reset = Some(StartAt::Earliest);
+        }
+        let started = Instant::now();
+        let mut totals = Totals::default();
+        let result = block_on(self.read(Cluster::new(client), config, &query, &decoder, &mut totals))?;
+        // Skip the summary if the command failed before reading anything.
+        if !self.quiet && (result.is_ok() || totals.records > 0) {
+            let (count, elapsed) = (display::grouped(totals.records as i64), display::duration(started.elapsed()));
+            if query.is_empty() {
+                note!("read {} ({}) in {elapsed}", plural(count, "record"), display::size(totals.bytes as i64));
+            } else {
+                note!("found {count} of {} in {elapsed}", plural(display::grouped(totals.scanned as i64), "record"));
+            }
+        }
+        let exit = result?.report(self.max_messages.is_some_and(|max| totals.records >= max));
+        let unusable = query.unusable_fields();
+        for problem in &unusable {
+            note!("warning: {problem}");
+        }
+        if totals.unsearchable > 0 {
+            ends::warn(&Omission::Uncompared(self.topic.clone(), Some(totals.unsearchable)));
+            return Ok(Exit::Partly);
+        }
+        if !unusable.is_empty() {
+            if query.fields.is_empty() {
+                note!("hint: read a record with -f json and without --key to see its key");
+            } else {
+                note!("hint: read a record without --field to see its fields and their values");
+            }
+            return Ok(Exit::Partly);
+        }
+        if (decoder.has_schemas() || decoder.has_formats())
+            && decoder.failures() > 0
+            && !self.quiet
+            && self.format != Formatter::Json
+        {
+            let count = display::grouped(decoder.failures() as i64);
+            note!("warning: {count} of the keys and values could not be decoded; `-f json` shows their offsets");
+        }
+        Ok(exit)
+    }
+
+    async fn read(
+        &self,
+        cluster: Cluster,
+        config: ConsumerConfig,
+        query: &Query,
+        decoder: &Decoder,
+        totals: &mut Totals,
+    ) -> Result<Ends, CliError> {
+        let known = cluster.topic(&self.topic, true).await?;
+        let mut ends = Ends::default();
+        let is_bounded = self.until.is_some() || self.max_messages.is_some() || self.idle.is_some();
+        let mut stalls = Stalls::new(is_bounded.then_some(cluster.config().api_timeout));
+        let mut consumer = if config.group.is_some() && self.partitions.is_empty() && self.from.is_none() {
+            Consumer::subscribe(cluster, config, vec![self.topic.clone()])?
+        } else {
+            let all = known.partitions.iter().map(|p| p.index);
+            let chosen: Vec<i32> = if self.partitions.is_empty() { all.collect() } else { self.partitions.clone() };
+            let from = match (self.from, self.from_beginning) {
+                (Some(at), _) => at,
+                (None, true) => StartAt::Earliest,
+                (None, false) => {
+                    if self.until.is_none() && !self.quiet && std::io::stderr().is_terminal() {
+                        note!(
+                            "waiting for new records in {}; use --from-beginning to read existing records",
+                            self.topic
+                        );
+                    }
+                    StartAt::Latest
+                }
+            };
+            if let Some(until) = self.until {
+                let all: Vec<At> = chosen.iter().map(|p| (self.topic.clone(), *p)).collect();
+                ends = Ends::find(&cluster, &all, until, config.isolation).await?;
+            }
+            let wanted = chosen.iter().map(|p| ((self.topic.clone(), *p), from)).collect();
+            Consumer::assign(cluster, config, wanted).await.map_err(ends::read_error)?
+        };
+        let mut printer = Printer {
+            format: &self.format,
+            decoder,
+            query,
+            max_records: self.max_messages,
+            ends: ends.offsets.clone(),
+            open: BTreeSet::new(),
+            totals,
+            progress: indicatif::ProgressBar::hidden(),
+            print_warnings,
+            positions: BTreeMap::new(),
+            deleted: BTreeMap::new(),
+        };
+        let offsets = printer.start(&mut consumer);
+        if !query.is_empty() && !self.quiet {
+            printer.progress = search::progress_bar(offsets);
+        }
+        let stdout = std::io::stdout();
+        let mut out = BufWriter::with_capacity(64 << 10, stdout.lock());
+        let mut last = Instant::now();
+        let mut stop = std::pin::pin!(interrupted());
+        let outcome = loop {
+            if printer.is_full() || (self.until.is_some() && printer.open.is_empty()) {
+                break Ok(());
+            }
+            let idle = self.idle.filter(|_| consumer.stall().is_none());
+            let wait = idle.map_or(POLL, |idle| idle.saturating_sub(last.elapsed()).min(POLL));
+            printer.before_poll(&consumer);
+            let polled = tokio::select! {
+                polled = consumer.poll(wait) => polled,
+                () = &mut stop => break Ok(()),
+            };
+            let batches = match polled {
+                Ok(batches) => batches,
+                Err(e) => break Err(e.into()),
+            };
+            printer.after_poll(&mut consumer, &batches);
+            match printer.print(&batches, &mut consumer, &mut out) {
+                Ok(()) => {}
+                Err(Stop::Closed) => break Ok(()),
+                Err(Stop::Failed(error)) => break Err(error.into()),
+            }
+            if !batches.is_empty() {
+                last = Instant::now();
+            }
+            if let Err(error) = stalls.check(consumer.stall(), last.elapsed(), &printer.progress) {
+                break Err(error);
+            }
+            // A partition that cannot be read is not idle.
+            if self.idle.is_some_and(|idle| last.elapsed() >= idle) && consumer.stall().is_none() {
+                break Ok(());
+            }
+        };
+        printer.progress.finish_and_clear();
+        ends.deleted = printer.deleted;
+        let closed = consumer.close().await;
+        outcome?;
+        closed?;
+        Ok(ends)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_offsets_counts_and_times_as_positions() {
+        assert_eq!(parse_from("earliest"), Ok(StartAt::Earliest));
+        assert_eq!(parse_from("42"), Ok(StartAt::Offset(42)));
+        assert_eq!(parse_from("-10"), Ok(StartAt::BeforeEnd(10)));
+        assert_eq!(parse_from("@1700000000"), Ok(StartAt::Time(TimestampMs(1_700_000_000_000))));
+        assert!(matches!(parse_from("-1h"), Ok(StartAt::Time(_))));
+        assert!(parse_from("sometime").is_err());
+        assert_eq!(parse_until("end"), Ok(Until::End));
+        assert_eq!(parse_until("7"), Ok(Until::Offset(7)));
+    }
+}

@@ -1,0 +1,98 @@
+//! The offsets at which `consume --until` and a search stop, and what they leave out on the way.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::Until;
+use crate::error::{CliError, Exit};
+use crate::note;
+use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, lookup_error};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_transfer::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_WAIT, hides_committed_records};
+
+/// The ends of a read.
+#[derive(Default)]
+pub struct Ends {
+    /// The offset to stop before in each partition. Empty without `--until`.
+    pub offsets: BTreeMap<At, i64>,
+    held_back: BTreeMap<At, Range<i64>>,
+    hides_committed_records: bool,
+    pub deleted: BTreeMap<At, u64>,
+}
+
+impl Ends {
+    pub async fn find(cluster: &Cluster, all: &[At], until: Until, isolation: Isolation) -> Result<Ends, CliError> {
+        if let Until::Offset(offset) = until {
+            return Ok(Ends { offsets: all.iter().map(|at| (at.clone(), offset)).collect(), ..Ends::default() });
+        }
+        let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?;
+        let extents = match extents.require_all() {
+            Ok(extents) => extents,
+            Err(error) => return Err(read_error(cluster.check_way_to_leaders(all).await.err().unwrap_or(error))),
+        };
+        let mut timed = BTreeMap::new();
+        if let Until::Time(ms) = until {
+            let wanted: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(TimestampMs(ms)))).collect();
+            // Uncommitted records count, because they tell whether the time lies before those that are held back.
+            timed = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
+        }
+        let mut ends = Ends::default();
+        for (at, extent) in extents.known() {
+            let failed = |code| read_error(lookup_error(&format!("{}-{}", at.0, at.1), code));
+            let found = timed.get(at).copied().transpose().map_err(failed)?;
+            let by_time = found.map(|found| found.offset).filter(|offset| *offset >= 0);
+            let wanted = 0..by_time.unwrap_or(i64::MAX);
+            ends.offsets.insert(at.clone(), wanted.end.min(extent.end));
+            ends.held_back.extend(extent.held_back_in(&wanted).map(|held| (at.clone(), held)));
+        }
+        for (at, held) in &ends.held_back {
+            ends.hides_committed_records =
+                ends.hides_committed_records || hides_committed_records(cluster, at, held).await;
+        }
+        Ok(ends)
+    }
+
+    /// Prints what was left out. `is_satisfied` means that the user got as many records as they asked for.
+    pub fn report(&self, is_satisfied: bool) -> Exit {
+        let mut omissions = Omission::deleted(&self.deleted);
+        if !is_satisfied {
+            omissions.extend(Omission::held_back(self.held_back.iter().map(|(at, held)| (at, held.clone()))));
+        }
+        omissions.iter().for_each(warn);
+        if self.hides_committed_records && !is_satisfied { Exit::Partly } else { Exit::Done }
+    }
+}
+
+/// Converts the error of a fetch or an offset lookup. An offline partition is unreachable, and not a refusal.
+pub fn read_error(error: ClientError) -> CliError {
+    match error {
+        ClientError::Refused {
+            subject,
+            code: code @ (ErrorCode::LeaderNotAvailable | ErrorCode::BrokerNotAvailable),
+            ..
+        } => CliError::failed(format!("{subject}: {}", Outage::reason(code)))
+            .with_exit(Exit::Unreachable)
+            .with_hint("`logbus health` shows the cause; --partitions reads the others"),
+        other => other.into(),
+    }
+}
+
+/// Prints an omission as a warning with a hint.
+pub fn warn(omission: &Omission) {
+    note::warn(&[omission.fact()]);
+    note!("hint: {}", omission.hint());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offline_partition_is_unreachable() {
+        let error = read_error(ClientError::refused("cannot read u-1", ErrorCode::LeaderNotAvailable, None));
+        assert_eq!(
+            (error.to_string().as_str(), error.exit()),
+            ("cannot read u-1: it has no leader", Exit::Unreachable)
+        );
+    }
+}

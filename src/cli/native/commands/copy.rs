@@ -1,0 +1,148 @@
+//! `logbus copy`, and `logbus redrive`, which shares most of its options.
+
+mod bar;
+mod common;
+mod key;
+mod metrics;
+mod mirror_maker;
+mod redrive;
+mod report;
+mod standby;
+mod verify;
+
+use std::time::Duration;
+
+use self::bar::Bar;
+pub(crate) use self::common::parse_time;
+use self::common::{Common, is_same_cluster};
+pub use self::redrive::RedriveArgs;
+use crate::connection::block_on;
+use crate::error::{CliError, Exit};
+use crate::interrupt::stop_on_interrupt;
+use crate::{display, note};
+use logbus_mirror::{Plan, copy_once};
+use logbus_transfer::copy::{Job, Partitioning, Resume, Route, Until};
+
+/// Copy records to another topic or cluster
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus copy orders orders-copy
+  logbus copy orders orders --to-bootstrap-server other:9092 --state orders.copy --rate 10000
+  logbus copy orders suspicious --key-regex '^customer-(7|9)' --since -1h --by-key
+  logbus copy orders mirror --follow --group mirror-orders
+  logbus copy 'orders*' 'dr.orders*' --to-profile backup --state dr --create-topics --translate-offsets
+  logbus copy 'orders*' 'dr.orders*' --to-profile backup --verify
+  logbus copy '*' 'standby.*' --to-profile backup --state standby --create-topics --translate-offsets --follow
+  logbus copy '*' '*' --to-profile backup --translate-offsets --follow --mirror-maker
+
+With --state or --group, the same command resumes an interrupted copy, and
+sends no record twice.
+
+With a pattern, --state names a directory, and --limit and the rates apply to
+each topic.")]
+pub struct CopyArgs {
+    /// Source topic, or a pattern such as 'prod.*'
+    #[arg(value_name = "FROM")]
+    from: String,
+    /// Destination topic, or a pattern whose * stands for the text that the * in FROM matches
+    #[arg(value_name = "TO")]
+    to: String,
+    /// Partition records by key instead of keeping their source partition
+    #[arg(long)]
+    by_key: bool,
+    /// Keep copying new records, partitions and topics, and wait out outages
+    #[arg(long)]
+    follow: bool,
+    /// Create missing destination topics and partitions like their sources; with --follow, also copy config changes
+    #[arg(long)]
+    create_topics: bool,
+    /// Commit offsets in the destination with which these groups resume at the same records [default: all groups]
+    #[arg(long, value_name = "GROUP,…", num_args = 0..=1, require_equals = true, value_delimiter = ',')]
+    #[arg(default_missing_value = "*", conflicts_with = "by_key")]
+    translate_offsets: Option<Vec<String>>,
+    /// With --follow, the time between syncs of topics, configs and offsets [default: 10s]
+    #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_interval)]
+    sync_interval: Option<Duration>,
+    /// With --follow, serve Prometheus metrics at this address
+    #[arg(long, value_name = "HOST:PORT", requires = "follow")]
+    metrics_listener: Option<String>,
+    /// Continue, and report it, if either side has lost records since the last run
+    #[arg(long)]
+    accept_gaps: bool,
+    /// Copy nothing, but compare records, group positions and schemas (exit code 5 if they differ)
+    #[arg(long, conflicts_with_all = ["follow", "dry_run", "limit"])]
+    verify: bool,
+    /// With --verify, leave out the groups
+    #[arg(long, requires = "verify", conflicts_with = "translate_offsets")]
+    no_groups: bool,
+    #[command(flatten)]
+    common: Common,
+    #[command(flatten)]
+    mirror_maker: mirror_maker::MirrorMakerArgs,
+}
+
+fn parse_interval(text: &str) -> Result<Duration, String> {
+    let interval = display::parse_duration(text)?;
+    let is_valid = (Duration::from_millis(100)..=Duration::from_secs(86_400)).contains(&interval);
+    if is_valid { Ok(interval) } else { Err("expected a time from 100ms to 1d".to_owned()) }
+}
+
+impl CopyArgs {
+    /// Runs the command.
+    pub fn run(self) -> Result<Exit, CliError> {
+        if let Some(selection) = self.mirror_maker.mirror_maker {
+            return mirror_maker::run(&self, selection);
+        }
+        let (mut plan, output) = (self.plan()?, &self.common.output);
+        if self.verify {
+            let Job { source, destination, .. } = &plan.template;
+            // Within one cluster, a group that reads a topic is not expected to read its copy.
+            if plan.groups.is_none()
+                && !self.no_groups
+                && !self.by_key
+                && !is_same_cluster(source.config(), destination.config())?
+            {
+                plan.groups = Some(vec!["*".to_owned()]);
+            }
+            return verify::run(&plan, output);
+        }
+        report::validate(output)?;
+        let _lock = self.common.lock(plan.has_pattern())?;
+        let (preflight, finished) = block_on(async {
+            let listener = metrics::bind(self.metrics_listener.as_deref()).await?;
+            let preflight = plan.preflight().await?;
+            note::warn(&preflight.warnings);
+            let finished = if self.follow {
+                standby::run(&plan, &preflight, self.sync_interval(), listener).await
+            } else {
+                let bar = Bar::new();
+                let finished =
+                    copy_once(&plan, &preflight, &stop_on_interrupt(), &mut |progress| bar.show(&progress)).await;
+                bar.finish();
+                finished?
+            };
+            Ok::<_, CliError>((preflight, finished))
+        })??;
+        report::finish(output, &plan, &preflight, finished)
+    }
+
+    fn sync_interval(&self) -> Duration {
+        self.sync_interval.unwrap_or(Duration::from_secs(10))
+    }
+
+    fn plan(&self) -> Result<Plan, CliError> {
+        let (route, resume) = (Route::Topic(self.to.clone()), self.common.resume().unwrap_or(Resume::No));
+        let (job, mut options) = self.common.job(self.from.clone(), route, resume, self.verify)?;
+        options.accepts_gaps = self.accept_gaps;
+        options.must_be_exact = self.translate_offsets.is_some();
+        let template = Job {
+            partitioning: if self.by_key { Partitioning::ByKey } else { Partitioning::Keep },
+            until: if self.follow { Until::Never } else { Until::End },
+            start: self.common.start(),
+            ..job
+        };
+        let (from, to, groups) = (self.from.clone(), self.to.clone(), self.translate_offsets.clone());
+        Ok(Plan { from, to, template, options, create_topics: self.create_topics, groups })
+    }
+}

@@ -1,0 +1,111 @@
+//! `logbus explain group`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::connection::ConnectionArgs;
+use crate::decoding::Decoding;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result::PartialResult;
+use crate::table::Table;
+use logbus_actions::with_connection_options;
+use logbus_cli_common::terminal::cell;
+use logbus_findings::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
+use logbus_transfer::browse::View;
+
+const LINE_WIDTH: usize = 80;
+
+/// Show why a group rebalances or does not advance
+///
+/// The history covers the last hour, and needs the Read ACL on __consumer_offsets.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Group of any type
+    group: String,
+    /// How long to watch the group's offsets
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = display::parse_duration)]
+    sample: Duration,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    decoding: Decoding,
+    #[command(flatten)]
+    output: Listing,
+}
+
+/// The explanation, with its next command as the user can type it.
+#[derive(Serialize)]
+struct Document<'a> {
+    #[serde(flatten)]
+    explanation: &'a Explanation,
+    next: Option<String>,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(&self) -> Result<Exit, CliError> {
+        let decoder = self.decoding.decoder(&self.connect)?;
+        let has_schemas = decoder.has_schemas();
+        let view = View::new(Arc::new(decoder), "", 0).map_err(CliError::failed)?;
+        let observe =
+            |cluster| async move { explanation::observe(&cluster, &self.group, self.sample, &view, has_schemas).await };
+        let (Observed { explanation, lags, failures }, evidence) =
+            self.connect.run_with_evidence("watching the group", observe)?;
+        let mut missing = PartialResult::from_evidence(&evidence);
+        missing.add_partitions(&self.group, lags.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
+        failures.into_iter().for_each(|(subject, error)| missing.add(&subject, error));
+        let next = explanation.next.as_ref().map(|next| with_connection_options(next, &self.connect.typed_options()));
+        let document = Document { explanation: &explanation, next };
+        let (names, page) = (|| vec![self.group.clone()], |wide| page(&document, wide));
+        self.output.show_pages("group_explanation", &document, names, page, |_, _| table(&explanation))?;
+        Ok(missing.finish(true))
+    }
+}
+
+/// Breaks text at spaces, and indents all lines but the first.
+fn wrapped(text: &str) -> String {
+    let (mut lines, mut width) = (String::new(), 0);
+    for word in cell(text).split(' ') {
+        let length = word.chars().count();
+        let (separator, start) = match width {
+            0 => ("", 0),
+            _ if width + 1 + length > LINE_WIDTH => ("\n  ", 2),
+            _ => (" ", width + 1),
+        };
+        lines.extend([separator, word]);
+        width = start + length;
+    }
+    lines + "\n"
+}
+
+fn page(Document { explanation, next }: &Document<'_>, wide: bool) -> String {
+    let mut text: String = explanation.findings.iter().map(|finding| wrapped(&finding.text)).collect();
+    for stuck in &explanation.stuck_partitions {
+        let size = display::size(stuck.value_size as i64);
+        text.push_str(&format!("\n{}:\n", cell(&stuck.sentence())));
+        text.push_str(&format!("  key: {}\n", cell(stuck.key.as_deref().unwrap_or("null"))));
+        text.push_str(&format!("  value ({size}): {}\n", cell(stuck.value.as_deref().unwrap_or("null"))));
+        text.extend(stuck.value_error.iter().map(|reason| format!("  cannot be decoded: {}\n", cell(reason))));
+    }
+    if !explanation.stuck_partitions.is_empty() {
+        text.extend([LATER_RECORD, "\n"]);
+    }
+    if let Some(rebalances) = explanation.rebalances.as_ref().filter(|all| wide && !all.is_empty()) {
+        text.push_str(&format!("\n{}", rebalance_table(rebalances).render()));
+    }
+    text.extend(next.iter().map(|command| format!("next: {command}\n")));
+    text
+}
+
+fn table(explanation: &Explanation) -> Table {
+    let mut table = Table::new(&["KIND", "FINDING"]);
+    explanation.findings.iter().for_each(|finding| table.row([finding.kind.to_owned(), finding.text.clone()]));
+    table
+}

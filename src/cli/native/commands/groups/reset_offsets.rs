@@ -1,0 +1,237 @@
+//! `logbus groups reset-offsets`.
+
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use rustix::fs::{FileType, fstat};
+
+use super::describe_command;
+use crate::actions::print_notes;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::{Output, print_out};
+use crate::table::Table;
+use logbus_actions::groups::{OffsetChanges, Reset, ResetOffsets};
+use logbus_client::read_text;
+use logbus_model::TimestampMs;
+use logbus_ops::groups::origin::Origin;
+use logbus_ops::groups::reset::{self, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::{Member, describe_one};
+use logbus_ops::times;
+
+/// Reset a group's offsets; shows the plan unless --execute is given
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus groups reset-offsets billing --topic orders --to-earliest
+  logbus groups reset-offsets billing --topic orders:0,1 --to-datetime 2026-11-22T00:00:00Z --execute
+  logbus groups reset-offsets billing --all-topics --to-current --export > offsets.csv
+  logbus groups reset-offsets billing --topic orders --to-latest --execute --evict --yes
+
+--execute first saves the current offsets in an undo file. `logbus groups undo-reset GROUP` restores them.")]
+pub struct Args {
+    /// Consumer group
+    group: String,
+    /// Topic to reset, as TOPIC or TOPIC:0,1,2; may be repeated
+    #[arg(long = "topic", value_name = "TOPIC", value_parser = super::parse_topic)]
+    topics: Vec<(String, Option<Vec<i32>>)>,
+    /// Reset every topic for which the group has committed offsets
+    #[arg(long, conflicts_with = "topics")]
+    all_topics: bool,
+    #[command(flatten)]
+    to: To,
+    /// Only show the change, and fail if active members would block it
+    #[arg(long, conflicts_with_all = ["execute", "yes"])]
+    dry_run: bool,
+    /// Apply the change; without this flag, only show it
+    #[arg(long)]
+    execute: bool,
+    /// Remove the group's members first, because an active group cannot be reset. Running consumers rejoin and start at
+    /// the new offsets
+    #[arg(long)]
+    evict: bool,
+    /// Like --execute, and also confirm --evict, which otherwise only lists the members to remove
+    #[arg(short, long)]
+    yes: bool,
+    /// Path of the undo file, which is written before any change [default: a new file in LOGBUS_UNDO_DIR or
+    /// ~/.local/state/logbus/undo]
+    #[arg(long, value_name = "FILE")]
+    backup: Option<PathBuf>,
+    /// Print the plan as CSV for --from-file
+    #[arg(long)]
+    export: bool,
+    /// Append the cluster and topic IDs to the CSV, which Apache Kafka's tools then cannot read
+    #[arg(long, requires = "export")]
+    with_ids: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Debug, clap::Args)]
+#[group(required = true, multiple = false)]
+struct To {
+    /// Reset to the earliest offset
+    #[arg(long)]
+    to_earliest: bool,
+    /// Reset to the latest offset
+    #[arg(long)]
+    to_latest: bool,
+    /// Keep the current offsets; useful with --export
+    #[arg(long)]
+    to_current: bool,
+    /// Reset every partition to this offset
+    #[arg(long, value_name = "OFFSET")]
+    to_offset: Option<i64>,
+    /// Shift offsets by N records, backward if N is negative
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    shift_by: Option<i64>,
+    /// Reset to the first record at or after this time (UTC unless it has a time zone)
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    to_datetime: Option<String>,
+    /// Reset to this long ago, such as 2h or, in ISO 8601, P1DT2H
+    #[arg(long, value_name = "DURATION", value_parser = times::parse_lookback)]
+    by_duration: Option<Duration>,
+    /// Reset to the offsets in a CSV file of TOPIC,PARTITION,OFFSET lines
+    #[arg(long, value_name = "FILE")]
+    from_file: Option<PathBuf>,
+}
+
+impl To {
+    fn read_file(&self) -> Result<Option<String>, CliError> {
+        self.from_file.as_ref().map(|path| read_text(path).map_err(|e| CliError::file("read", path, &e))).transpose()
+    }
+
+    /// Returns the IDs in the text of the offsets file, or else those in its extended attribute.
+    fn origin(&self, text: &str) -> Origin {
+        let in_text = Origin::parse(text);
+        self.from_file.as_deref().filter(|_| in_text == Origin::default()).map_or(in_text, Origin::from_attribute)
+    }
+
+    fn target(&self, group: &str, file: Option<&str>) -> Result<ResetTo, CliError> {
+        let now = TimestampMs::now().0;
+        Ok(if self.to_earliest {
+            ResetTo::Earliest
+        } else if self.to_latest {
+            ResetTo::Latest
+        } else if self.to_current {
+            ResetTo::Current
+        } else if let Some(offset) = self.to_offset {
+            ResetTo::Offset(offset)
+        } else if let Some(n) = self.shift_by {
+            ResetTo::ShiftBy(n)
+        } else if let Some(text) = &self.to_datetime {
+            ResetTo::Time(TimestampMs(display::parse_time(text, now).map_err(CliError::usage)?))
+        } else if let Some(back) = self.by_duration {
+            ResetTo::Time(TimestampMs(now - back.as_millis() as i64))
+        } else if let Some(text) = file {
+            ResetTo::Each(reset::parse_csv(text, group)?)
+        } else {
+            return Err(CliError::usage("no reset target given: add an option such as --to-earliest"));
+        })
+    }
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let file = self.to.read_file()?;
+        let to = self.to.target(&self.group, file.as_deref())?;
+        let scope = match (self.topics.is_empty(), self.all_topics, &to) {
+            (false, _, _) => Scope::Topics(self.topics.clone()),
+            (true, true, _) | (true, false, ResetTo::Each(_)) => Scope::Committed,
+            _ => {
+                return Err(CliError::usage("no topics given: add --topic NAME or --all-topics")
+                    .with_hint(format!("`{}` shows the group's topics", describe_command(&self.group))));
+            }
+        };
+        let empty = ResetPlan { group: self.group.clone(), state: String::new(), moves: Vec::new() };
+        self.output.validate(&empty, |_, _| Table::new(&Reset::COLUMNS))?;
+        let action = ResetOffsets { group: empty.group, scope, to, evict: self.evict, undo_file: self.backup.clone() };
+        let runs = self.yes || self.execute && !self.evict;
+        let (mut report, reset) = self.connect.act(action, !runs)?;
+        let plan = &reset.plan;
+        if let Some(text) = &file {
+            self.warn_about_origin(&self.to.origin(text), plan)?;
+        }
+        if self.execute && !runs && report.has_changes {
+            return self.preview_eviction();
+        }
+        report.lines.iter().skip(1).for_each(|line| note!("{line}"));
+        if self.export {
+            print_out(&reset::to_csv(plan))?;
+            self.export_origin(plan)?;
+            return Ok(print_notes(&report));
+        }
+        let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
+        self.output.show("reset-offsets", plan, names, |_, style| reset.table(style))?;
+        // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
+        if let Some(error) = report.blocked.take_if(|_| self.dry_run && report.has_changes) {
+            return Err(error.into());
+        }
+        let exit = print_notes(&report);
+        if self.output.is_table() {
+            print_out(&summary(&reset.changes, self.execute || self.yes))?;
+        }
+        Ok(exit)
+    }
+
+    fn origin_of(&self, plan: &ResetPlan) -> Result<Origin, CliError> {
+        let mut topics: Vec<String> = plan.moves.iter().map(|m| m.topic.clone()).collect();
+        topics.dedup();
+        self.connect.run(|cluster| async move { Origin::of(&cluster, &topics).await })
+    }
+
+    /// Records where exported offsets came from. Other programs read the CSV, so by default it goes into an extended
+    /// attribute of the file.
+    fn export_origin(&self, plan: &ResetPlan) -> Result<(), CliError> {
+        if self.with_ids {
+            return print_out(&self.origin_of(plan)?.to_lines());
+        }
+        if fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
+            && !self.origin_of(plan)?.set_attribute(io::stdout())
+        {
+            note!("hint: the file cannot store the cluster and topic IDs as an attribute; --with-ids adds them");
+        }
+        Ok(())
+    }
+
+    /// Warns if an offsets file was exported from another cluster, or from earlier topics with the same names.
+    fn warn_about_origin(&self, exported: &Origin, plan: &ResetPlan) -> Result<(), CliError> {
+        if *exported == Origin::default() {
+            return Ok(());
+        }
+        let differences = exported.differences(&self.origin_of(plan)?);
+        if !differences.is_empty() {
+            crate::note::warn(&differences);
+            note!("hint: the group may skip or repeat records; `logbus copy --translate-offsets` avoids that");
+        }
+        Ok(())
+    }
+
+    /// Lists the members that `--evict` would remove. Like every disruptive change, it needs confirmation.
+    fn preview_eviction(&self) -> Result<Exit, CliError> {
+        let group = self.group.clone();
+        let described =
+            self.connect.run(|cluster| async move { Ok::<_, CliError>(describe_one(&cluster, &group).await?) })?;
+        let member = |m: &Member| format!("{}  {}  client {}\n", m.id, m.host.trim_start_matches('/'), m.client_id);
+        let members: String = described.members.iter().map(member).collect();
+        print_out(&format!(
+            "{members}would remove these members from group {}. Nothing was changed: add --yes to remove them.\n",
+            self.group
+        ))?;
+        Ok(Exit::Done)
+    }
+}
+
+fn summary(changes: &OffsetChanges, executed: bool) -> String {
+    let effect = changes.effect();
+    match executed {
+        true if changes.skipped_and_replayed() == (0, 0) => format!("done: {effect}.\n"),
+        true => format!("done: the group will {effect}.\n"),
+        false if changes.changed().next().is_none() => format!("would {effect}.\n"),
+        false => format!("would {effect}. Nothing was changed: add --execute to apply.\n"),
+    }
+}

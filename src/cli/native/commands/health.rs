@@ -1,0 +1,208 @@
+//! `logbus health`.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::connectors::ConnectUrl;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_cli_common::terminal::cell;
+use logbus_findings::{CheckId, Finding, Options};
+use logbus_model::plural;
+use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
+
+/// Maximum number of findings below the table.
+const MAX_FINDINGS: usize = 10;
+
+/// Check cluster health; exit code 5 if a check fails
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus health                              one line per check, failures first
+  logbus health --lag 1000000 --disk 90      use custom limits
+  logbus health --strict -o json             fail on warnings too, for monitoring
+  logbus cluster health || echo unhealthy    the same command under another name
+
+Request latency is measured from this machine. Network usage is estimated from log growth, and is checked
+only if --network is given. Connectors are checked if --connect-url or the profile names Kafka Connect.")]
+pub struct Args {
+    /// Fail if more than this many partitions have no leader
+    #[arg(long, value_name = "N", default_value_t = Limits::default().offline, help_heading = "Limits")]
+    offline: u64,
+    /// Fail if more than this many partitions are under-replicated
+    #[arg(long, value_name = "N", default_value_t = Limits::default().under_replicated, help_heading = "Limits")]
+    under_replicated: u64,
+    /// Fail if more than this many partitions are below min.insync.replicas
+    #[arg(long, value_name = "N", default_value_t = Limits::default().under_min_isr, help_heading = "Limits")]
+    under_min_isr: u64,
+    /// Fail if a group lags by more than this many records on a topic
+    #[arg(long, value_name = "RECORDS", default_value_t = Limits::default().lag, help_heading = "Limits")]
+    lag: u64,
+    /// Warn if a group lags by more than this many records on a topic
+    #[arg(long, value_name = "RECORDS", default_value_t = Limits::default().lag_warn, help_heading = "Limits")]
+    lag_warn: u64,
+    /// Warn if an open transaction blocks read_committed consumers for longer than this
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = display::parse_duration, help_heading = "Limits")]
+    transaction: Duration,
+    /// Fail if the 99th percentile of request latency is above this
+    #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = display::parse_duration, help_heading = "Limits")]
+    p99: Duration,
+    /// Fail if there are more than this many ISR changes per minute
+    #[arg(long, value_name = "N", default_value_t = Limits::default().isr_changes, help_heading = "Limits")]
+    isr_changes: u64,
+    /// Warn if other brokers lead more than this percentage of a broker's preferred partitions
+    #[arg(long, value_name = "PERCENT", default_value_t = 10, value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Limits")]
+    leader_imbalance: u8,
+    /// Fail if disk usage is above this percentage
+    #[arg(long, value_name = "PERCENT", default_value_t = 85, value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Limits")]
+    disk: u8,
+    /// Fail if network usage is above this percentage
+    #[arg(long, value_name = "PERCENT", default_value_t = 80, value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Limits")]
+    network_use: u8,
+    /// Warn if a broker's certificate expires within this time, or within a quarter of its lifetime if that is shorter
+    #[arg(long, value_name = "TIME", default_value = "14d", value_parser = display::parse_duration, help_heading = "Limits")]
+    certificate: Duration,
+    /// Network capacity of each broker in bytes per second, such as 125MB
+    #[arg(long, value_name = "RATE", value_parser = super::partitions::execute::parse_rate)]
+    network: Option<u64>,
+    /// How long to sample ISRs, latency and traffic; 0 skips the checks that need a sample
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
+    sample: Duration,
+    /// Treat warnings as failures
+    #[arg(long)]
+    strict: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    connect_url: ConnectUrl,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    fn limits(&self) -> Limits {
+        Limits {
+            offline: self.offline,
+            under_replicated: self.under_replicated,
+            under_min_isr: self.under_min_isr,
+            lag: self.lag,
+            lag_warn: self.lag_warn.min(self.lag),
+            p99_ms: self.p99.as_secs_f64() * 1e3,
+            isr_changes: self.isr_changes,
+            imbalance_percent: f64::from(self.leader_imbalance),
+            transaction: self.transaction,
+            disk_percent: f64::from(self.disk),
+            network_percent: f64::from(self.network_use),
+            certificate: self.certificate,
+        }
+    }
+
+    /// Runs the command.
+    pub fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let (limits, sampling) = (self.limits(), Sampling { sample: self.sample, network: self.network });
+        let activity = format!("sampling the cluster for {}", display::duration(self.sample));
+        // Connect gets the same share of the timeout as a slow broker.
+        let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.with_timeout(self.connect.timeout() / 4));
+        let options = Options { sampling, limits, groups: true };
+        let report = self.connect.run_with_spinner(&activity, |cluster| async move {
+            logbus_findings::inspect(&cluster, connect.as_ref(), &options).await
+        })?;
+        let checks = &report.checks;
+        let rows: Vec<Row<'_>> =
+            checks.iter().map(|check| Row { check, findings: report.of_check(check).collect() }).collect();
+        let is_failure = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
+        let names = || checks.iter().filter(is_failure).map(|check| check.check.to_owned()).collect();
+        self.output.show_pages(
+            "health",
+            &rows,
+            names,
+            |_| table(checks, Style::Human).render_with(false) + &causes(&report.findings),
+            |_, style| table(checks, style),
+        )?;
+        let failed: Vec<&Check> = checks.iter().filter(is_failure).collect();
+        report.connect_errors.iter().for_each(|error| CliError::from(error.clone()).print());
+        if failed.is_empty() {
+            if let Some(gap) = health::hidden(checks) {
+                return Err(partial_result::hidden(gap, "check your own topics with `logbus isr` and `logbus lag`"));
+            }
+            if let Some(unknown) = report.unknown_about(CheckId::LostRecords) {
+                let error = CliError::failed(format!("it is unknown whether records were lost: {}", unknown.reason));
+                return Err(error.with_exit(Exit::Partly).with_hint("`logbus doctor` checks each broker"));
+            }
+            return Ok(if report.connect_errors.is_empty() { Exit::Done } else { Exit::Partly });
+        }
+        let names: Vec<&str> = failed.iter().map(|check| check.check).collect();
+        let next = failed.iter().find_map(|check| check.next.as_deref());
+        let error = CliError::failed(format!("the cluster is unhealthy: {}", names.join(", ")));
+        Err(error.with_exit(Exit::ConditionFails).with_hint(match next {
+            Some(command) => format!("`{command}` shows more"),
+            None => "`logbus brokers list` shows the brokers and their state".to_owned(),
+        }))
+    }
+}
+
+/// A row of the JSON output.
+#[derive(Serialize)]
+struct Row<'a> {
+    #[serde(flatten)]
+    check: &'a Check,
+    findings: Vec<&'a Finding>,
+}
+
+/// Lists the causes below the checks, where one of them may fail several rows.
+fn causes(findings: &[Finding]) -> String {
+    if findings.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("\n{}:\n", plural(findings.len(), "finding"));
+    for finding in findings.iter().take(MAX_FINDINGS) {
+        let next = crate::follow_up::complete(&format!("next: {}", cell(&finding.next)));
+        text.push_str(&format!("  {}\n    {next}\n", cell(&finding.to_string())));
+    }
+    if findings.len() > MAX_FINDINGS {
+        text.push_str(&format!("  and {} more, which -o json lists\n", findings.len() - MAX_FINDINGS));
+    }
+    text
+}
+
+fn table(checks: &[Check], style: Style) -> Table {
+    let mut table = Table::new(&["LEVEL", "CHECK", ">VALUE", ">LIMIT", "DETAIL"]);
+    for check in checks {
+        let limit = format_value(check.limit, check.unit, style);
+        table.row([
+            match check.level {
+                Level::Fail => "FAIL",
+                Level::Warn => "WARN",
+                Level::Ok => "ok",
+                Level::Unknown => "",
+            }
+            .to_owned(),
+            check.check.to_owned(),
+            display::or_empty(check.value, |found| format_value(found, check.unit, style)),
+            if style.is_exact() { limit } else { format!("({limit})") },
+            check.detail.clone(),
+        ]);
+    }
+    table
+}
+
+fn format_value(value: f64, unit: Unit, style: Style) -> String {
+    let exact = style.is_exact();
+    match unit {
+        Unit::Count => style.count(value as i64),
+        _ if exact => format!("{value:.3}"),
+        Unit::Ms => format!("{value:.1} ms"),
+        Unit::Percent => format!("{value:.0} %"),
+        Unit::PerMinute => format!("{value:.0}/min"),
+    }
+}

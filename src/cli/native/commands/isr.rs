@@ -1,0 +1,144 @@
+//! `logbus isr`.
+
+use std::collections::BTreeSet;
+
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result::PartialResult;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_cli_common::terminal::cell;
+use logbus_client::Cluster;
+use logbus_model::{SortRows as _, TimestampMs, plural};
+use logbus_ops::OpsError;
+use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
+
+/// With more replicas than this, the output is grouped by cause.
+const MAX_ROWS: usize = 10;
+/// Maximum number of topics to name for one cause.
+const MAX_TOPICS: usize = 5;
+
+/// Show out-of-sync replicas, their lag and the cause
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Topics to check [default: all]
+    #[arg(value_name = "TOPIC")]
+    topics: Vec<String>,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    /// Runs the command.
+    pub fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let names = (!self.topics.is_empty()).then_some(self.topics);
+        let operation = |cluster: Cluster| async move {
+            let found = isr::out_of_sync(&cluster, names.as_deref()).await?;
+            let is_partial_view = found.is_empty() && names.is_none() && !cluster.visibility().await?.all_topics;
+            Ok::<_, OpsError>((found, is_partial_view))
+        };
+        let ((found, is_partial_view), evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        let missing = PartialResult::from_evidence(&evidence);
+        if found.is_empty() && self.output.is_table() {
+            if missing.is_empty() {
+                let visible = if is_partial_view { " of the topics that this principal may describe" } else { "" };
+                note!("all replicas{visible} are in sync");
+            }
+            return Ok(missing.finish(false));
+        }
+        let names = || found.iter().map(|f| format!("{}:{}", f.topic, f.partition)).collect();
+        let is_grouped = !self.output.is_wide() && found.len() > MAX_ROWS;
+        let page = |_| if is_grouped { by_cause(&found) } else { table(&found, Style::Human).render_with(true) };
+        self.output.show_pages("isr", &found, names, page, |_, style| table(&found, style))?;
+        if self.output.is_table() {
+            let out: BTreeSet<i32> = found.iter().map(|f| f.replica).collect();
+            let next: Vec<String> = out.iter().map(|id| format!("logbus brokers describe {id}")).collect();
+            if found.iter().any(|f| f.since_ms.is_none()) {
+                note!(
+                    "SINCE is unknown for some replicas: it comes from the metadata log, which needs access to the \
+                     controller listener; `logbus cluster history` reads it from the log files"
+                );
+            }
+            if is_grouped && !self.output.is_arranged() {
+                note!("hint: -o wide lists every replica");
+            }
+            note!("next: {}", next.join("   "));
+        }
+        Ok(missing.finish(true))
+    }
+}
+
+/// Describes the replicas in one paragraph for each broker and reason.
+fn by_cause(found: &[OutOfSync]) -> String {
+    let cause = |f: &OutOfSync| (f.replica, f.why as u8, f.full_disk);
+    let mut sorted: Vec<&OutOfSync> = found.iter().collect();
+    // The user's topics come before the internal ones.
+    sorted.sort_rows_by_key(|f| (cause(f), f.topic.starts_with("__"), f.topic.clone()));
+    sorted.chunk_by(|a, b| cause(a) == cause(b)).map(paragraph).collect::<Vec<_>>().join("\n")
+}
+
+fn paragraph(replicas: &[&OutOfSync]) -> String {
+    let (style, now) = (Style::Human, TimestampMs::now().0);
+    let since = replicas.iter().filter_map(|f| f.since_ms).min();
+    let time = since.map_or_else(String::new, |since| format!(" for {}", style.millis((now - since).max(0))));
+    let mut effects = vec![format!("{} out of sync{time}", plural(replicas.len(), "replica"))];
+    let bytes: Option<i64> = replicas.iter().map(|f| f.behind_bytes).sum();
+    effects.extend(bytes.map(|bytes| format!("{} behind", style.size(bytes))));
+    let offline = replicas.iter().filter(|f| f.leader.is_none()).count();
+    let too_few = replicas.iter().filter(|f| f.leader.is_some() && f.isr.len() < f.min_isr).count();
+    for (count, state) in [(offline, "offline"), (too_few, "under min ISR")] {
+        effects.extend((count > 0).then(|| format!("{} {state}", plural(count, "partition"))));
+    }
+    let mut topics = replicas.chunk_by(|a, b| a.topic == b.topic);
+    let mut names: Vec<String> =
+        topics.by_ref().take(MAX_TOPICS).map(|of| format!("{} ({})", cell(&of[0].topic), of.len())).collect();
+    if let more @ 1.. = topics.count() {
+        names.push(format!("and {more} more"));
+    }
+    format!("{}\n  {}\n  topics: {}\n", reason(replicas[0], style), effects.join(", "), names.join(", "))
+}
+
+fn table(found: &[OutOfSync], style: Style) -> Table {
+    let mut table =
+        Table::new(&["TOPIC", ">P", ">LEADER", "ISR", ">MIN", ">OUT", "SINCE", ">BEHIND REC", ">BEHIND BYTES", "WHY"]);
+    let now = TimestampMs::now().0;
+    for f in found {
+        table.row([
+            f.topic.clone(),
+            f.partition.to_string(),
+            display::or_empty(f.leader, |id| id.to_string()),
+            display::ids(&f.isr),
+            display::min_isr(f.min_isr),
+            f.replica.to_string(),
+            display::or_empty(f.since_ms, |since| style.millis((now - since).max(0))),
+            display::or_empty(f.behind_records, |records| records.to_string()),
+            display::or_empty(f.behind_bytes, |bytes| style.size(bytes)),
+            reason(f, style),
+        ]);
+    }
+    table
+}
+
+fn reason(f: &OutOfSync, style: Style) -> String {
+    let id = f.replica;
+    let silent = f.silent_ms.map_or_else(String::new, |ms| format!("; no heartbeat for {}", style.millis(ms)));
+    match f.why {
+        OutOfSyncReason::NotRegistered => format!("broker {id} is down or not registered{silent}"),
+        OutOfSyncReason::Fenced => {
+            format!("broker {id} is fenced: it is starting, stopping or not sending heartbeats{silent}")
+        }
+        OutOfSyncReason::OfflineDir => format!("a log directory of broker {id} is offline"),
+        OutOfSyncReason::Lagging => {
+            let disk = f.full_disk.map_or_else(String::new, |percent| format!("; its disk is {percent} % full"));
+            format!("broker {id} is up but lagging{disk}")
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! `logbus log-dirs`: an alias of `logbus brokers log-dirs`, under the name that operators look for.
+
+use clap::Subcommand;
+
+use super::brokers::log_dirs;
+use crate::error::{CliError, Exit};
+
+/// Subcommands of `logbus log-dirs`.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// Show log directories with their disk usage and state
+    Describe(log_dirs::Args),
+}
+
+impl Verb {
+    /// Runs the subcommand.
+    pub fn run(self) -> Result<Exit, CliError> {
+        match self {
+            Verb::Describe(args) => args.run(),
+        }
+    }
+}

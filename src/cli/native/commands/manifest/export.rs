@@ -1,0 +1,98 @@
+//! `logbus export`.
+
+use std::path::{Path, PathBuf};
+
+use clap::ValueEnum;
+
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use crate::output::print_out;
+use crate::partial_result::PartialResult;
+use crate::yaml;
+use logbus_model::SuggestedCommand;
+use logbus_ops::configs::Resource;
+use logbus_ops::manifest::{self, Kinds};
+
+/// Export the cluster's state as a manifest for `plan` and `apply`
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus export > cluster.yaml
+  logbus export --only topics --out topics.yaml
+  logbus export --topic clicks --topic orders
+
+Sensitive values, such as passwords, are not exported.")]
+pub struct Args {
+    /// Only export these sections [default: all that the cluster supports]
+    #[arg(long, value_enum, value_name = "SECTION,…", value_delimiter = ',')]
+    only: Vec<Section>,
+    /// Only export this topic, and no other section; may be repeated
+    #[arg(long = "topic", value_name = "TOPIC", conflicts_with = "only")]
+    topics: Vec<String>,
+    /// Include internal topics
+    #[arg(long)]
+    internal: bool,
+    /// Output file, or `-` for stdout
+    #[arg(long, value_name = "FILE", default_value = "-")]
+    out: PathBuf,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Section {
+    Topics,
+    Configs,
+    Quotas,
+    Users,
+    Acls,
+}
+
+impl Args {
+    /// Runs the command.
+    pub fn run(self) -> Result<Exit, CliError> {
+        let wants = |part| {
+            self.only.contains(&part) || self.only.is_empty() && (self.topics.is_empty() || part == Section::Topics)
+        };
+        let kinds = Kinds {
+            topics: wants(Section::Topics),
+            configs: wants(Section::Configs),
+            quotas: wants(Section::Quotas),
+            users: wants(Section::Users),
+            acls: wants(Section::Acls),
+            internal: self.internal || !self.topics.is_empty(),
+            lenient: self.only.is_empty(),
+            named: self.topics.iter().map(|name| Resource::topic(name)).collect(),
+        };
+        let mut read = self.connect.run(|cluster| async move { manifest::read(&cluster, kinds).await })?;
+        if !self.topics.is_empty() {
+            read.unread.retain(|(_, name), _| self.topics.contains(name));
+        }
+        let mut partial = PartialResult::default();
+        read.unread.iter().for_each(|((_, name), reason)| partial.add_line(&format!("skipped {name}: {reason}")));
+        if let (Some(topics), false) = (&mut read.now.topics, self.topics.is_empty()) {
+            let is_missing = |name: &&String| !topics.contains_key(*name) && partial.is_empty();
+            if let Some(missing) = self.topics.iter().find(is_missing) {
+                return Err(CliError::failed(format!("topic {missing} does not exist"))
+                    .with_hint("`logbus topics list` lists the topics"));
+            }
+            topics.retain(|name, _| self.topics.contains(name));
+        }
+        for part in &read.silent {
+            note!("note: {part}");
+        }
+        for (_, name, setting) in &read.secrets {
+            note!("note: skipped {setting} of {name}, because it is sensitive");
+        }
+        let value = serde_json::to_value(&read.now)
+            .map_err(|e| CliError::failed(format!("cannot serialize the manifest: {e}")))?;
+        let text = yaml::write(&value);
+        if self.out == Path::new("-") {
+            print_out(&text)?;
+        } else {
+            std::fs::write(&self.out, text).map_err(|e| CliError::file("write", &self.out, &e))?;
+            note!("next: {}", SuggestedCommand::new("plan").option("-f", self.out.display()));
+        }
+        Ok(partial.finish(true))
+    }
+}

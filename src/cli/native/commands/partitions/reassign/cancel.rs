@@ -1,0 +1,54 @@
+//! `logbus partitions reassign cancel`.
+
+use std::path::PathBuf;
+
+use crate::actions::{print_lines, print_notes};
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use logbus_actions::partitions::{CancelReassignments, Partitions, reassign};
+use logbus_client::At;
+use logbus_ops::reassign::name;
+
+/// Cancel reassignments (dry run without --yes)
+///
+/// The partitions keep their original replicas, and the throttle is removed.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Only cancel the partitions in this plan or undo file; an undo file also restores earlier throttles
+    plan: Option<PathBuf>,
+    /// Only cancel this partition; may be repeated
+    #[arg(long = "partition", value_name = "TOPIC:PARTITION", value_parser = parse_partition, conflicts_with = "plan")]
+    partitions: Vec<At>,
+    /// Apply the change; without this flag, only show it
+    #[arg(short, long, alias = "execute")]
+    yes: bool,
+    /// Only show the change (the default)
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+}
+
+fn parse_partition(text: &str) -> Result<At, String> {
+    let at = text.rsplit_once(':').and_then(|(topic, partition)| Some((topic.to_owned(), partition.parse().ok()?)));
+    at.ok_or_else(|| format!("expected TOPIC:PARTITION, got `{text}`"))
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let plan = self.plan.as_deref().map(reassign::read).transpose()?;
+        let prior_throttles = self.plan.as_deref().map(reassign::read_prior_throttles).transpose()?.flatten();
+        let named = (!self.partitions.is_empty()).then(|| Partitions::of(self.partitions));
+        let partitions = named.or(plan.map(|plan| Partitions::of(plan.into_keys()))).unwrap_or_default();
+        let (mut report, cancelled) =
+            self.connect.act(CancelReassignments { partitions, prior_throttles }, !self.yes)?;
+        let throttles = report.lines.split_off(1);
+        if report.has_changes {
+            let verb = if self.yes { "cancelled" } else { "would cancel" };
+            report.lines = cancelled.iter().map(|at| format!("{verb} the reassignment of {}", name(at))).collect();
+        }
+        print_lines(&report, (!self.yes).then_some("add --yes to cancel"))?;
+        throttles.iter().for_each(|line| note!("{line}"));
+        Ok(print_notes(&report))
+    }
+}

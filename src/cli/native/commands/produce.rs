@@ -1,0 +1,188 @@
+//! `logbus produce`.
+
+mod encoding;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use self::encoding::Lines;
+use crate::connection::{ConnectionArgs, block_on};
+use crate::error::{CliError, Exit};
+use crate::{display, note};
+use logbus_client::{Cluster, Producer, ProducerConfig};
+use logbus_model::plural;
+use logbus_record_io::produce::{Sender, Totals};
+
+/// Produce records from the lines of stdin or a file
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Topic to write to
+    topic: String,
+    /// Read this file instead of stdin; lines may end with LF, CR or CRLF
+    #[arg(short, long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Format of the lines
+    #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
+    input_format: InputFormat,
+    /// With --input-format json, choose partitions by key instead of keeping those of the lines
+    #[arg(long, conflicts_with = "partition")]
+    repartition: bool,
+    /// Separator between key and value; every line must contain it
+    #[arg(short = 'k', long, value_name = "TEXT")]
+    key_separator: Option<String>,
+    /// Key for all records
+    #[arg(long, value_name = "TEXT", conflicts_with = "key_separator")]
+    key: Option<String>,
+    /// Send all records to this partition, regardless of key
+    #[arg(short, long, value_name = "PARTITION")]
+    partition: Option<i32>,
+    /// Add a header to every record; may be repeated
+    #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
+    headers: Vec<(String, String)>,
+    /// Text that represents a null key or value
+    #[arg(long, value_name = "TEXT")]
+    null: Option<String>,
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
+    #[arg(short = 'z', long, value_name = "CODEC")]
+    compression: Option<String>,
+    /// Time to wait for more records before sending a batch [default: 5ms]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
+    linger: Option<Duration>,
+    /// Batch size before compression [default: 256KiB]
+    #[arg(long, value_name = "SIZE", value_parser = display::parse_size)]
+    batch_size: Option<u64>,
+    /// Required acknowledgments: all, 1 or 0
+    #[arg(long, value_name = "ACKS")]
+    acks: Option<String>,
+    /// Set a producer property; may be repeated
+    #[arg(short = 'X', long = "property", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
+    properties: Vec<(String, String)>,
+    /// Do not print the summary
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    schemas: encoding::Options,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum InputFormat {
+    /// A value, or a key and a value
+    Text,
+    /// A whole record, as `logbus consume -f json` writes it
+    Json,
+}
+
+impl Args {
+    /// Runs the command.
+    pub fn run(self) -> Result<Exit, CliError> {
+        if self.input_format == InputFormat::Json && (self.key_separator.is_some() || self.null.is_some()) {
+            return Err(CliError::usage("--key-separator and --null apply only to --input-format text"));
+        }
+        let (client, mut properties) = self.connect.settings()?;
+        // Use larger batches than the Java default. Piped input fills them, and interactive input is no slower.
+        if properties.get("batch.size").is_none() {
+            properties.set("batch.size", "262144");
+        }
+        // The input may never end, so the timeout applies to each batch, from the time that it is complete.
+        if let Some(timeout) = self.connect.explicit_timeout() {
+            properties.set("delivery.timeout.ms", timeout.as_millis().to_string());
+        }
+        let given = [
+            ("compression.type", self.compression.clone()),
+            ("linger.ms", self.linger.map(|t| t.as_millis().to_string())),
+            ("batch.size", self.batch_size.map(|n| n.to_string())),
+            ("acks", self.acks.clone()),
+        ];
+        for (key, value) in self
+            .properties
+            .clone()
+            .into_iter()
+            .chain(given.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))))
+        {
+            properties.set(key, value);
+        }
+        note::warn_about_properties("-X", &self.properties.iter().cloned().collect());
+        let config = ProducerConfig::from_properties(&properties)?;
+        let max_request_size = config.max_request_size;
+        let producer = Producer::new(Cluster::new(client), config);
+        let started = Instant::now();
+        let sent = block_on(self.send_all(producer, max_request_size))??;
+        if !self.quiet {
+            note!(
+                "sent {} ({}) in {}",
+                plural(display::grouped(sent.records as i64), "record"),
+                display::size(sent.bytes as i64),
+                display::duration(started.elapsed()),
+            );
+        }
+        Ok(if sent.truncated > 0 { Exit::Partly } else { Exit::Done })
+    }
+
+    async fn send_all(&self, mut producer: Producer, max_request_size: usize) -> Result<Totals, CliError> {
+        // Report a missing topic before the user types anything.
+        producer.prepare(&self.topic).await?;
+        let mut sent = Totals::default();
+        let lines = match self.input_format {
+            InputFormat::Json => Lines::Records,
+            InputFormat::Text if self.key.is_some() || self.key_separator.is_some() => Lines::KeysAndValues,
+            InputFormat::Text => Lines::Values,
+        };
+        let mut encoders = self.schemas.encoders(&self.topic, lines, &self.connect, self.quiet).await?;
+        let sender = Sender {
+            topic: &self.topic,
+            file: self.file.as_deref(),
+            is_json: self.input_format == InputFormat::Json,
+            repartition: self.repartition,
+            key_separator: self.key_separator.as_deref(),
+            key: self.key.as_deref(),
+            partition: self.partition,
+            headers: &self.headers,
+            null: self.null.as_deref(),
+            quiet: self.quiet,
+            note: note::line,
+        };
+        let read =
+            sender.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent).await.map_err(CliError::from);
+        if sent.changed > 1 {
+            note!(
+                "warning: {} records are sent with other bytes than were consumed",
+                display::grouped(sent.changed as i64)
+            );
+        }
+        // If a line cannot be sent, still deliver the lines before it.
+        let flushed = producer.flush().await;
+        if let Some(failure) = flushed.err().or_else(|| producer.failure().cloned()) {
+            return Err(delivery_error(failure, &producer));
+        }
+        match read {
+            Ok(()) => Ok(sent),
+            Err(error) if sent.lines == 0 => Err(error),
+            Err(error) => {
+                let before = match sent.records {
+                    0 => "no lines were sent".to_owned(),
+                    1 => "the previous line was sent; this line and the rest were not".to_owned(),
+                    n => format!(
+                        "the previous {} lines were sent; this line and the rest were not",
+                        display::grouped(n as i64)
+                    ),
+                };
+                Err(error.with_details(vec![before]))
+            }
+        }
+    }
+}
+
+fn delivery_error(error: logbus_client::ClientError, producer: &Producer) -> CliError {
+    let done = producer.delivered();
+    let error = CliError::from(error);
+    if done > 0 {
+        error.with_details(vec![format!(
+            "{} acknowledged before the error",
+            plural(display::grouped(done as i64), "record")
+        )])
+    } else {
+        error
+    }
+}

@@ -1,0 +1,193 @@
+//! Chooses the formats and schemas that `produce` encodes with.
+
+use std::time::Duration;
+
+use crate::connection::ConnectionArgs;
+use crate::decoding::{RegistryUrl, SchemaFiles};
+use crate::error::CliError;
+use logbus_model::SuggestedCommand;
+use logbus_record_io::produce::{Chosen, Encoders, no_registry};
+use logbus_records::{Encoder, Format, LocalSchema, Part};
+use logbus_registry::{RegistryClient, SchemaFile, URL_VARIABLE};
+use logbus_schema::SchemaType;
+
+/// Timeout of a lookup that only serves a warning.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The schema options of `produce`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    #[command(flatten)]
+    registry: RegistryUrl,
+    /// Encode values with the schema of this subject [default: TOPIC-value if it exists, with --schema-registry]
+    #[arg(long, value_name = "SUBJECT", help_heading = "Schemas", conflicts_with = "raw")]
+    subject: Option<String>,
+    /// Encode keys with the schema of this subject [default: TOPIC-key if it exists, with --schema-registry]
+    #[arg(long, value_name = "SUBJECT", help_heading = "Schemas", conflicts_with = "raw")]
+    key_subject: Option<String>,
+    /// Version of the values' subject [default: the latest]
+    #[arg(long, value_name = "N", help_heading = "Schemas", conflicts_with_all = ["raw", "schema_file"], value_parser = clap::value_parser!(i32).range(1..))]
+    schema_version: Option<i32>,
+    #[command(flatten)]
+    files: SchemaFiles,
+}
+
+/// The contents of the input lines.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Lines {
+    Values,
+    KeysAndValues,
+    Records,
+}
+
+impl Options {
+    /// Fetches the schemas.
+    pub async fn encoders(
+        &self,
+        topic: &str,
+        lines: Lines,
+        connection: &ConnectionArgs,
+        quiet: bool,
+    ) -> Result<Encoders, CliError> {
+        let has_url = self.registry.schema_registry.is_some()
+            || std::env::var_os(URL_VARIABLE).is_some_and(|url| !url.is_empty());
+        let parts = [Part::Key, Part::Value];
+        let formats = self.files.formats(connection)?.map(|rules| rules.of(topic));
+        let names_format =
+            parts.map(|part| self.files.named_formats(part).is_some_and(|rules| rules.of(topic) != Format::default()));
+        let converts =
+            parts.map(|part| self.subject(part).is_some() || part == Part::Value && self.schema_version.is_some());
+        let is_in_lines = |part| lines != Lines::Values || part == Part::Value;
+        // A record names its own schema.
+        let needs_subject =
+            |part| formats[part as usize].needs_schema() && is_in_lines(part) && lines != Lines::Records;
+        let names_schema = |part| self.subject(part).is_some() || self.files.of(part) != (None, None);
+        let wants_schemas =
+            has_url || self.schema_version.is_some() || names_schema(Part::Key) || names_schema(Part::Value);
+        let registry = match self.registry.client(connection) {
+            _ if self.files.raw => None,
+            Err(error) if wants_schemas || parts.into_iter().any(needs_subject) => return Err(error),
+            registry => registry.ok().flatten(),
+        };
+        let mut chosen = [None, None];
+        for part in parts.into_iter().filter(|part| is_in_lines(*part) && !self.files.raw) {
+            let format = formats[part as usize];
+            if !format.allows_schema() && names_schema(part) {
+                return Err(CliError::usage(format!(
+                    "the {}s have the format {format}, which has no schema",
+                    part.name()
+                )));
+            }
+            if !format.allows_schema() || !wants_schemas && !needs_subject(part) {
+                continue;
+            }
+            let found = self.choose(topic, part, format, registry.as_ref()).await?;
+            let framed = |it: Chosen| it.encoder.framed_as(format).map(|encoder| Chosen { encoder, ..it });
+            chosen[part as usize] = found.map(framed).transpose().map_err(CliError::usage)?;
+            match &chosen[part as usize] {
+                None | Some(Chosen { is_explicit: false, .. }) if lines == Lines::Records => {}
+                Some(Chosen { name, .. }) if !quiet => note!("encoding {}s with {name}", part.name()),
+                Some(_) => {}
+                None if needs_subject(part) => {
+                    let message = format!("the format {format} needs a schema for the {}s", part.name());
+                    let subject = part.subject(topic);
+                    return Err(CliError::usage(message)
+                        .with_hint(format!("name a schema file, or a registry with the subject {subject}")));
+                }
+                None => report_missing_subject(topic, part, registry.as_ref(), quiet).await,
+            }
+        }
+        let is_plain = !wants_schemas && formats[Part::Value as usize] == Format::default() && lines != Lines::Records;
+        if let Some(registry) = registry.as_ref().filter(|_| is_plain) {
+            // Scripts rely on plain lines being sent unchanged, whatever their client file contains.
+            let subject = Part::Value.subject(topic);
+            if let Ok(Some(_)) = registry.clone().with_timeout(WARNING_TIMEOUT).latest(&subject).await {
+                note!("warning: subject {subject} exists, but plain values are not encoded with it");
+                note!(
+                    "hint: add --subject {} to encode them, or --raw to send them unchanged",
+                    logbus_model::shell_word(&subject)
+                );
+            }
+        }
+        Ok(Encoders::new(topic, registry, chosen, formats, names_format, converts))
+    }
+
+    const fn subject(&self, part: Part) -> Option<&String> {
+        match part {
+            Part::Key => self.key_subject.as_ref(),
+            Part::Value => self.subject.as_ref(),
+        }
+    }
+
+    async fn choose(
+        &self,
+        topic: &str,
+        part: Part,
+        format: Format,
+        registry: Option<&RegistryClient>,
+    ) -> Result<Option<Chosen>, CliError> {
+        let (file, message) = self.files.of(part);
+        // A payload without a schema ID needs no more than the file.
+        let registry = registry.filter(|_| !format.is_bare() || file.is_none() || self.subject(part).is_some());
+        let version = self.schema_version.filter(|_| part == Part::Value);
+        let is_explicit = self.subject(part).is_some() || version.is_some() || file.is_some() || message.is_some();
+        let subject = self.subject(part).cloned().unwrap_or_else(|| part.subject(topic));
+        let (registry, found) = match (registry, file) {
+            (None, Some(path)) if self.subject(part).is_none() && !format.needs_id() => {
+                let encoder = Encoder::bare(LocalSchema::load(path, message)?);
+                return Ok(Some(Chosen {
+                    encoder,
+                    name: format!("{}, without a schema ID", path.display()),
+                    hint: format!("compare the line with {}", path.display()),
+                    is_explicit,
+                }));
+            }
+            (None, _) if is_explicit => return Err(no_registry().into()),
+            (None, _) => return Ok(None),
+            (Some(registry), Some(path)) => {
+                let mut definition = SchemaFile::read(path, None)?.into_definition(Vec::new());
+                definition.pin_references(registry).await?;
+                let found = registry.lookup(&subject, &definition, false).await?.ok_or_else(|| {
+                    let register = SuggestedCommand::new("schemas register").arg(&subject).option("-f", path.display());
+                    CliError::failed(format!("subject {subject} does not have the schema in {}", path.display()))
+                        .with_hint(format!("register it with `{register}`"))
+                })?;
+                (registry, found)
+            }
+            (Some(registry), None) if is_explicit => (registry, registry.version(&subject, version).await?),
+            (Some(registry), None) => match registry.latest(&subject).await? {
+                Some(found) => (registry, found),
+                None => return Ok(None),
+            },
+        };
+        let encoder = Encoder::registered(registry, &found.definition, Some(found.id), message).await?;
+        let name =
+            format!("version {} of {subject} ({} schema {})", found.version, found.definition.schema_type, found.id);
+        let get = SuggestedCommand::new("schemas get").arg(&found.subject);
+        let hint = match found.definition.schema_type {
+            SchemaType::Protobuf if message.is_none() => {
+                format!("`{get}` shows the schema; --message selects a message in it")
+            }
+            _ => format!("`{get}` shows the schema; --raw sends lines without encoding them"),
+        };
+        Ok(Some(Chosen { encoder, name, hint, is_explicit }))
+    }
+}
+
+/// Reports that plain lines are sent. It is a warning if the topic has subjects that are named after records.
+async fn report_missing_subject(topic: &str, part: Part, registry: Option<&RegistryClient>, quiet: bool) {
+    let Some(registry) = registry.filter(|_| part == Part::Value) else { return };
+    let subjects = registry.clone().with_timeout(WARNING_TIMEOUT).subjects(false).await.unwrap_or_default();
+    let is_of_record = |subject: &&String| {
+        let name = subject.strip_prefix(topic).and_then(|rest| rest.strip_prefix('-'));
+        name.is_some_and(|name| !name.contains('-') && name != Part::Key.name())
+    };
+    match subjects.iter().find(is_of_record) {
+        Some(other) => {
+            note!("warning: there is no subject {}, so values are sent unchanged", part.subject(topic));
+            note!("hint: add --subject {} to encode them, or --raw", logbus_model::shell_word(other));
+        }
+        None if !quiet => note!("note: there is no subject {}", part.subject(topic)),
+        None => {}
+    }
+}

@@ -1,0 +1,109 @@
+//! `logbus producers`.
+
+use clap::Subcommand;
+
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_client::At;
+use logbus_ops::transactions::{self, Producer};
+
+/// Subcommands of `logbus producers`.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// List the active producers of a topic's partitions
+    List(Args),
+}
+
+/// List the active producers of a topic's partitions
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Topic name
+    topic: String,
+    /// Only show these partitions
+    #[arg(short, long = "partition", value_name = "ID", value_delimiter = ',')]
+    partitions: Vec<i32>,
+    /// Query the replicas on this broker instead of the leaders
+    #[arg(long, value_name = "ID")]
+    broker: Option<i32>,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+/// A producer's state in one partition.
+#[derive(Debug, serde::Serialize)]
+struct Row {
+    topic: String,
+    partition: i32,
+    #[serde(flatten)]
+    producer: Producer,
+}
+
+impl Verb {
+    /// Runs the subcommand.
+    pub fn run(self) -> Result<Exit, CliError> {
+        let Verb::List(args) = self;
+        args.run()
+    }
+}
+
+impl Args {
+    fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let (topic, wanted, broker) = (self.topic, self.partitions, self.broker);
+        let found = self.connect.run(|cluster| async move {
+            let all = transactions::partitions_to_search(&cluster, std::slice::from_ref(&topic), broker).await?;
+            let requested: Vec<At> = match wanted[..] {
+                [] => all,
+                _ => wanted.into_iter().map(|partition| (topic.clone(), partition)).collect(),
+            };
+            transactions::describe_producers(&cluster, &requested, broker).await
+        })?;
+        let partitions = found.len();
+        let (mut rows, mut refused) = (Vec::new(), 0);
+        for ((topic, partition), producers) in found {
+            match producers {
+                Ok(all) => {
+                    rows.extend(all.into_iter().map(|producer| Row { topic: topic.clone(), partition, producer }));
+                }
+                Err(refusal) => {
+                    refused += 1;
+                    CliError::from(refusal.about(format!("{topic}-{partition}"))).print();
+                }
+            }
+        }
+        let names = || rows.iter().map(|row| row.producer.producer_id.to_string()).collect();
+        self.output.show("producers", &rows, names, |_, style| table(&rows, style))?;
+        Ok(match refused {
+            0 => Exit::Done,
+            n if n == partitions => Exit::Failed,
+            _ => Exit::Partly,
+        })
+    }
+}
+
+fn table(rows: &[Row], style: Style) -> Table {
+    let mut table =
+        Table::new(&[">P", ">PRODUCER", ">EPOCH", ">COORD EPOCH", ">LAST SEQ", "LAST RECORD", ">OPEN SINCE OFFSET"]);
+    let known = |n: i32| display::or_empty((n >= 0).then_some(n), |n| n.to_string());
+    for Row { partition, producer: p, .. } in rows {
+        table.row([
+            partition.to_string(),
+            p.producer_id.to_string(),
+            p.producer_epoch.to_string(),
+            known(p.coordinator_epoch),
+            known(p.last_sequence),
+            display::or_empty((p.last_timestamp_ms >= 0).then_some(p.last_timestamp_ms), |ms| style.time(ms)),
+            display::or_empty(p.transaction_start, |n| style.grouped(n)),
+        ]);
+    }
+    table
+}

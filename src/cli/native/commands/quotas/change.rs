@@ -1,0 +1,89 @@
+//! `logbus quotas set` and `unset`.
+
+use super::Entity;
+use crate::actions::Actions;
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use crate::output::Output;
+use logbus_actions::quotas::{AlterQuotas, parse_value};
+
+/// Set quotas
+#[derive(Debug, clap::Args)]
+pub struct SetArgs {
+    #[command(flatten)]
+    entity: Entity,
+    /// Quotas to set: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate or, for IP
+    /// addresses, connection_creation_rate
+    #[arg(required = true, value_name = "NAME=VALUE", value_parser = parse_limit)]
+    limits: Vec<(String, f64)>,
+    /// Validate the change without applying it
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Remove quotas
+#[derive(Debug, clap::Args)]
+pub struct UnsetArgs {
+    #[command(flatten)]
+    entity: Entity,
+    /// Quotas to remove
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+    /// Validate the change without applying it
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl SetArgs {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let changes = self.limits.into_iter().map(|(name, value)| (name, Some(value))).collect();
+        apply(&self.connect, &self.output, &self.entity, changes, self.dry_run)
+    }
+}
+
+impl UnsetArgs {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let changes = self.names.into_iter().map(|name| (name, None)).collect();
+        apply(&self.connect, &self.output, &self.entity, changes, self.dry_run)
+    }
+}
+
+/// Parses `NAME=VALUE`. A byte rate may be written as a size, such as `1MiB`.
+fn parse_limit(text: &str) -> Result<(String, f64), String> {
+    let (name, value) = crate::commands::configs::parse_pair(text)?;
+    parse_value(&name, &value).map(|limit| (name, limit))
+}
+
+fn apply(
+    connect: &ConnectionArgs,
+    output: &Output,
+    entity: &Entity,
+    changes: Vec<(String, Option<f64>)>,
+    dry_run: bool,
+) -> Result<Exit, CliError> {
+    let actions = Actions::new(output, "alter", "quota", dry_run)?;
+    let (report, ()) = connect.act(AlterQuotas { entity: entity.parts(), changes }, dry_run)?;
+    actions.finish_with(&report, "leave out --dry-run to apply the change")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_numbers_and_sizes_for_byte_rates() {
+        assert_eq!(parse_limit("producer_byte_rate=1048576"), Ok(("producer_byte_rate".into(), 1_048_576.0)));
+        assert_eq!(parse_limit("consumer_byte_rate=1MiB"), Ok(("consumer_byte_rate".into(), 1_048_576.0)));
+        assert_eq!(parse_limit("request_percentage=12.5"), Ok(("request_percentage".into(), 12.5)));
+        assert!(parse_limit("request_percentage=1MiB").is_err());
+        assert!(parse_limit("producer_byte_rate=fast").is_err());
+    }
+}

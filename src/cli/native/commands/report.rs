@@ -1,0 +1,27 @@
+//! `logbus report`.
+
+mod capacity;
+mod stale;
+
+use clap::Subcommand;
+
+use crate::error::{CliError, Exit};
+
+/// Subcommands of `logbus report`.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// Find topics and groups that appear to be unused
+    Stale(stale::Args),
+    /// Estimate the disk space and network bandwidth that topics need
+    Capacity(capacity::Args),
+}
+
+impl Verb {
+    /// Runs the subcommand.
+    pub fn run(self) -> Result<Exit, CliError> {
+        match self {
+            Verb::Stale(args) => args.run(),
+            Verb::Capacity(args) => args.run(),
+        }
+    }
+}

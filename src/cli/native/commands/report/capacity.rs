@@ -1,0 +1,235 @@
+//! `logbus report capacity`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result::PartialResult;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_ops::report::capacity::{self, Load, Measured, Needs, Storage};
+
+/// Estimate the disk space and network bandwidth that topics need
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Disk space is estimated as rate × record size × retention × replication factor.
+Rates are measured from record timestamps over the last --window, or over a shorter period if the
+topic's records do not go back that far (column OVER). A topic with less than a minute of records
+gets no disk estimate. A tiered topic needs disk space only for its local retention. `~` marks a
+record size from a sample, which is used if the brokers report no size.
+With --rate, the command does not connect to a cluster.
+
+Examples:
+  logbus report capacity
+  logbus report capacity orders --window 24h --growth 2
+  logbus report capacity --rate 50000 --record-size 1kB --retention 7d --replication-factor 3 --readers 4")]
+pub struct Args {
+    /// Topics to include [default: all]
+    #[arg(value_name = "TOPIC", conflicts_with = "rate")]
+    topics: Vec<String>,
+    /// Period over which rates are measured
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = display::parse_duration)]
+    window: Duration,
+    /// Multiply the record rates by this factor
+    #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
+    growth: f64,
+    /// Estimate a hypothetical topic with this many records per second
+    #[arg(long, value_name = "N", requires = "record_size")]
+    rate: Option<f64>,
+    /// Record size of the hypothetical topic, after compression
+    #[arg(long, value_name = "SIZE", value_parser = display::parse_size, requires = "rate")]
+    record_size: Option<u64>,
+    /// Retention time of the hypothetical topic
+    #[arg(long, value_name = "TIME", default_value = "7d", value_parser = display::parse_duration)]
+    retention: Duration,
+    /// Replication factor of the hypothetical topic
+    #[arg(short, long, value_name = "N", default_value_t = 3)]
+    replication_factor: usize,
+    /// Number of consumer groups that read the hypothetical topic
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    readers: usize,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+#[derive(Serialize)]
+struct Row {
+    #[serde(flatten)]
+    load: Load,
+    needs: Needs,
+    #[serde(flatten)]
+    storage: Storage,
+    /// The bytes in remote storage at full retention, for a tiered topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remote_needed: Option<f64>,
+}
+
+#[derive(Serialize)]
+struct CapacityReport {
+    topics: Vec<Row>,
+    total: Needs,
+    disk_total: Option<i64>,
+    disk_free: Option<i64>,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        if !(self.growth.is_finite() && self.growth > 0.0) {
+            return Err(CliError::usage(format!("invalid --growth {}: expected a factor greater than 0", self.growth)));
+        }
+        let (measured, storage) = match (self.rate, self.record_size) {
+            (Some(rate), Some(size)) => {
+                let loads = vec![self.hypothetical_load(rate, size)];
+                (Measured { loads, disk_total: None, disk_free: None, untold: vec![] }, BTreeMap::new())
+            }
+            _ => {
+                let names = (!self.topics.is_empty()).then(|| self.topics.clone());
+                let window = self.window;
+                self.connect.run(|cluster| async move {
+                    capacity::measure_with_storage(&cluster, names.as_deref(), window).await
+                })?
+            }
+        };
+        let mut partial = PartialResult::default();
+        for what in &measured.untold {
+            partial.add_line(what);
+        }
+        let report = estimate(measured, &storage, self.growth);
+        let names = || report.topics.iter().map(|row| row.load.topic.clone()).collect();
+        let page = |_| format!("{}{}", table(&report, Style::Human).render(), total_line(&report));
+        self.output.show_pages("capacity", &report, names, page, |_, style| table(&report, style))?;
+        Ok(partial.finish(true))
+    }
+
+    fn hypothetical_load(&self, rate: f64, size: u64) -> Load {
+        Load {
+            topic: "(given)".to_owned(),
+            records_per_second: rate,
+            measured_s: None,
+            record_bytes: size as f64,
+            retention_ms: i64::try_from(self.retention.as_millis()).ok(),
+            retention_bytes: None,
+            compacted: false,
+            replication_factor: self.replication_factor,
+            readers: self.readers,
+            disk_now: None,
+        }
+    }
+}
+
+fn estimate(measured: Measured, storage: &BTreeMap<String, Storage>, growth: f64) -> CapacityReport {
+    let mut total = Needs { disk: Some(0.0), network_in: 0.0, network_out: 0.0 };
+    let mut topics = Vec::new();
+    for mut load in measured.loads {
+        load.records_per_second *= growth;
+        let storage = storage.get(&load.topic).copied().unwrap_or_default();
+        let (needs, remote_needed) = storage.tiering.map_or((load.needs(), None), |tiering| tiering.needs(&load));
+        // A topic without a retention limit needs at least its current size.
+        let disk = needs.disk.or(load.disk_now.map(|bytes| bytes as f64)).unwrap_or(0.0);
+        total.disk = total.disk.map(|sum| sum + disk);
+        total.network_in += needs.network_in;
+        total.network_out += needs.network_out;
+        topics.push(Row { load, needs, storage, remote_needed });
+    }
+    CapacityReport { topics, total, disk_total: measured.disk_total, disk_free: measured.disk_free }
+}
+
+/// Formats a number of bytes, which is NaN if it is unknown.
+fn bytes(n: f64, style: Style) -> String {
+    if n.is_nan() { display::EMPTY.into() } else { style.size(n as i64) }
+}
+
+fn table(report: &CapacityReport, style: Style) -> Table {
+    let mut columns = vec![
+        "TOPIC",
+        ">IN REC/S",
+        ">RECORD",
+        "RETENTION",
+        ">RF",
+        ">READERS",
+        ">DISK NOW",
+        ">DISK NEEDED",
+        ">NET IN/S",
+        ">NET OUT/S",
+        ">OVER",
+    ];
+    let has_tiers = report.topics.iter().any(|row| row.storage.tiering.is_some());
+    if has_tiers {
+        columns.extend([">REMOTE NOW", ">REMOTE NEEDED"]);
+    }
+    let mark = if style.is_exact() { "" } else { "~" };
+    let mut table = Table::new(&columns);
+    for Row { load, needs, storage, remote_needed } in &report.topics {
+        let retention = match (load.compacted, load.retention_ms, load.retention_bytes) {
+            (true, ..) => "compacted".to_owned(),
+            (_, Some(ms), None) => style.millis(ms),
+            (_, Some(ms), Some(n)) => format!("{} or {}", style.millis(ms), style.size(n)),
+            (_, None, Some(n)) => style.size(n),
+            (_, None, None) => "unlimited".to_owned(),
+        };
+        let mut row = vec![
+            load.topic.clone(),
+            display::or_empty(Some(load.records_per_second).filter(|rate| !rate.is_nan()), |rate| style.rate(rate)),
+            format!("{}{}", if storage.record_bytes_sampled { mark } else { "" }, bytes(load.record_bytes, style)),
+            retention,
+            load.replication_factor.to_string(),
+            load.readers.to_string(),
+            display::or_empty(load.disk_now, |bytes| style.size(bytes)),
+            display::or_empty(needs.disk, |item| bytes(item, style)),
+            bytes(needs.network_in, style),
+            bytes(needs.network_out, style),
+            display::or_empty(load.measured_s, |seconds| style.duration(Duration::from_secs_f64(seconds))),
+        ];
+        if has_tiers {
+            let now = storage.tiering.and_then(|tiering| tiering.remote_now);
+            let mark = if storage.tiering.is_some_and(|tiering| tiering.remote_now_estimated) { mark } else { "" };
+            row.push(display::or_empty(now, |bytes| format!("{mark}{}", style.size(bytes))));
+            row.push(display::or_empty(*remote_needed, |needed| bytes(needed, style)));
+        }
+        table.row(row);
+    }
+    table
+}
+
+/// Formats the total of the estimates, compared with the available disk space.
+fn total_line(report: &CapacityReport) -> String {
+    let needed = report.total.disk.unwrap_or(0.0);
+    // Topics without an estimate count with their current size only.
+    let unestimated = report.topics.iter().filter(|row| row.needs.disk.is_none()).count();
+    let at_least = if unestimated > 0 { "at least " } else { "" };
+    let young: Vec<&str> =
+        report.topics.iter().filter(|row| row.load.is_too_young()).map(|row| row.load.topic.as_str()).collect();
+    let young = match young[..] {
+        [] => String::new(),
+        [name] => format!("{name} has less than a minute of records: try again later\n"),
+        [name, ref more @ ..] => {
+            format!("{name} and {} more have less than a minute of records: try again later\n", more.len())
+        }
+    };
+    let disks = match report.disk_total {
+        Some(total) if total > 0 => {
+            let percent = needed / total as f64 * 100.0;
+            format!(" of {} on all disks ({percent:.0} %)", display::size(total))
+        }
+        _ => String::new(),
+    };
+    let (into, out) = (bytes(report.total.network_in, Style::Human), bytes(report.total.network_out, Style::Human));
+    let network =
+        if report.total.network_in.is_nan() { "unknown".to_owned() } else { format!("{into}/s in, {out}/s out") };
+    let is_unknown = |row: &Row| row.needs.disk.is_none() && row.load.disk_now.is_none();
+    let disk = match needed == 0.0 && report.topics.iter().any(is_unknown) {
+        true => "unknown".to_owned(),
+        false => format!("{at_least}{}{disks}", bytes(needed, Style::Human)),
+    };
+    format!("total: disk {disk}, network {network}\n{young}")
+}

@@ -1,0 +1,33 @@
+//! `logbus tokens list`.
+
+use super::{parse_principal, table};
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use logbus_ops::tokens::{self, Principal};
+
+/// List the delegation tokens that you are authorized to see
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Only list tokens of this owner, as User:name; may be repeated
+    #[arg(long = "owner", value_name = "PRINCIPAL", value_parser = parse_principal)]
+    owners: Vec<Principal>,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let owners = self.owners;
+        let found = self.connect.run(|cluster| async move { tokens::describe(&cluster, &owners).await })?;
+        let names = || found.iter().map(|t| t.token_id.clone()).collect();
+        self.output.show("tokens", &found, names, |wide, style| table(&found, wide, style))?;
+        Ok(Exit::Done)
+    }
+}

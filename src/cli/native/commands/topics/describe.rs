@@ -1,0 +1,339 @@
+//! `logbus topics describe`.
+
+use serde::Serialize;
+
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result::PartialResult;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_client::{Cluster, Topics};
+use logbus_findings::{remote_metadata, uploads};
+use logbus_model::{TimestampMs, plural};
+use logbus_ops::log_size::{LogSize, RemoteTier};
+use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, Uploads};
+use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
+use logbus_ops::{OpsError, Refusal};
+
+/// Show a topic's partitions, configs and problems
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Topics to describe [default: all]
+    #[arg(value_name = "TOPIC")]
+    names: Vec<String>,
+    /// Only partitions whose ISR is smaller than their replica set
+    #[arg(long, visible_alias = "under-replicated-partitions")]
+    under_replicated: bool,
+    /// Only partitions without a live leader
+    #[arg(long, visible_alias = "unavailable-partitions")]
+    unavailable: bool,
+    /// Only partitions whose ISR is smaller than min.insync.replicas
+    #[arg(long, visible_alias = "under-min-isr-partitions")]
+    under_min_isr: bool,
+    /// Only partitions whose ISR size equals min.insync.replicas
+    #[arg(long, visible_alias = "at-min-isr-partitions")]
+    at_min_isr: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+#[derive(Serialize)]
+struct TopicView {
+    #[serde(flatten)]
+    topic: DescribedTopic,
+    extents: Vec<Extent>,
+    /// The size in each tier, if the topic is tiered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiers: Option<TierSize>,
+    #[serde(skip)]
+    tiering: Tiers,
+}
+
+#[derive(Serialize)]
+struct Extent {
+    partition: i32,
+    start: Option<i64>,
+    end: Option<i64>,
+    /// The size of the leader's local segments.
+    bytes: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remote: Option<RemoteTier>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiers: Option<TierSize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    uploads: Option<Uploads>,
+    #[serde(skip)]
+    size: LogSize,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let filters = [
+            (self.under_replicated, PartitionProblem::UnderReplicated),
+            (self.unavailable, PartitionProblem::Unavailable),
+            (self.under_min_isr, PartitionProblem::UnderMinIsr),
+            (self.at_min_isr, PartitionProblem::AtMinIsr),
+        ];
+        let wanted: Vec<PartitionProblem> = filters.iter().filter(|(on, _)| *on).map(|(_, problem)| *problem).collect();
+        let names = (!self.names.is_empty()).then(|| self.names.clone());
+        if wanted.is_empty() {
+            let operation = |cluster| async move { fetch_topics(&cluster, names.as_deref()).await };
+            let (described, evidence) =
+                self.connect.run_with_evidence("fetching partitions, offsets and sizes", operation)?;
+            Ok(self.show(described)?.or(PartialResult::from_evidence(&evidence).finish(true)))
+        } else {
+            let (found, evidence) =
+                self.connect.run_with_evidence("fetching partition states", |cluster| async move {
+                    let (topics, refused) = split(topics::describe(&cluster, names.as_deref(), 2000).await?);
+                    Ok::<_, OpsError>((topics::problems(&cluster, &topics, &wanted).await?, refused))
+                })?;
+            let missing = PartialResult::from_evidence(&evidence);
+            if found.0.is_empty() && !missing.is_empty() && self.output.is_table() {
+                return Ok(missing.finish(false));
+            }
+            Ok(self.show_problems(found.0, &found.1)?.or(missing.finish(true)))
+        }
+    }
+
+    fn show(&self, (shown, refused): (Vec<TopicView>, Vec<(String, Refusal)>)) -> Result<Exit, CliError> {
+        let names = || shown.iter().map(|s| s.topic.name.clone()).collect();
+        let pages = |wide| shown.iter().map(|s| details(s, wide)).collect::<Vec<_>>().join("\n");
+        self.output
+            .show_pages("described-topics", &shown, names, pages, |wide, style| partitions(&shown, wide, style))?;
+        Ok(report(shown.len(), &refused))
+    }
+
+    fn show_problems(&self, found: Vec<Problem>, refused: &[(String, Refusal)]) -> Result<Exit, CliError> {
+        let names = || found.iter().map(|p| format!("{}-{}", p.topic, p.partition.partition)).collect();
+        if found.is_empty() && self.output.is_table() {
+            note!("no partitions match");
+            return Ok(report(1, refused));
+        }
+        self.output.show("partition-problems", &found, names, |_, _| {
+            let mut table = Table::new(&["TOPIC", ">P", ">LEADER", "REPLICAS", "ISR", "OUT", ">MIN ISR", "OFFLINE"]);
+            for p in &found {
+                let out: Vec<i32> =
+                    p.partition.replicas.iter().filter(|r| !p.partition.isr.contains(r)).copied().collect();
+                table.row([
+                    p.topic.clone(),
+                    p.partition.partition.to_string(),
+                    display::or_empty(p.partition.leader, |id| id.to_string()),
+                    display::ids(&p.partition.replicas),
+                    display::ids(&p.partition.isr),
+                    display::ids(&out),
+                    display::min_isr(p.min_isr),
+                    display::ids(&p.partition.offline),
+                ]);
+            }
+            table
+        })?;
+        Ok(report(1, refused))
+    }
+}
+
+fn report(shown: usize, refused: &[(String, Refusal)]) -> Exit {
+    for (name, refusal) in refused {
+        CliError::failed(format!("{name}: {}", refusal.text()))
+            .with_hint("`logbus topics list` shows the existing topics")
+            .print();
+    }
+    match (shown, refused.len()) {
+        (_, 0) => Exit::Done,
+        (0, _) => Exit::Failed,
+        _ => Exit::Partly,
+    }
+}
+
+type Split = (Vec<DescribedTopic>, Vec<(String, Refusal)>);
+
+fn split(described: Vec<(String, Result<DescribedTopic, Refusal>)>) -> Split {
+    let mut found = (Vec::new(), Vec::new());
+    for (name, result) in described {
+        match result {
+            Ok(topic) => found.0.push(topic),
+            Err(refusal) => found.1.push((name, refusal)),
+        }
+    }
+    found
+}
+
+async fn fetch_topics(
+    cluster: &Cluster,
+    names: Option<&[String]>,
+) -> Result<(Vec<TopicView>, Vec<(String, Refusal)>), OpsError> {
+    let (described, refused) = split(topics::describe(cluster, names, 2000).await?);
+    let found: Vec<String> = described.iter().map(|t| t.name.clone()).collect();
+    let metadata = cluster.metadata(Topics::Named(&found)).await?;
+    let all: Vec<(String, i32)> =
+        described.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.partition))).collect();
+    let tiered: Vec<_> = described.iter().filter_map(|t| TieredTopic::from_entries(&t.name, &t.configs)).collect();
+    let mut poller = Poller::default();
+    let logs = poller.measure(cluster, &all, &Vec::from_iter(metadata.brokers.into_keys())).await?;
+    let mut all_tiers = Box::pin(poller.evaluate(cluster, &tiered, &logs)).await?;
+    let shown = described.into_iter().map(|topic| {
+        let tiering =
+            Tiers { topics: all_tiers.topics.remove_entry(&topic.name).into_iter().collect(), ..Tiers::default() };
+        let extents = topic.partitions.iter().map(|p| {
+            let log = logs.partitions.get(&(topic.name.clone(), p.partition)).copied().unwrap_or_default();
+            let (start, end, size) = (log.start, log.end, log.size);
+            let (tiers, uploads) =
+                tiering.partition(&topic.name, p.partition).map(|p| (p.size, p.uploads.clone())).unzip();
+            Extent {
+                partition: p.partition,
+                start,
+                end,
+                bytes: size.local_bytes,
+                remote: size.remote,
+                tiers,
+                uploads,
+                size,
+            }
+        });
+        let extents = extents.collect();
+        TopicView { extents, tiers: tiering.topic_size(&topic.name), tiering, topic }
+    });
+    Ok((shown.collect(), refused))
+}
+
+/// Renders the detail view of a topic: summary, config overrides, partitions and problems.
+fn details(shown: &TopicView, wide: bool) -> String {
+    let topic = &shown.topic;
+    let mut text = format!(
+        "{}   id {}   {}   RF {}   min ISR {}   retention {}\n",
+        topic.name,
+        topic.id,
+        plural(topic.partitions.len(), "partition"),
+        topic.replication_factor(),
+        topic.known_min_isr().map_or_else(|| "unknown".to_owned(), |min_isr| min_isr.to_string()),
+        retention(topic),
+    );
+    let overrides: Vec<String> =
+        topic.overrides().map(|c| format!("{}={}", c.name, c.value.as_deref().unwrap_or("?"))).collect();
+    if !overrides.is_empty() {
+        text.push_str(&format!("overrides: {}\n", overrides.join(", ")));
+    }
+    text.push('\n');
+    // Drop the TOPIC column, because the heading names the topic.
+    let table = partitions(std::slice::from_ref(shown), wide, Style::Human);
+    let columns: Vec<usize> = (1..table.headers().count()).collect();
+    text.push_str(&table.with_columns(&columns).render());
+    text.push_str(&match shown.tiers {
+        Some(size) => tiers(size, &shown.tiering),
+        None => remote_records(LogSize::sum(shown.extents.iter().map(|extent| extent.size))),
+    });
+    text.push_str(&under_replicated(topic));
+    text
+}
+
+fn partitions(all: &[TopicView], wide: bool, style: Style) -> Table {
+    let mut columns = vec!["TOPIC", ">P", ">LEADER", "REPLICAS", "ISR", "OUT", ">START", ">END", ">SIZE", ">EPOCH"];
+    if wide {
+        columns.extend(["ELR", "LAST KNOWN ELR", "OFFLINE"]);
+    }
+    let mut table = Table::new(&columns);
+    for (topic, p, extent) in
+        all.iter().flat_map(|s| s.topic.partitions.iter().zip(&s.extents).map(move |(p, extent)| (&s.topic, p, extent)))
+    {
+        let out: Vec<i32> = p.replicas.iter().filter(|r| !p.isr.contains(r)).copied().collect();
+        let mut row = vec![
+            topic.name.clone(),
+            p.partition.to_string(),
+            display::or_empty(p.leader, |id| id.to_string()),
+            display::ids(&p.replicas),
+            display::ids(&p.isr),
+            display::ids(&out),
+            display::or_empty(extent.start, |n| style.grouped(n)),
+            display::or_empty(extent.end, |n| style.grouped(n)),
+            style.estimated_size(extent.size.bytes(), extent.size.is_estimate()),
+            display::or_empty((p.leader_epoch >= 0).then_some(p.leader_epoch), |e| e.to_string()),
+        ];
+        if wide {
+            row.push(p.elr.as_deref().map_or_else(String::new, display::ids));
+            row.push(p.last_known_elr.as_deref().map_or_else(String::new, display::ids));
+            row.push(display::ids(&p.offline));
+        }
+        table.row(row);
+    }
+    table
+}
+
+/// Renders the sizes and the uploads of a tiered topic.
+fn tiers(total: TierSize, tiering: &Tiers) -> String {
+    let local = |size: &TierSize| display::or_empty(size.local_bytes, display::size);
+    let mut table = Table::new(&[">P", ">LOCAL", ">REMOTE", ">UPLOADED TO", "UPLOADS"]);
+    for (_, index, PartitionTiers { size, uploaded_end, uploads, .. }) in tiering.partitions() {
+        let state = match uploads {
+            Uploads::Ok => "ok",
+            Uploads::Disabled => "disabled",
+            Uploads::Behind(delay) => delay.cause.text(),
+            Uploads::Unknown { .. } => "unknown",
+        };
+        let uploaded = display::or_empty(*uploaded_end, display::grouped);
+        table.row([index.to_string(), local(size), size.format(size.remote_bytes), uploaded, state.to_owned()]);
+    }
+    let (remote, whole) = (total.format(total.remote_bytes), total.format(total.total_bytes));
+    let mut text = format!("\ntiered: {} local, {remote} remote, {whole} in total\n{}", local(&total), table.render());
+    if total.is_estimate {
+        text.push_str("~ marks an estimate from offsets\n");
+    }
+    text.extend(uploads::unknown(tiering).map(|reason| reason + "\n"));
+    for finding in
+        remote_metadata::evaluate(tiering).into_iter().chain(uploads::evaluate(tiering, TimestampMs::now().0))
+    {
+        text.push_str(&format!("{}:\n  {}\n  next: {}\n", finding.cause, finding.effects.join("\n  "), finding.next));
+    }
+    text
+}
+
+/// Returns a line about the remote records of a topic whose configs cannot be read, or an empty string if it has none.
+fn remote_records(size: LogSize) -> String {
+    let Some(remote) = size.remote else { return String::new() };
+    let unknown = || "size unknown".to_owned();
+    format!(
+        "tiered: {} only in remote storage ({}); local segments: {}\n",
+        remote.records.map_or_else(|| "an unknown number of records".into(), |n| plural(display::grouped(n), "record")),
+        remote
+            .estimated_bytes
+            .map_or_else(unknown, |bytes| Style::Human.size(bytes) + if remote.is_exact { "" } else { ", estimated" }),
+        size.local_bytes.map_or_else(unknown, display::size),
+    )
+}
+
+/// Returns a line about under-replicated partitions, or an empty string if there are none.
+fn under_replicated(topic: &DescribedTopic) -> String {
+    let shrunk = topic.partitions.iter().filter(|p| p.isr.len() < p.replicas.len());
+    let out: std::collections::BTreeSet<i32> =
+        shrunk.clone().flat_map(|p| p.replicas.iter().filter(|r| !p.isr.contains(r)).copied()).collect();
+    if shrunk.clone().count() == 0 {
+        return String::new();
+    }
+    let out: Vec<i32> = out.into_iter().collect();
+    format!(
+        "under-replicated: {} of {}; brokers out of sync: {}   next: logbus brokers list\n",
+        shrunk.count(),
+        plural(topic.partitions.len(), "partition"),
+        display::ids(&out),
+    )
+}
+
+fn retention(topic: &DescribedTopic) -> String {
+    let value = |name: &str| {
+        let entry = topic.configs.iter().find(|c| c.name == name)?;
+        entry.value.as_deref()?.parse::<i64>().ok()
+    };
+    match (value("retention.ms"), value("retention.bytes").filter(|&bytes| bytes >= 0)) {
+        (None, None) => display::EMPTY.into(),
+        (Some(..0), None) => "unlimited".into(),
+        (Some(ms @ 0..), None) => display::millis(ms),
+        (Some(ms @ 0..), Some(bytes)) => format!("{} or {} per partition", display::millis(ms), display::size(bytes)),
+        (_, Some(bytes)) => format!("{} per partition", display::size(bytes)),
+    }
+}

@@ -1,0 +1,81 @@
+//! `logbus topics list`.
+
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::partial_result::PartialResult;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_model::TimestampMs;
+use logbus_ops::topics::{self, ListedTopic, SizedTopic};
+
+/// List topics with their size and state
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Include internal topics
+    #[arg(long)]
+    internal: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let detail = self.output.needs_rows();
+        let operation = |cluster| async move { topics::list_with_tiers(&cluster, self.internal, detail).await };
+        let (listed, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        let missing = PartialResult::from_evidence(&evidence);
+        let names = || listed.iter().map(|t| t.topic.name.clone()).collect();
+        self.output
+            .show("topics", &listed, names, |wide, style| table(&listed, evidence.is_complete(), wide, style))?;
+        if listed.is_empty() && missing.is_empty() && self.output.is_table() {
+            note!("no topics; next: logbus topics create NAME");
+        }
+        if listed.iter().any(|topic| topic.size().is_estimate() && topic.size().bytes().is_some()) {
+            note!("~ marks an estimate: __remote_log_metadata cannot be read, or lacks some remote segments");
+        }
+        Ok(missing.finish(true))
+    }
+}
+
+/// Returns the STATE cell. `is_complete` is whether every node responded.
+fn state(topic: &ListedTopic, is_complete: bool) -> String {
+    match (topic.offline, topic.under_replicated) {
+        (0, 0) if is_complete => "ok".into(),
+        (0, 0) => "not known".into(),
+        (0, n) => format!("{n} under-replicated"),
+        (n, _) => format!("{n} without leader"),
+    }
+}
+
+fn table(listed: &[SizedTopic], is_complete: bool, wide: bool, style: Style) -> Table {
+    let mut columns = vec!["TOPIC", ">PARTITIONS", ">RF", ">SIZE", ">RECORDS", "LAST RECORD", "STATE"];
+    if wide {
+        columns.push("ID");
+    }
+    let mut table = Table::new(&columns);
+    let now = TimestampMs::now().0;
+    for sized @ SizedTopic { topic, .. } in listed {
+        let mut row = vec![
+            topic.name.clone(),
+            topic.partitions.to_string(),
+            topic.replication_factor.to_string(),
+            style.estimated_size(sized.size().bytes(), sized.size().is_estimate()),
+            display::or_empty(topic.detail.records, |n| style.count(n)),
+            display::or_empty(topic.detail.last_record_ms, |ms| style.ago(ms, now)),
+            state(topic, is_complete),
+        ];
+        if wide {
+            row.push(topic.id.clone().unwrap_or_default());
+        }
+        table.row(row);
+    }
+    table
+}

@@ -1,0 +1,115 @@
+//! `logbus topics skew`.
+
+use std::time::Duration;
+
+use crate::commands::offsets::LEADERLESS_HINT;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_client::{is_leader_missing, lookup_error};
+use logbus_model::{ErrorCode, plural};
+use logbus_ops::topics::skew::{Skew, skew_with_errors};
+
+/// Show hot partitions and hot keys
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus topics skew orders
+  logbus topics skew orders --sample 100000 --keys 20
+  logbus topics skew orders --max 2               exit code 5 if a partition exceeds twice the mean")]
+pub struct Args {
+    /// Topic to analyze
+    topic: String,
+    /// Time window for measuring rates
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = display::parse_duration)]
+    window: Duration,
+    /// Number of recent records to sample for keys; 0 disables sampling
+    #[arg(long, value_name = "RECORDS", default_value_t = 10_000)]
+    sample: u64,
+    /// Number of keys to show
+    #[arg(long, value_name = "N", default_value_t = 10)]
+    keys: usize,
+    /// Exit with code 5 if a partition has more than this multiple of the mean
+    #[arg(long, value_name = "FACTOR")]
+    max: Option<f64>,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let (topic, window) = (self.topic.clone(), self.window);
+        let (sample, keys) = (self.sample, self.keys);
+        let (skew, errors) = self
+            .connect
+            .run(|cluster| async move { skew_with_errors(&cluster, &topic, window, sample, keys).await })?;
+        let names = || skew.partitions.iter().map(|p| format!("{}-{}", skew.topic, p.partition)).collect();
+        self.output.show_pages("skew", &skew, names, |_| details(&skew), |_, style| partitions(&skew, style))?;
+        if let Some(max) = self.max.filter(|max| skew.worst() > *max) {
+            let error =
+                CliError::failed(format!("a partition of {} has {:.1} times the mean", skew.topic, skew.worst()));
+            let hint = format!("--max is {max}; use a different or salted key to spread records more evenly");
+            return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
+        }
+        print_errors(&skew.topic, &errors);
+        Ok(if errors.is_empty() { Exit::Done } else { Exit::Partly })
+    }
+}
+
+/// Reports the partitions that have no leader, and those whose leader returned an error.
+fn print_errors(topic: &str, errors: &[(i32, ErrorCode)]) {
+    let (leaderless, failed): (Vec<(i32, ErrorCode)>, Vec<_>) =
+        errors.iter().copied().partition(|(_, code)| is_leader_missing(*code));
+    if !leaderless.is_empty() {
+        let ids: Vec<i32> = leaderless.iter().map(|(partition, _)| *partition).collect();
+        let message = format!("topic {topic}: offsets are unavailable for these partitions: {}", display::ids(&ids));
+        CliError::failed(message).with_hint(LEADERLESS_HINT).print();
+    }
+    if let Some((partition, code)) = failed.first() {
+        let more = if failed.len() > 1 { format!(" and {} more", failed.len() - 1) } else { String::new() };
+        CliError::from(lookup_error(&format!("{topic}-{partition}{more}"), *code)).print();
+    }
+}
+
+fn details(skew: &Skew) -> String {
+    let mut text = partitions(skew, Style::Human).render();
+    if !skew.keys.is_empty() {
+        let mut table = Table::new(&["KEY", ">P", ">RECORDS", ">%"]);
+        for key in &skew.keys {
+            table.row([
+                key.key.as_deref().map_or_else(|| "(none)".to_owned(), |key| key.chars().take(60).collect()),
+                key.partition.to_string(),
+                display::grouped(i64::try_from(key.records).unwrap_or(i64::MAX)),
+                format!("{:.1}", key.records as f64 * 100.0 / skew.sampled.max(1) as f64),
+            ]);
+        }
+        let sampled = plural(display::grouped(i64::try_from(skew.sampled).unwrap_or(i64::MAX)), "record");
+        text.push_str(&format!("\nkeys of the last {sampled}\n{}", table.render()));
+    }
+    text
+}
+
+fn partitions(skew: &Skew, style: Style) -> Table {
+    let mut table = Table::new(&[">P", ">LEADER", ">RECORDS", ">OF MEAN", ">SIZE", ">IN/S", ">IN OF MEAN"]);
+    for share in &skew.partitions {
+        table.row([
+            share.partition.to_string(),
+            display::or_empty(share.leader, |id| id.to_string()),
+            style.count(share.records),
+            format!("{:.2}", share.of_mean),
+            display::or_empty(share.bytes, |bytes| style.size(bytes)),
+            style.rate(share.rate),
+            format!("{:.2}", share.rate_of_mean),
+        ]);
+    }
+    table
+}

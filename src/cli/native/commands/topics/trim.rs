@@ -1,0 +1,63 @@
+//! `logbus topics trim`.
+
+use crate::actions::print_notes;
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::{Output, print_out};
+use logbus_actions::topics::trim::{TrimTopic, table};
+use logbus_model::TimestampMs;
+use logbus_ops::records::TrimTo;
+
+/// Delete a topic's oldest records, up to an offset or a time
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("to").required(true))]
+pub struct Args {
+    /// Topic to trim
+    topic: String,
+    /// Only these partitions
+    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',')]
+    partitions: Vec<i32>,
+    /// Delete records before this offset
+    #[arg(long, value_name = "OFFSET", group = "to", value_parser = clap::value_parser!(i64).range(0..))]
+    offset: Option<i64>,
+    /// Delete records before the first one at or after this time, such as `yesterday 14:00Z` or -1h
+    #[arg(long, value_name = "TIME", group = "to", allow_hyphen_values = true, value_parser = parse_time)]
+    time: Option<TimestampMs>,
+    /// Delete all current records
+    #[arg(long, group = "to")]
+    all: bool,
+    /// Apply the change; without this flag, only show it
+    #[arg(short, long, alias = "execute")]
+    yes: bool,
+    /// Only show the change (the default)
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+fn parse_time(text: &str) -> Result<TimestampMs, String> {
+    display::parse_time(text, TimestampMs::now().0).map(TimestampMs)
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        let to = match (self.offset, self.time) {
+            (Some(offset), _) => TrimTo::Offset(offset),
+            (_, Some(time)) => TrimTo::Time(time),
+            _ => TrimTo::End,
+        };
+        self.output.validate(&[(); 0], |_, style| table(&[], style))?;
+        let partitions = (!self.partitions.is_empty()).then_some(self.partitions);
+        let (report, trims) = self.connect.act(TrimTopic { topic: self.topic, partitions, to }, !self.yes)?;
+        let names = || trims.iter().map(|t| format!("{}-{}", t.topic, t.partition)).collect();
+        self.output.show("trim", &trims, names, |_, style| table(&trims, style))?;
+        if self.output.is_table() && !self.yes {
+            print_out(&format!("{}. Nothing was changed: add --yes to delete.\n", report.lines.concat()))?;
+        }
+        Ok(print_notes(&report))
+    }
+}

@@ -1,0 +1,85 @@
+//! `logbus transactions describe`.
+
+use crate::connection::{ConnectionArgs, block_on};
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_model::TimestampMs;
+use logbus_ops::transactions::{self, Described};
+
+/// Show the state and partitions of transactions
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Transactional IDs
+    #[arg(required = true, value_name = "ID")]
+    ids: Vec<String>,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let cluster = self.connect.cluster()?;
+        let mut found = Vec::new();
+        for id in &self.ids {
+            match block_on(transactions::describe(&cluster, id))? {
+                Ok(described) => found.push(described),
+                Err(error) if error.is_unreachable() => return Err(error.into()),
+                Err(error) => {
+                    let error = CliError::from(error);
+                    let error = if error.has_hint() {
+                        error
+                    } else {
+                        error.with_hint("`logbus transactions list` lists the transactional IDs")
+                    };
+                    error.print();
+                }
+            }
+        }
+        let names = || found.iter().map(|t| t.transactional_id.clone()).collect();
+        if !found.is_empty() || !self.output.is_table() {
+            self.output.show("transactions", &found, names, |_, style| table(&found, style))?;
+        }
+        Ok(match found.len() {
+            n if n == self.ids.len() => Exit::Done,
+            0 => Exit::Failed,
+            _ => Exit::Partly,
+        })
+    }
+}
+
+fn table(found: &[Described], style: Style) -> Table {
+    let now = TimestampMs::now().0;
+    let mut table = Table::new(&[
+        "TRANSACTIONAL ID",
+        "STATE",
+        ">PRODUCER",
+        ">EPOCH",
+        ">COORDINATOR",
+        ">TIMEOUT",
+        ">OPEN FOR",
+        "PARTITIONS",
+    ]);
+    for t in found {
+        let partitions: Vec<String> = t.partitions.iter().map(|(topic, p)| format!("{topic}-{p}")).collect();
+        table.row([
+            t.transactional_id.clone(),
+            t.state.clone(),
+            t.producer_id.to_string(),
+            t.producer_epoch.to_string(),
+            t.coordinator.to_string(),
+            style.millis(i64::from(t.timeout_ms)),
+            display::or_empty(t.started_ms, |start| style.millis(now - start)),
+            partitions.join(","),
+        ]);
+    }
+    table
+}

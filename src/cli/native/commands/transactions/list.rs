@@ -1,0 +1,64 @@
+//! `logbus transactions list`.
+
+use std::time::Duration;
+
+use crate::connection::ConnectionArgs;
+use crate::display;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::table::Table;
+use logbus_model::SortRows as _;
+use logbus_ops::transactions::{self, ListFilter, TransactionList};
+
+/// List transactional IDs and their states
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Only show these states, such as Ongoing, PrepareCommit or CompleteAbort
+    #[arg(long = "state", value_name = "STATE", value_delimiter = ',')]
+    states: Vec<String>,
+    /// Only show transactions that have been open longer than this
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
+    longer_than: Option<Duration>,
+    /// Only show transactional IDs that match this regular expression (RE2 syntax)
+    #[arg(long, value_name = "REGEX")]
+    pattern: Option<String>,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let filter = ListFilter {
+            states: self.states,
+            longer_than_ms: self.longer_than.map(|time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX)),
+            pattern: self.pattern,
+            ..ListFilter::default()
+        };
+        let TransactionList { mut listed, silent } =
+            self.connect.run(|cluster| async move { transactions::list(&cluster, &filter).await })?;
+        listed.sort_rows_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+        let names = || listed.iter().map(|t| t.transactional_id.clone()).collect();
+        self.output.show("transactions", &listed, names, |_, _| {
+            let mut table = Table::new(&["TRANSACTIONAL ID", "STATE", ">PRODUCER", ">COORDINATOR"]);
+            for t in &listed {
+                table.row([
+                    t.transactional_id.clone(),
+                    t.state.clone(),
+                    t.producer_id.to_string(),
+                    t.coordinator.to_string(),
+                ]);
+            }
+            table
+        })?;
+        for (broker, error) in &silent {
+            CliError::failed(format!("cannot list the transactions of broker {broker}: {error}")).print();
+        }
+        Ok(if silent.is_empty() { Exit::Done } else { Exit::Partly })
+    }
+}

@@ -1,0 +1,51 @@
+//! `logbus users`: manages SCRAM credentials.
+
+mod change;
+mod list;
+
+use clap::{Subcommand, ValueEnum};
+
+use crate::error::{CliError, Exit};
+use logbus_model::ScramMechanism;
+
+/// Subcommands of `logbus users`.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// List users and their SCRAM credentials
+    List(list::Args),
+    /// Create or update a user's SCRAM credential
+    SetScram(change::SetArgs),
+    /// Delete a user's SCRAM credential
+    DeleteScram(change::DeleteArgs),
+}
+
+impl Verb {
+    /// Runs the subcommand.
+    pub fn run(self) -> Result<Exit, CliError> {
+        match self {
+            Verb::List(args) => args.run(),
+            Verb::SetScram(args) => args.run(),
+            Verb::DeleteScram(args) => args.run(),
+        }
+    }
+}
+
+/// A SCRAM mechanism on the command line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Mechanism {
+    /// SCRAM-SHA-256
+    #[value(name = "sha-256", alias = "SCRAM-SHA-256")]
+    Sha256,
+    /// SCRAM-SHA-512
+    #[value(name = "sha-512", alias = "SCRAM-SHA-512")]
+    Sha512,
+}
+
+impl From<Mechanism> for ScramMechanism {
+    fn from(mechanism: Mechanism) -> ScramMechanism {
+        match mechanism {
+            Mechanism::Sha256 => ScramMechanism::Sha256,
+            Mechanism::Sha512 => ScramMechanism::Sha512,
+        }
+    }
+}

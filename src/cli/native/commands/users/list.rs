@@ -1,0 +1,80 @@
+//! `logbus users list`.
+
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use crate::output::Listing;
+use crate::table::Table;
+use logbus_model::SortRows as _;
+use logbus_ops::scram;
+
+/// List users and their SCRAM credentials
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Users to list [default: all]
+    #[arg(value_name = "USER")]
+    users: Vec<String>,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Listing,
+}
+
+#[derive(serde::Serialize)]
+struct Row {
+    user: String,
+    credentials: Vec<scram::Credential>,
+}
+
+impl Args {
+    pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
+        let requested = self.users.clone();
+        let users = self.connect.run(|cluster| async move { scram::describe(&cluster, &self.users).await })?;
+        let mut missing: Vec<&String> =
+            requested.iter().filter(|name| users.iter().all(|u| u.name != **name)).collect();
+        missing.dedup();
+        let mut failed = missing.len();
+        for name in missing {
+            CliError::failed(format!("user {name} has no SCRAM credentials"))
+                .with_hint("run `logbus users list` to see all users")
+                .print();
+        }
+        let mut rows = Vec::new();
+        for user in users {
+            match user.credentials {
+                Ok(credentials) => rows.push(Row { user: user.name, credentials }),
+                Err(refusal) => {
+                    failed += 1;
+                    CliError::failed(format!("{}: {}", user.name, refusal.text())).print();
+                }
+            }
+        }
+        rows.sort_rows_by(|a, b| a.user.cmp(&b.user));
+        if rows.is_empty() && failed == 0 && self.output.is_table() {
+            note!("no users found; add one with `logbus users set-scram NAME`");
+            return Ok(Exit::Done);
+        }
+        if !rows.is_empty() || !self.output.is_table() {
+            let names = || rows.iter().map(|row| row.user.clone()).collect();
+            self.output.show("users", &rows, names, |_, _| table(&rows))?;
+        }
+        Ok(match (failed, rows.len()) {
+            (0, _) => Exit::Done,
+            (_, 0) => Exit::Failed,
+            _ => Exit::Partly,
+        })
+    }
+}
+
+fn table(rows: &[Row]) -> Table {
+    let mut table = Table::new(&["USER", "MECHANISM", ">ITERATIONS"]);
+    for row in rows {
+        for c in &row.credentials {
+            table.row([row.user.clone(), c.mechanism.to_owned(), c.iterations.to_string()]);
+        }
+    }
+    table
+}

@@ -1,0 +1,200 @@
+//! Prints the polled records that are in range and match the search, and tracks which partitions are finished.
+
+pub mod format;
+mod search;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufWriter, StdoutLock, Write};
+
+use indicatif::ProgressBar;
+
+use self::format::{Formatter, Scratch};
+use self::search::Matches;
+use logbus_actions::ActionError;
+use logbus_client::{At, Consumer, PartitionRecords};
+use logbus_records::{Decoder, Query};
+use logbus_text::display;
+
+/// The counts for the summary.
+#[derive(Default)]
+pub struct Totals {
+    /// The number of records that were printed.
+    pub records: u64,
+    /// Their size in the log.
+    pub bytes: u64,
+    /// The number of records that a search has examined.
+    pub scanned: u64,
+    /// The number of keys and values that a search needed, but could not decode.
+    pub unsearchable: u64,
+}
+
+/// The reason why printing stopped.
+pub enum Stop {
+    /// The reader of stdout has exited.
+    Closed,
+    /// A record could not be read or written.
+    Failed(ActionError),
+}
+
+impl From<io::Error> for Stop {
+    fn from(error: io::Error) -> Stop {
+        if error.kind() == io::ErrorKind::BrokenPipe { Stop::Closed } else { Stop::Failed(ActionError::io(&error)) }
+    }
+}
+
+/// The state of one run of `consume`.
+pub struct Printer<'a> {
+    /// The format of a record.
+    pub format: &'a Formatter,
+    /// The decoder for keys and values.
+    pub decoder: &'a Decoder,
+    /// The search, which may be empty.
+    pub query: &'a Query,
+    /// The number of records to stop after.
+    pub max_records: Option<u64>,
+    /// The offset to stop before in each partition, if there is an end.
+    pub ends: BTreeMap<At, i64>,
+    /// The partitions that have not reached their end.
+    pub open: BTreeSet<At>,
+    /// The counts so far.
+    pub totals: &'a mut Totals,
+    /// The progress bar of a search.
+    pub progress: ProgressBar,
+    /// Prints the causes of decoding failures, after each poll.
+    pub print_warnings: fn(&Decoder),
+    /// The positions before the current poll.
+    pub positions: BTreeMap<At, i64>,
+    /// The number of offsets in each partition that were deleted before they were read.
+    pub deleted: BTreeMap<At, u64>,
+}
+
+impl Printer<'_> {
+    /// Drops the partitions that start at or after their end, and returns the number of offsets to read.
+    pub fn start(&mut self, consumer: &mut Consumer) -> u64 {
+        let positions: Vec<(At, i64)> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+        let mut offsets = 0;
+        for (at, next) in positions {
+            let left = self.ends.get(&at).map(|end| end.saturating_sub(next));
+            if left.is_some_and(|left| left <= 0) {
+                consumer.drop_partition(&at.0, at.1);
+            } else {
+                offsets = left.unwrap_or(0).unsigned_abs().saturating_add(offsets);
+                self.open.insert(at);
+            }
+        }
+        offsets
+    }
+
+    /// Notes the consumer's positions before a poll.
+    pub fn before_poll(&mut self, consumer: &Consumer) {
+        if !self.ends.is_empty() {
+            self.positions = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+        }
+    }
+
+    /// Counts the offsets that the poll skipped because they were deleted, and closes a partition that has none left.
+    pub fn after_poll(&mut self, consumer: &mut Consumer, polled: &[PartitionRecords]) {
+        if self.ends.is_empty() {
+            return;
+        }
+        let mut starts: BTreeMap<At, i64> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+        starts.extend(polled.iter().rev().map(|records| ((records.topic.clone(), records.partition), records.start())));
+        for (at, start) in starts {
+            let (Some(&expected), Some(&end)) = (self.positions.get(&at), self.ends.get(&at)) else { continue };
+            if start.min(end) > expected {
+                *self.deleted.entry(at.clone()).or_default() += start.min(end).abs_diff(expected);
+            }
+            if start >= end && self.open.remove(&at) {
+                consumer.drop_partition(&at.0, at.1);
+            }
+        }
+    }
+
+    /// Returns whether the maximum number of records was printed.
+    pub fn is_full(&self) -> bool {
+        self.max_records.is_some_and(|max| self.totals.records >= max)
+    }
+
+    /// Prints the records of a poll.
+    pub fn print(
+        &mut self,
+        polled: &[PartitionRecords],
+        consumer: &mut Consumer,
+        out: &mut BufWriter<StdoutLock<'_>>,
+    ) -> Result<(), Stop> {
+        let ends = &self.ends;
+        let end_of = |records: &PartitionRecords| {
+            ends.get(&(records.topic.clone(), records.partition)).copied().unwrap_or(i64::MAX)
+        };
+        let ends: Vec<i64> = polled.iter().map(end_of).collect();
+        let failures = self.decoder.failures();
+        let searched =
+            if self.query.is_empty() { Vec::new() } else { search::search(self.query, self.decoder, polled, &end_of) };
+        self.totals.unsearchable += self.decoder.failures() - failures;
+        let mut searched = searched.into_iter();
+        let progress = self.progress.clone();
+        let printed = progress.suspend(|| {
+            let printed = polled
+                .iter()
+                .zip(ends)
+                .try_for_each(|(records, end)| self.print_partition(records, end, searched.next(), consumer, out));
+            // Flush so that the user, or the next command in a pipe, sees records as they arrive.
+            let flushed = out.flush();
+            (self.print_warnings)(self.decoder);
+            printed.and(flushed.map_err(Stop::from))
+        });
+        progress.set_message(format!("{} found", display::grouped(self.totals.records as i64)));
+        progress.set_position(self.totals.scanned);
+        printed
+    }
+
+    fn print_partition(
+        &mut self,
+        records: &PartitionRecords,
+        end: i64,
+        matches: Option<Matches>,
+        consumer: &mut Consumer,
+        out: &mut BufWriter<StdoutLock<'_>>,
+    ) -> Result<(), Stop> {
+        let at = (records.topic.clone(), records.partition);
+        if end < i64::MAX && !self.open.contains(&at) {
+            return Ok(());
+        }
+        if self.is_full() {
+            consumer.used_until(&at.0, at.1, records.start());
+            return Ok(());
+        }
+        let (mut written, mut scratch) = (Ok(()), Scratch::default());
+        let mut found = matches.as_ref().map(|matches| matches.found.iter().peekable());
+        let mut scanned = 0;
+        let mut visit = |record: &logbus_wire::batch::Record<'_>| {
+            if record.offset.0 >= end {
+                return false;
+            }
+            if let Some(found) = &mut found {
+                let Some((_, count)) = found.next_if(|(offset, _)| *offset == record.offset.0) else {
+                    return found.peek().is_some();
+                };
+                scanned = *count;
+            }
+            self.totals.records += 1;
+            self.totals.bytes += record.size_in_bytes as u64;
+            written = self.format.write(&records.topic, records.partition, record, self.decoder, &mut scratch, out);
+            written.is_ok() && !self.is_full()
+        };
+        let has_output = matches.as_ref().is_none_or(|matches| !matches.found.is_empty());
+        let mut next = if has_output { records.for_each(&mut visit) } else { Ok(records.start()) };
+        if let Some(matches) = matches.filter(|_| written.is_ok() && !self.is_full()) {
+            (next, scanned) = (matches.next, matches.scanned);
+        }
+        self.totals.scanned += scanned;
+        let next = next.map_err(|error| Stop::Failed(error.into()))?;
+        consumer.used_until(&at.0, at.1, next);
+        written?;
+        if next >= end {
+            self.open.remove(&at);
+            consumer.drop_partition(&at.0, at.1);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,215 @@
+//! Machine-readable output for file entries: JSON lines, YAML documents, CSV, or offsets only.
+
+pub mod chunks;
+pub mod progress;
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use self::progress::FileProgress;
+use crate::format::Format;
+use crate::yaml;
+use logbus_cli_common::dump_json::{add_decoded, batch_json, partition_of, record_json};
+use logbus_offline::dump::{
+    Batch, DECOMPRESSED_LIMIT, Decoder, DumpError, Entries, Filter, OffsetIndexFile, RecordView, TimeIndexFile,
+    control_record, read_producer_snapshot, read_transaction_index,
+};
+use logbus_text::display;
+use logbus_text::table::Table;
+
+/// Options for dumping a log segment.
+pub struct DumpOptions<'a> {
+    /// Whether to print records as well as batches.
+    pub deep: bool,
+    /// Decoder for keys and values, if they are printed.
+    pub decoder: Option<Decoder>,
+    /// Decoder for the keys and values that have a schema.
+    pub schemas: Option<&'a logbus_records::Decoder>,
+    /// The records to print.
+    pub filter: &'a Filter,
+    /// The output format, which is not a table.
+    pub format: Format,
+    /// The indexes of the CSV columns to print, or none for all.
+    pub columns: &'a [usize],
+}
+
+/// The reason why a file could not be printed.
+#[derive(Debug, thiserror::Error)]
+pub enum EntryError {
+    /// The file is damaged or unreadable.
+    #[error(transparent)]
+    Dump(#[from] DumpError),
+    /// The output could not be written.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// A record or the file's name could not be decoded.
+    #[error("{0}")]
+    Message(String),
+}
+
+/// The columns of CSV output.
+pub const COLUMNS: [&str; 10] =
+    ["PARTITION", "OFFSET", "TIMESTAMP", "PRODUCER", "EPOCH", "SEQUENCE", "CONTROL", "HEADERS", "KEY", "VALUE"];
+
+/// Writes one JSON line or YAML document.
+pub fn write_value(format: Format, value: &Value, out: &mut dyn Write) -> Result<(), EntryError> {
+    match format {
+        Format::Yaml => write!(out, "---\n{}", yaml::write(value))?,
+        _ => writeln!(out, "{value}")?,
+    }
+    Ok(())
+}
+
+/// Writes the batches of a log segment, and their records if requested.
+pub fn log(
+    path: &Path,
+    options: &DumpOptions<'_>,
+    progress: &mut FileProgress<'_>,
+    out: &mut dyn Write,
+) -> Result<(), EntryError> {
+    let DumpOptions { deep, decoder, schemas, filter, format, columns } = *options;
+    let partition = partition_of(path);
+    let for_batches = matches!(format, Format::Json | Format::Yaml);
+    let mut entries = Entries::open(path)?;
+    let mut scratch = Vec::new();
+    while let Some((position, bytes)) = entries.next_entry()? {
+        progress.set_position(position);
+        let batch_error = |source| EntryError::Dump(DumpError::Batch { position, source });
+        let batch = Batch::parse(bytes).map_err(batch_error)?;
+        if !filter.may_hold(&batch) {
+            continue;
+        }
+        // With a record filter, a batch is printed only before its first matching record.
+        let mut batch_written = !for_batches;
+        if for_batches && !filter.filters_records() {
+            write_value(format, &batch_json(&partition, &batch, position), out)?;
+            batch_written = true;
+        }
+        if !deep && for_batches {
+            continue;
+        }
+        let mut rows = Table::new(&COLUMNS);
+        batch.each_record(&mut scratch, DECOMPRESSED_LIMIT, batch_error, |record| {
+            if !filter.matches(&batch, &record) {
+                return Ok(());
+            }
+            if format == Format::Name {
+                return Ok(writeln!(out, "{partition}:{}", record.offset.0)?);
+            }
+            if !std::mem::replace(&mut batch_written, true) {
+                write_value(format, &batch_json(&partition, &batch, position), out)?;
+            }
+            let control = if batch.is_control() { Some(control_record(&record).map_err(batch_error)?) } else { None };
+            let mut json = record_json(&partition, &batch, &record, control, decoder).map_err(EntryError::Message)?;
+            schemas.iter().for_each(|schemas| add_decoded(&mut json, schemas, &partition, &record));
+            if for_batches {
+                return write_value(format, &json, out);
+            }
+            rows.row(cells(&partition, &batch, &record, &json));
+            Ok(())
+        })?;
+        if !rows.is_empty() {
+            let rows = if columns.is_empty() { rows } else { rows.with_columns(columns) };
+            out.write_all(rows.csv(false).as_bytes())?;
+        }
+    }
+    let trailing = entries.len() - entries.position();
+    if trailing > 0 && for_batches {
+        let position = entries.position();
+        let torn = json!({"kind": "torn_tail", "partition": partition, "position": position, "bytes": trailing});
+        write_value(format, &torn, out)?;
+    }
+    Ok(())
+}
+
+fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Value) -> [String; 10] {
+    let text = |value: &Value| match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let known = |id: i64| if id < 0 { String::new() } else { id.to_string() };
+    let (producer, epoch) = match batch {
+        Batch::V2 { header, .. } => (header.producer_id.0, i64::from(header.producer_epoch.0)),
+        Batch::Legacy(_) => (-1, -1),
+    };
+    let headers = match json["headers"].as_array() {
+        Some(all) if !all.is_empty() => json["headers"].to_string(),
+        _ => String::new(),
+    };
+    [
+        partition.to_owned(),
+        record.offset.0.to_string(),
+        display::or_empty(Some(record.timestamp.0).filter(|&ms| ms >= 0), display::rfc3339),
+        known(producer),
+        known(epoch),
+        known(i64::from(record.sequence.0)),
+        text(&json["control"]["type"]),
+        headers,
+        text(&json["key"]),
+        text(&json["value"]),
+    ]
+}
+
+/// Writes the entries of an index or a producer snapshot. Returns `false` if the file is neither.
+pub fn entries(path: &Path, format: Format, out: &mut dyn Write) -> Result<bool, EntryError> {
+    let partition = partition_of(path);
+    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let (stem, extension) = name.split_once('.').unwrap_or((name, ""));
+    let base = || {
+        let name_error =
+            |e| EntryError::Message(format!("the file name does not start with the segment's base offset ({e})"));
+        stem.parse::<i64>().map_err(name_error)
+    };
+    let lines: Vec<Value> = match extension {
+        "index" => OffsetIndexFile::open(path, base()?)?
+            .entries
+            .iter()
+            .map(
+                |e| json!({"kind": "offset_entry", "partition": partition, "offset": e.offset, "position": e.position}),
+            )
+            .collect(),
+        "timeindex" => TimeIndexFile::open(path, base()?)?
+            .entries
+            .iter()
+            .map(
+                |e| json!({"kind": "time_entry", "partition": partition, "timestamp": e.timestamp, "offset": e.offset}),
+            )
+            .collect(),
+        "txnindex" => read_transaction_index(path)?
+            .iter()
+            .map(|txn| {
+                json!({
+                    "kind": "aborted_transaction",
+                    "partition": partition,
+                    "producer_id": txn.producer_id.0,
+                    "first_offset": txn.first_offset.0,
+                    "last_offset": txn.last_offset.0,
+                    "last_stable_offset": txn.last_stable_offset.0,
+                })
+            })
+            .collect(),
+        "snapshot" => read_producer_snapshot(path)?
+            .iter()
+            .map(|p| {
+                json!({
+                    "kind": "producer",
+                    "partition": partition,
+                    "producer_id": p.producer_id.0,
+                    "producer_epoch": p.producer_epoch.0,
+                    "last_sequence": p.last_sequence.0,
+                    "last_offset": p.last_offset.0,
+                    "offset_delta": p.offset_delta,
+                    "timestamp": p.timestamp.0,
+                    "coordinator_epoch": p.coordinator_epoch,
+                    "txn_first_offset": p.txn_first_offset.0,
+                })
+            })
+            .collect(),
+        _ => return Ok(false),
+    };
+    lines.iter().try_for_each(|line| write_value(format, line, out))?;
+    Ok(true)
+}

@@ -1,0 +1,238 @@
+//! Opens a backup and reads its records, verifying every byte on the way.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use super::frame::{Frame, FrameReader, Records};
+use super::manifest::{DataFile, FileEntry, Manifest};
+use super::place::{self, Location, Place};
+use super::{OnProgress, damaged, io_error};
+use logbus_ops::{OpsError, Result};
+
+/// An opened backup.
+#[derive(Debug)]
+pub struct Backup {
+    name: String,
+    manifest: Manifest,
+    storage: Storage,
+}
+
+#[derive(Debug)]
+enum Storage {
+    Place(Location),
+    /// A stream in a regular file, which starts at this position.
+    File(File, u64),
+    /// A stream that was read from a pipe and not kept.
+    Consumed,
+}
+
+impl Backup {
+    /// Opens a backup directory, or a file that holds a stream. For `spool`, see [`Backup::from_stream`].
+    ///
+    /// # Errors
+    /// Fails if the path is not a backup, or if the backup is damaged. The records in a directory are not read yet.
+    pub fn open(path: &Path, spool: Option<&Path>, on_progress: OnProgress<'_>) -> Result<Backup> {
+        let name = path.display().to_string();
+        if !path.is_dir() {
+            let file = File::open(path).map_err(|e| io_error("read", &name, &e))?;
+            return Backup::from_stream(name, file, spool, on_progress);
+        }
+        Backup::open_at(&Location::directory(path))
+    }
+
+    /// Opens the backup in a directory or a bucket.
+    ///
+    /// # Errors
+    /// See [`Backup::open`].
+    #[doc(hidden)]
+    pub fn open_at(location: &Location) -> Result<Backup> {
+        let name = location.0.to_string();
+        let stored = place::inspect(&*location.0)?.ok_or_else(|| not_a_backup(&name, "it has no manifest.json"))?;
+        Ok(Backup { name, manifest: stored.manifest, storage: Storage::Place(location.clone()) })
+    }
+
+    /// Reads and verifies a whole stream. A pipe cannot be read twice, so to restore from one, pass a `spool`
+    /// directory for a temporary copy.
+    ///
+    /// # Errors
+    /// Fails if the input is not a backup, or if it is damaged or truncated.
+    pub fn from_stream(
+        name: String,
+        mut input: File,
+        spool: Option<&Path>,
+        on_progress: OnProgress<'_>,
+    ) -> Result<Backup> {
+        let metadata = input.metadata().map_err(|e| io_error("read", &name, &e))?;
+        let storage = match spool {
+            _ if metadata.is_file() => {
+                let start = input.stream_position().map_err(|e| io_error("read", &name, &e))?;
+                let manifest = verify_stream(&name, Box::new(&input), metadata.len(), on_progress)?;
+                return Ok(Backup { name, manifest, storage: Storage::File(input, start) });
+            }
+            Some(directory) => {
+                let copy = spool_to(directory, &name, &mut input, on_progress)?;
+                return Backup::from_stream(name, copy, None, on_progress);
+            }
+            None => Storage::Consumed,
+        };
+        Ok(Backup { manifest: verify_stream(&name, Box::new(input), 0, on_progress)?, name, storage })
+    }
+
+    /// Returns the manifest.
+    pub const fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    pub(super) fn into_manifest(self) -> Manifest {
+        self.manifest
+    }
+
+    /// Verifies all checksums.
+    ///
+    /// # Errors
+    /// Names the first damaged file and the position in it.
+    pub fn verify(&self, on_progress: OnProgress<'_>) -> Result<()> {
+        // A stream is verified when it is opened.
+        if matches!(self.storage, Storage::Place(_)) {
+            let mut reader = self.records();
+            while reader.next(on_progress)?.is_some() {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn records(&self) -> RecordReader<'_> {
+        let total_bytes = self.manifest.files.iter().map(|file| file.bytes).sum();
+        let files = self.manifest.named_files().collect::<Vec<_>>().into_iter();
+        RecordReader { backup: self, files, current: None, finished_bytes: 0, total_bytes }
+    }
+
+    fn open_data(&self, name: &str, entry: &FileEntry) -> Result<DataReader<'_>> {
+        match &self.storage {
+            Storage::Place(location) => DataReader::open(&*location.0, name, entry),
+            Storage::File(file, start) => {
+                let mut file: &File = file;
+                file.seek(SeekFrom::Start(*start)).map_err(|e| io_error("read", &self.name, &e))?;
+                let frames = read_header(self.name.clone(), Box::new(file.take(entry.bytes)))?;
+                Ok(DataReader { frames, expected: entry.content(), origin: None })
+            }
+            Storage::Consumed => Err(OpsError::Invalid(format!("{} cannot be read twice", self.name))),
+        }
+    }
+}
+
+/// Iterates over the records of all data files, in the order in which they were written.
+pub(super) struct RecordReader<'a> {
+    backup: &'a Backup,
+    /// The files that follow the current one.
+    files: std::vec::IntoIter<(String, &'a FileEntry)>,
+    current: Option<DataReader<'a>>,
+    finished_bytes: u64,
+    total_bytes: u64,
+}
+
+impl RecordReader<'_> {
+    /// Returns the next records. The backup is known to be intact only once this has returned `None`.
+    pub(super) fn next(&mut self, on_progress: OnProgress<'_>) -> Result<Option<Records>> {
+        loop {
+            if let Some(reader) = &mut self.current {
+                if let Some(records) = reader.next()? {
+                    on_progress(self.finished_bytes + reader.position(), self.total_bytes);
+                    return Ok(Some(records));
+                }
+                self.finished_bytes += reader.position();
+                self.current = None;
+            }
+            let Some((name, entry)) = self.files.next() else { return Ok(None) };
+            self.current = Some(self.backup.open_data(&name, entry)?);
+        }
+    }
+}
+
+/// Iterates over the records of one data file.
+pub(super) struct DataReader<'a> {
+    frames: FrameReader<'a>,
+    expected: DataFile,
+    /// The place and the name of the file, unless it is a stream.
+    origin: Option<(&'a dyn Place, String)>,
+}
+
+impl<'a> DataReader<'a> {
+    pub(super) fn open(place: &'a dyn Place, name: &str, entry: &FileEntry) -> Result<DataReader<'a>> {
+        let input = place.open(name, entry.bytes).map_err(|e| io_error("read", place.name_of(name), &e));
+        let frames = input.and_then(|input| read_header(place.name_of(name), input));
+        let frames = frames.map_err(|error| place::unless_pruned(place, name, error))?;
+        Ok(DataReader { frames, expected: entry.content(), origin: Some((place, name.to_owned())) })
+    }
+
+    /// Returns the next records. The file is known to be intact only once this has returned `None`.
+    pub(super) fn next(&mut self) -> Result<Option<Records>> {
+        match (self.frames.next(), &self.origin) {
+            (Ok(Some(Frame::Records(records))), _) => Ok(Some(records)),
+            (Ok(_), _) => check_against_manifest(&self.frames, &[self.expected]).map(|()| None),
+            (Err(error), Some((place, name))) => Err(place::unless_pruned(*place, name, error)),
+            (Err(error), None) => Err(error),
+        }
+    }
+
+    /// Returns the number of bytes that have been read.
+    pub(super) const fn position(&self) -> u64 {
+        self.frames.seen.bytes
+    }
+}
+
+fn read_header<'a>(name: String, input: Box<dyn Read + 'a>) -> Result<FrameReader<'a>> {
+    FrameReader::open(name.clone(), input)?.ok_or_else(|| damaged(name, "the file header is invalid"))
+}
+
+fn check_against_manifest(frames: &FrameReader<'_>, expected: &[DataFile]) -> Result<()> {
+    if expected == [frames.seen] { Ok(()) } else { Err(frames.damaged("its frames are not those in the manifest")) }
+}
+
+fn verify_stream(name: &str, input: Box<dyn Read + '_>, size: u64, on_progress: OnProgress<'_>) -> Result<Manifest> {
+    let mut frames = FrameReader::open(name.to_owned(), input)?
+        .ok_or_else(|| not_a_backup(name, "it is empty or does not start with the header of a backup stream"))?;
+    loop {
+        match frames.next()? {
+            Some(Frame::Records(_)) => on_progress(frames.seen.bytes, size),
+            Some(Frame::Manifest(json)) => {
+                let manifest = Manifest::decode(name, &json)?;
+                check_against_manifest(&frames, &manifest.files.iter().map(FileEntry::content).collect::<Vec<_>>())?;
+                return if frames.is_at_end()? { Ok(manifest) } else { Err(frames.damaged("data follows its end")) };
+            }
+            None => return Err(frames.damaged("the stream ends before its manifest")),
+        }
+    }
+}
+
+fn not_a_backup(name: &str, reason: &str) -> OpsError {
+    OpsError::blocked(
+        format!("{name} is not a backup: {reason}"),
+        "pass the directory, URL or stream that `logbus backup create` wrote; decompress or decrypt a stream first",
+    )
+}
+
+/// Copies a stream to a file without a name, which disappears however the process ends.
+fn spool_to(directory: &Path, name: &str, input: &mut File, on_progress: OnProgress<'_>) -> Result<File> {
+    let failed = |e: io::Error| {
+        let message = format!("cannot keep a temporary copy of the stream in {}: {e}", directory.display());
+        OpsError::blocked(message, "use --spool-dir to choose a directory with space for the whole stream")
+    };
+    let path = directory.join(format!("logbus-restore-{}", uuid::Uuid::new_v4()));
+    let mut copy = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path).map_err(failed)?;
+    fs::remove_file(&path).map_err(failed)?;
+    let (mut buffer, mut copied) = (vec![0; 1 << 20], 0);
+    loop {
+        match input.read(&mut buffer) {
+            Ok(0) => return copy.rewind().map(|()| copy).map_err(failed),
+            Ok(length) => {
+                copy.write_all(&buffer[..length]).map_err(failed)?;
+                copied += length as u64;
+                on_progress(copied, 0);
+            }
+            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+            Err(e) => return Err(io_error("read", name, &e)),
+        }
+    }
+}

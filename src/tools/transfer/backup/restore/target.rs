@@ -1,0 +1,323 @@
+//! The topics that a restore writes to: whether they exist, and whether their records are from this backup.
+
+use std::collections::BTreeMap;
+
+use super::super::manifest::{Manifest, Topic};
+use super::configs::{self, LOADING_MARKER};
+use super::survey::Survey;
+use super::{RestoreOptions, RestoredTopic};
+use crate::fetch;
+use crate::transfer::preflight::{self, Configs, Contents, Hints, max_message_bytes};
+use crate::transfer::{ProducerState, fingerprint};
+use logbus_client::{At, Cluster, OffsetAt};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, format, plural};
+use logbus_ops::configs::{Change, Resource};
+use logbus_ops::topics::{self, DescribedTopic, NewTopic};
+use logbus_ops::{OpsError, Result};
+
+const PARTITIONS_PER_REQUEST: i32 = 2_000;
+const CONFLICT_HINT: &str = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";
+
+/// A topic to restore to.
+#[derive(Debug, Default)]
+pub(super) struct TargetTopic {
+    pub(super) name: String,
+    pub(super) partitions: Vec<TargetPartition>,
+    /// The topic's `max.message.bytes` while it is loaded.
+    pub(super) max_message_bytes: i64,
+    /// The request that creates the topic, if it does not exist.
+    new: Option<NewTopic>,
+    /// The changes that end the loading. A topic that no restore has created keeps its configs.
+    final_changes: Vec<(String, Change)>,
+    /// The configs after the restore, including the cluster's defaults.
+    effective: Configs,
+    /// Whether the broker replaces the timestamps of the restored records.
+    replaces_timestamps: bool,
+    extra_partitions: usize,
+    /// The configs of the backup that the cluster does not know.
+    unknown_configs: Vec<String>,
+}
+
+/// A partition to restore to.
+#[derive(Debug, Default)]
+pub(super) struct TargetPartition {
+    pub(super) survey: Survey,
+    /// The log start offset before the restore.
+    start: i64,
+    /// The end offset before the restore.
+    pub(super) end: i64,
+    /// The producer of the interrupted restore that this one continues.
+    pub(super) producer: Option<ProducerState>,
+}
+
+/// Inspects the target of each pair of backup name and cluster name. Returns the targets by backup name.
+pub(super) async fn inspect(
+    cluster: &Cluster,
+    manifest: &Manifest,
+    pairs: &[(String, String)],
+    options: &RestoreOptions,
+) -> Result<BTreeMap<String, TargetTopic>> {
+    let names: Vec<String> = pairs.iter().map(|(_, name)| name.clone()).collect();
+    let described = topics::describe(cluster, Some(&names), PARTITIONS_PER_REQUEST).await?;
+    let mut described: BTreeMap<_, _> = described.into_iter().to_map();
+    let mut targets = BTreeMap::new();
+    for (from, name) in pairs {
+        let stored = &manifest.topics[from];
+        let (mut target, starts, ends) = match described.remove(name) {
+            Some(Ok(existing)) => {
+                let target = TargetTopic::existing(cluster, &existing, stored, options).await?;
+                let partitions = partitions_of(name, stored.partitions.len());
+                let starts = fetch::log_offsets(cluster, &partitions, OffsetAt::Earliest).await?;
+                (target, starts, fetch::log_offsets(cluster, &partitions, OffsetAt::Latest).await?)
+            }
+            Some(Err(refusal)) if refusal.code != ErrorCode::UnknownTopicOrPartition => {
+                return Err(refusal.about(format!("cannot describe topic {name}")));
+            }
+            _ => (TargetTopic::missing(cluster, name, stored, options).await?, BTreeMap::new(), BTreeMap::new()),
+        };
+        for (index, partition) in (0..).zip(&stored.partitions) {
+            let [start, end] =
+                [&starts, &ends].map(|offsets| offsets.get(&(name.clone(), index)).copied().unwrap_or(0));
+            let offsets = stored.positions().filter_map(|(.., offsets)| Some(offsets.get(&index)?.offset)).collect();
+            let probe = (end.min(partition.records) - 1, !target.replaces_timestamps);
+            let survey = Survey::new(options.before_ms, offsets, Some(probe));
+            target.partitions.push(TargetPartition { survey, start, end, producer: None });
+        }
+        targets.insert(from.clone(), target);
+    }
+    Ok(targets)
+}
+
+/// Creates the missing topics, and waits until their partitions have leaders.
+pub(super) async fn create(cluster: &Cluster, targets: &BTreeMap<String, TargetTopic>) -> Result<()> {
+    let missing = || targets.values().filter(|target| target.new.is_some());
+    let new: Vec<NewTopic> = missing().filter_map(|target| target.new.clone()).collect();
+    if new.is_empty() {
+        return Ok(());
+    }
+    for outcome in topics::create(cluster, &new, false).await? {
+        outcome.result.map_err(|refusal| refusal.about(format!("cannot create topic {}", outcome.name)))?;
+    }
+    let partitions: Vec<At> = missing().flat_map(|topic| partitions_of(&topic.name, topic.partitions.len())).collect();
+    fetch::log_offsets(cluster, &partitions, OffsetAt::Latest).await.map(drop)
+}
+
+fn partitions_of(topic: &str, count: usize) -> Vec<At> {
+    (0..).take(count).map(|index| (topic.to_owned(), index)).collect()
+}
+
+/// Returns the changes from the configs in `current` to those in `wanted`.
+fn changes(current: &Configs, wanted: &Configs) -> Vec<(String, Change)> {
+    let unset = current.keys().filter(|name| !wanted.contains_key(*name)).map(|name| (name.clone(), Change::Unset));
+    unset.chain(wanted.iter().map(|(name, value)| (name.clone(), Change::Set(value.clone())))).collect()
+}
+
+/// Validates the creation of a topic, and returns the configs that it would have, including defaults.
+async fn validate_creation(cluster: &Cluster, topic: &NewTopic, configs: &Configs) -> Result<Configs> {
+    let hints = Hints {
+        replication_factor: "choose another one with --replication-factor",
+        config: "replace a config with --config NAME=VALUE, or remove it with --config NAME=",
+    };
+    let reported = match preflight::validate(cluster, topic, configs).await? {
+        Ok(reported) => reported,
+        Err(refusal) => return Err(creation_error(cluster, topic, configs, hints.error(&topic.name, refusal)).await),
+    };
+    Ok(configs.clone().into_iter().chain(reported).collect())
+}
+
+/// Returns `error`, with a better hint if tiered storage is the only obstacle. The config is not dropped silently,
+/// because a tiered topic may be much larger than the brokers' disks.
+async fn creation_error(cluster: &Cluster, topic: &NewTopic, configs: &Configs, error: OpsError) -> OpsError {
+    let mut untiered = configs.clone();
+    if untiered.remove(configs::TIERED).is_none()
+        || !matches!(preflight::validate(cluster, topic, &untiered).await, Ok(Ok(_)))
+    {
+        return error;
+    }
+    let hint = format!(
+        "enable tiered storage in the cluster, or add --config {}= to keep all records on the brokers' disks",
+        configs::TIERED
+    );
+    OpsError::blocked(error.to_string(), hint)
+}
+
+impl TargetTopic {
+    async fn missing(cluster: &Cluster, name: &str, stored: &Topic, options: &RestoreOptions) -> Result<TargetTopic> {
+        let replication_factor = Some(options.replication_factor.unwrap_or(stored.replication_factor));
+        let defaults = preflight::defaults(cluster, name, replication_factor).await?;
+        let wanted = configs::after_loading(stored, options, &defaults);
+        let loading = configs::while_loading(stored, options, &defaults, TimestampMs::now().0);
+        let (_, mut unknown_configs) = stored.source_configs().for_destination(&defaults);
+        unknown_configs.retain(|name| options.configs.iter().all(|(chosen, _)| chosen != name));
+        let new = NewTopic {
+            name: name.to_owned(),
+            partitions: i32::try_from(stored.partitions.len()).ok(),
+            replication_factor,
+            assignment: Vec::new(),
+            configs: loading.clone().into_iter().collect(),
+        };
+        let effective = validate_creation(cluster, &new, &wanted).await?;
+        validate_creation(cluster, &new, &loading).await?;
+        Ok(TargetTopic {
+            name: name.to_owned(),
+            max_message_bytes: max_message_bytes(&loading),
+            new: Some(new),
+            final_changes: changes(&loading, &wanted),
+            effective,
+            unknown_configs,
+            ..TargetTopic::default()
+        })
+    }
+
+    async fn existing(
+        cluster: &Cluster,
+        topic: &DescribedTopic,
+        stored: &Topic,
+        options: &RestoreOptions,
+    ) -> Result<TargetTopic> {
+        let (name, needed) = (&topic.name, stored.partitions.len());
+        let Some(extra_partitions) = topic.partitions.len().checked_sub(needed) else {
+            let alter = SuggestedCommand::new("topics alter").arg(name).option("--partitions", needed);
+            return Err(OpsError::blocked(
+                format!(
+                    "topic {name} has {}, but its backup has {needed}",
+                    plural(topic.partitions.len(), "partition")
+                ),
+                format!("restore it under another name with --rename, or add partitions with `{alter}`"),
+            ));
+        };
+        // Its offsets are not those of a restore, and identical records could hide that from the comparison.
+        let is_original = stored.id == Some(topic.id.to_string());
+        if is_original && stored.partitions.iter().any(|partition| partition.next_offset != partition.records) {
+            let message = format!("cannot restore to topic {name}: it is the topic that was backed up");
+            return Err(OpsError::blocked(message, CONFLICT_HINT));
+        }
+        if topic.configs.is_empty() {
+            // Without them, a topic that an interrupted restore has left could not be recognized and finished.
+            let message = format!("cannot read the configs of topic {name}");
+            return Err(OpsError::blocked(message, "use a principal that has DescribeConfigs on the topic"));
+        }
+        let effective = preflight::effective(topic);
+        let mut target = TargetTopic {
+            name: name.clone(),
+            max_message_bytes: max_message_bytes(&effective),
+            replaces_timestamps: preflight::replaces_timestamps(&effective),
+            effective,
+            extra_partitions,
+            ..TargetTopic::default()
+        };
+        if topic.config(LOADING_MARKER.0) == Some(LOADING_MARKER.1) {
+            let defaults = preflight::defaults(cluster, name, i16::try_from(topic.replication_factor()).ok()).await?;
+            let wanted = configs::after_loading(stored, options, &defaults);
+            target.final_changes = changes(&topic.portable_overrides(), &wanted);
+            logbus_ops::configs::alter(cluster, &Resource::topic(name), &target.final_changes, true).await?;
+            target.effective.extend(defaults.into_iter().chain(wanted));
+        }
+        Ok(target)
+    }
+
+    /// Checks that the last record of each partition is the backup's record for that offset. Call it after the survey.
+    pub(super) async fn check_existing_records(&mut self, cluster: &Cluster, options: &RestoreOptions) -> Result<()> {
+        let (name, is_loading) = (&self.name, !self.final_changes.is_empty());
+        for (index, partition) in (0..).zip(&mut self.partitions).filter(|(_, partition)| partition.end > 0) {
+            let conflict = |problem: &str| {
+                OpsError::blocked(format!("cannot restore to topic {name}: partition {index} {problem}"), CONFLICT_HINT)
+            };
+            if partition.end > partition.survey.records && options.before_ms.is_some() {
+                return Err(conflict("has more records than the backup had at that time"));
+            }
+            let shared = partition.end.min(partition.survey.records);
+            if shared == 0 {
+                continue;
+            }
+            if partition.start > 0 {
+                let deleted = plural(format::grouped(partition.start.min(shared)), "record");
+                return Err(conflict(&format!("lacks the first {deleted}, which cannot be put back in front")));
+            }
+            let mut found = None;
+            fetch::scan(cluster, &(name.clone(), index), shared - 1..shared, &mut |header, record| {
+                found = Some((fingerprint(record, !self.replaces_timestamps), *header));
+                false
+            })
+            .await?;
+            match found {
+                Some((fingerprint, header)) if Some(fingerprint) == partition.survey.fingerprint => {
+                    partition.producer = ProducerState::after(&header).filter(|_| is_loading);
+                }
+                Some(_) => return Err(conflict("has other records than the backup")),
+                None => {
+                    return Err(conflict("has been written to, and its records cannot be compared with the backup"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the configs that were needed for loading.
+    pub(super) async fn apply_final_configs(&self, cluster: &Cluster) -> Result<()> {
+        if self.final_changes.is_empty() {
+            return Ok(());
+        }
+        logbus_ops::configs::alter(cluster, &Resource::topic(&self.name), &self.final_changes, false).await
+    }
+
+    pub(super) fn report(&self, from: &str, stored: &Topic) -> RestoredTopic {
+        let total: i64 = self.partitions.iter().map(|partition| partition.survey.records).sum();
+        let already_there = self.partitions.iter().map(|partition| partition.end.min(partition.survey.records)).sum();
+        RestoredTopic {
+            from: from.to_owned(),
+            topic: self.name.clone(),
+            create: self.new.is_some(),
+            partitions: self.partitions.len(),
+            records: total - already_there,
+            already_there,
+            left_out: stored.records() - total,
+        }
+    }
+
+    pub(super) fn warnings(&self, stored: &Topic) -> Vec<String> {
+        let name = &self.name;
+        let mut warnings = self.risks(stored);
+        warnings.extend(self.unknown_configs.iter().map(|config| preflight::unknown_config(config, name)));
+        if self.extra_partitions > 0 {
+            warnings.push(format!("topic {name} has more partitions than its backup, so keys map to other partitions"));
+        }
+        let late: i64 = self.partitions.iter().map(|partition| partition.survey.late_records).sum();
+        if late > 0 {
+            let records = plural(format::grouped(late), "older record");
+            warnings.push(format!(
+                "the timestamps of {name} are out of order: --before also leaves out at least {records}"
+            ));
+        }
+        if stored.pruned_records() > 0 {
+            let records = plural(format::grouped(stored.pruned_records()), "older record");
+            warnings.push(format!("the backup of {name} lacks {records} that `backup prune` removed"));
+        }
+        if stored.missed_offsets() > 0 {
+            let offsets = plural(format::grouped(stored.missed_offsets()), "offset");
+            warnings.push(format!("the backup of {name} lacks {offsets} that the source deleted between runs"));
+        }
+        warnings
+    }
+
+    /// Warns if the topic will not keep the restored records as the source did. They keep their old timestamps.
+    fn risks(&self, stored: &Topic) -> Vec<String> {
+        let oldest = self.partitions.iter().filter_map(|partition| partition.survey.oldest_ms).min();
+        let contents = Contents {
+            age_ms: oldest.map(|oldest| TimestampMs::now().0 - oldest),
+            partition_bytes: stored.partitions.iter().map(|partition| partition.bytes).max(),
+            is_live: false,
+        };
+        let mut configs = self.effective.clone();
+        if !self.replaces_timestamps || self.partitions.iter().all(|each| each.end >= each.survey.records) {
+            // A new topic is loaded with CreateTime, whatever it has afterwards.
+            configs.remove("message.timestamp.type");
+        }
+        let describe = |risk: preflight::Risk| match &risk.remedy {
+            _ if self.final_changes.is_empty() => risk.with_command(&self.name),
+            (name, value) => format!("{}; to avoid that, add --config {name}={value}", risk.fact),
+        };
+        let risks = preflight::risks(&self.name, &stored.source_configs().effective(), &configs, contents);
+        risks.into_iter().map(describe).collect()
+    }
+}

@@ -1,0 +1,29 @@
+//! Copies records to another topic in the same or another cluster. The copy preserves partition, timestamp, key, value
+//! and headers, supports rate limits, and can resume after being killed.
+//!
+//! `job` defines the options, `filter` selects records and `route` picks their destination. `progress` tracks the
+//! completed offsets of a partition, `state` stores them as a checkpoint, and `tail` finds records that were copied
+//! after the last checkpoint. `copier` applies the rules of `transfer` to one topic, and `run` drives it. `topics`
+//! resolves patterns and prepares the destinations before a copy, and `translate` carries group offsets over after it.
+
+mod copier;
+mod filter;
+mod job;
+mod progress;
+mod route;
+mod run;
+mod state;
+mod tail;
+mod topics;
+mod translate;
+
+pub use copier::{Copier, Flow, Remarks};
+pub use filter::Filter;
+pub use job::{CopyProgress, Counts, Job, Options, Report, Until};
+pub use route::{Partitioning, Route};
+pub use run::{Outcome, run, run_with};
+pub use state::{Resume, check_progress};
+pub use topics::{
+    Prepared, TopicPair, create_destinations, describe_pairs, match_topics, pairs_in, prepare_destinations,
+};
+pub use translate::{Copied, Translation, translate_copied, translate_offsets};

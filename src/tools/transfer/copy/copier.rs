@@ -1,0 +1,411 @@
+//! Copies one topic, in as many steps as its caller likes.
+//!
+//! `open` checks that saved progress still applies, `records` decides what to do with each batch and record,
+//! `destinations` tracks what the destination has acknowledged, and `checkpoints` saves that.
+
+mod checkpoints;
+mod destinations;
+mod open;
+mod records;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use self::destinations::Destination;
+pub(super) use self::destinations::readable_configs;
+use super::job::{CopyProgress, Counts, Job, Options};
+use super::progress::{CompletedOffsets, OffsetTracker};
+use super::route::{Partitioning, Route};
+use super::state::Checkpoint;
+use super::tail::Tail;
+use super::translate::Copied;
+use crate::bounded::Omission;
+use crate::fetch::{self, Batch, Chunk};
+use crate::transfer::{OffsetMap, Position, SourceReader, TransferError, Writer};
+use logbus_client::{At, OffsetAt};
+use logbus_model::{CollectRows as _, TimestampMs, format, plural};
+use logbus_ops::OpsError;
+
+/// Interval at which the stop flag is checked while the copy waits.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const CHANGE_HINT: &str =
+    "with --state or --group, the same command says how to continue; otherwise delete the copy first";
+
+type Result<T, E = TransferError> = std::result::Result<T, E>;
+
+/// The reason why a step of a copy has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flow {
+    /// It has reached the offsets that it was given.
+    CaughtUp,
+    /// The time to pause has come.
+    Paused,
+    /// The stop flag was set.
+    Stopped,
+    /// It has copied as many records as the job allows.
+    LimitReached,
+    /// The checkpoint cannot hold another range of offsets.
+    CheckpointFull,
+}
+
+/// What a copy has to say besides its counts.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Remarks {
+    /// Things that the operator should know.
+    pub warnings: Vec<String>,
+    /// Ways in which the copy now differs from its source.
+    pub gaps: Vec<String>,
+    /// Offsets that retention deleted, and whose loss is expected.
+    pub deleted: Vec<Omission>,
+}
+
+/// The progress of one source partition.
+struct Partition {
+    tracker: OffsetTracker,
+    /// The end of the last batch that was read.
+    read: Option<Position>,
+    /// The end offset when the copy first saw the partition, until it has read from it. Retention may run ahead of a new
+    /// copy up to there, without leaving a hole in it.
+    new_until: Option<i64>,
+    /// The timestamp of the last batch that was read.
+    timestamp_ms: Option<i64>,
+    /// The new offsets, if the records keep their partition in one topic.
+    map: Option<OffsetMap>,
+    /// The source offsets that were sent, and are not in the map yet.
+    unmapped: VecDeque<Range<i64>>,
+}
+
+/// The search for the records that a killed run sent after its checkpoint.
+struct Recovery {
+    /// The source offsets that the run cannot have reached.
+    ends: BTreeMap<i32, i64>,
+    tail: Tail,
+    /// Whether the source has had an election since, which may have removed such records.
+    had_election: bool,
+}
+
+/// Copies records and checkpoints its progress. After a retriable error it can continue; after another one, it must be
+/// opened again.
+pub struct Copier {
+    job: Arc<Job>,
+    options: Options,
+    writer: Writer,
+    partitions: BTreeMap<i32, Partition>,
+    destinations: BTreeMap<String, Destination>,
+    /// The last checkpoint, with the end offsets of any destination that was added since.
+    state: Checkpoint,
+    /// The end of what was written to each partition of a single destination topic.
+    written: BTreeMap<i32, Position>,
+    /// The end of what each destination partition has acknowledged.
+    acknowledged: BTreeMap<At, i64>,
+    /// The offsets that the copy will never pass, if it has an end.
+    bounds: BTreeMap<i32, i64>,
+    recovery: Option<Recovery>,
+    counts: Counts,
+    /// Whether a checkpoint of an earlier run was found, once the copier has been opened.
+    is_resumed: Option<bool>,
+    remarks: Remarks,
+    /// Whether a record has been checked for a schema ID that nothing takes along.
+    has_checked_framing: bool,
+    /// Whether a hole in the offsets may be a tombstone that the cleaner removed before it was copied.
+    may_miss_tombstones: bool,
+    /// Earliest time at which the rate limits allow the next record.
+    due: Instant,
+    pause_at: Option<Instant>,
+    saved_at: Instant,
+    has_unsaved_progress: bool,
+}
+
+impl Copier {
+    /// Creates a copier, which must be opened next.
+    pub fn new(job: Job, options: Options) -> Copier {
+        Copier {
+            writer: destinations::new_writer(&job, &options),
+            job: Arc::new(job),
+            options,
+            partitions: BTreeMap::new(),
+            destinations: BTreeMap::new(),
+            state: Checkpoint::default(),
+            written: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
+            bounds: BTreeMap::new(),
+            recovery: None,
+            counts: Counts::default(),
+            is_resumed: None,
+            remarks: Remarks::default(),
+            has_checked_framing: false,
+            may_miss_tombstones: false,
+            due: Instant::now(),
+            pause_at: None,
+            saved_at: Instant::now(),
+            has_unsaved_progress: false,
+        }
+    }
+
+    /// Returns the job.
+    pub fn job(&self) -> &Job {
+        &self.job
+    }
+
+    /// Returns the counts since the copier was created.
+    pub const fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    /// Returns whether the copy continues an earlier run.
+    pub fn is_resumed(&self) -> bool {
+        self.is_resumed == Some(true)
+    }
+
+    /// Returns the next offset to read in each source partition.
+    pub fn positions(&self) -> BTreeMap<i32, i64> {
+        self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.position())).to_map()
+    }
+
+    /// Returns the offset from which a later run resumes in each source partition.
+    pub fn resume_offsets(&self) -> BTreeMap<i32, i64> {
+        self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.done().next)).to_map()
+    }
+
+    /// Returns the timestamp of the last record that was read from each source partition.
+    pub fn timestamps(&self) -> BTreeMap<i32, i64> {
+        self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.timestamp_ms?))).to_map()
+    }
+
+    /// Returns whether the destination has acknowledged every record that was read.
+    pub const fn is_flushed(&self) -> bool {
+        self.writer.is_idle()
+    }
+
+    /// Returns what is needed to translate offsets. Call it only while the copier [is flushed](Copier::is_flushed).
+    pub fn copied(&self) -> Copied {
+        let maps = self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.map.clone()?)));
+        let rewrites_ids = self.options.schemas.as_ref().is_some_and(|schemas| schemas.rewrites_ids());
+        Copied { job: Arc::clone(&self.job), next: self.resume_offsets(), maps: maps.collect(), rewrites_ids }
+    }
+
+    /// Returns the remarks since the last call.
+    pub fn take_remarks(&mut self) -> Remarks {
+        std::mem::take(&mut self.remarks)
+    }
+
+    /// Returns the destination topic if it is meant to hold what the source holds, which a redrive's is not.
+    fn mirror_topic(&self) -> Option<&str> {
+        match &self.job.route {
+            Route::Topic(topic) if !self.job.keeps_rest => Some(topic),
+            _ => None,
+        }
+    }
+
+    /// Returns whether each partition has a copy of its own.
+    fn keeps_partitions(&self) -> bool {
+        self.mirror_topic().is_some() && self.job.partitioning == Partitioning::Keep
+    }
+
+    fn at(&self, partition: i32) -> At {
+        (self.job.from.clone(), partition)
+    }
+
+    /// Makes [`Copier::copy_to`] return soon after this time.
+    pub const fn pause_at(&mut self, time: Instant) {
+        self.pause_at = Some(time);
+    }
+
+    fn must_pause(&self) -> bool {
+        self.pause_at.is_some_and(|time| Instant::now() >= time)
+    }
+
+    /// Copies the records below `ends`. Records may still be unacknowledged afterwards.
+    ///
+    /// # Errors
+    /// Fails if a cluster or a registry does, or if the source has changed so that the copy would have a gap.
+    pub async fn copy_to(
+        &mut self,
+        ends: &BTreeMap<i32, i64>,
+        stop: &AtomicBool,
+        mut on_progress: impl FnMut(CopyProgress),
+    ) -> Result<Flow> {
+        if let Some(recovery) = &self.recovery {
+            // Look for duplicates only in the range that the killed run may have sent. A later dead letter can be
+            // identical to a record that is already at its destination.
+            let flow = self.read_to(&recovery.ends.clone(), ends, stop, &mut on_progress).await?;
+            if flow != Flow::CaughtUp {
+                return Ok(flow);
+            }
+            self.end_recovery().await?;
+        }
+        let (started, flow) = (TimestampMs::now().0, self.read_to(ends, ends, stop, &mut on_progress).await?);
+        if flow == Flow::CaughtUp {
+            (self.state.caught_up_ms, self.may_miss_tombstones) = (Some(started), false);
+        }
+        Ok(flow)
+    }
+
+    /// Copies up to `ends`, and reports the progress towards `goal`.
+    async fn read_to(
+        &mut self,
+        ends: &BTreeMap<i32, i64>,
+        goal: &BTreeMap<i32, i64>,
+        stop: &AtomicBool,
+        on_progress: &mut impl FnMut(CopyProgress),
+    ) -> Result<Flow> {
+        let range =
+            |(index, end): (&i32, &i64)| Some((self.at(*index), self.partitions.get(index)?.tracker.position()..*end));
+        let ranges = ends.iter().filter_map(range).collect();
+        let id = (!self.state.id.is_empty()).then(|| (self.job.from.clone(), self.state.id.clone()));
+        let positions = self.read_positions().into_iter().map(|(index, position)| (self.at(index), position)).collect();
+        let mut reader = SourceReader::new(&self.job.source, ranges, id, positions, CHANGE_HINT).with_whole_batches();
+        loop {
+            let left =
+                |(index, end): (&i32, &i64)| u64::try_from(end - self.partitions.get(index)?.tracker.position()).ok();
+            let progress = CopyProgress { counts: self.counts, left: Some(goal.iter().filter_map(left).sum()) };
+            on_progress(progress);
+            if self.job.is_limit_reached(self.counts) {
+                return Ok(Flow::LimitReached);
+            }
+            if self.must_pause() {
+                return Ok(Flow::Paused);
+            }
+            let chunks = tokio::select! {
+                biased;
+                () = stopped(stop) => return Ok(Flow::Stopped),
+                chunks = reader.next() => chunks?,
+            };
+            let Some(chunks) = chunks else { return Ok(Flow::CaughtUp) };
+            for chunk in &chunks {
+                if let Some(flow) = self.copy_chunk(chunk, stop).await? {
+                    return Ok(flow);
+                }
+            }
+            self.make_room().await?;
+            self.checkpoint_if_due().await?;
+        }
+    }
+
+    /// Returns the reason to stop within the chunk, if there is one.
+    async fn copy_chunk(&mut self, chunk: &Chunk, stop: &AtomicBool) -> Result<Option<Flow>> {
+        let index = chunk.at.1;
+        if chunk.was_deleted {
+            self.note_deleted(index, chunk.offsets.end)?;
+        }
+        let records: i64 = chunk.batches.iter().map(Batch::record_count).sum();
+        if records < chunk.offsets.end - chunk.offsets.start && std::mem::take(&mut self.may_miss_tombstones) {
+            let fact = format!(
+                "the last copy of {} is older than its delete.retention.ms, so the copy may keep deleted keys",
+                self.job.from
+            );
+            if self.options.must_be_exact { self.note_gap(fact) } else { self.warn(fact) }
+        }
+        for batch in &chunk.batches {
+            let partition = self.partition(index);
+            partition.new_until = None;
+            partition.note_read(Position {
+                offset: batch.header.next_offset().0,
+                leader_epoch: batch.header.leader_epoch.0,
+            });
+            if let Some(flow) = self.copy_batch(&chunk.at, batch, chunk.offsets.end, stop).await? {
+                return Ok(Some(flow));
+            }
+            self.partition(index).timestamp_ms = Some(batch.header.max_timestamp.0).filter(|ms| *ms >= 0);
+        }
+        let partition = self.partition(index);
+        chunk.end.into_iter().for_each(|end| partition.note_read(end));
+        partition.tracker.advance_to(chunk.offsets.end);
+        self.has_unsaved_progress = true;
+        Ok(None)
+    }
+
+    fn partition(&mut self, index: i32) -> &mut Partition {
+        self.partitions.entry(index).or_insert_with(|| Partition::new(CompletedOffsets::default()))
+    }
+
+    /// Accounts for the unread offsets below a new log start offset, or fails if they would be a hole in the copy.
+    fn note_deleted(&mut self, index: i32, log_start: i64) -> Result<()> {
+        let partition = self.partition(index);
+        let is_expected = partition.new_until.is_some_and(|end| log_start <= end);
+        let count = partition.tracker.done().pending_below(log_start);
+        let deleted = Omission::deleted(&BTreeMap::from([(self.at(index), count)]));
+        if is_expected || self.job.keeps_rest {
+            self.remarks.deleted.extend(deleted);
+            return Ok(());
+        }
+        deleted.iter().try_for_each(|omission| self.accept_gap(omission.fact()))
+    }
+
+    fn warn(&mut self, warning: String) {
+        match self.options.on_warning {
+            Some(on_warning) => on_warning(&warning),
+            None => self.remarks.warnings.push(warning),
+        }
+    }
+
+    fn note_gap(&mut self, fact: String) {
+        self.options.on_warning.inspect(|on_warning| on_warning(&fact));
+        self.remarks.gaps.push(fact);
+    }
+
+    /// Notes a gap if the user has accepted gaps, and fails otherwise.
+    fn accept_gap(&mut self, fact: String) -> Result<()> {
+        if self.options.accepts_gaps {
+            self.note_gap(fact);
+            return Ok(());
+        }
+        let destination = self.mirror_topic().unwrap_or("the destination topic");
+        Err(TransferError::Ops(OpsError::blocked(
+            format!("cannot continue the copy: {fact}"),
+            format!(
+                "add --accept-gaps to continue all the same; for an exact copy, delete {destination} in the destination, \
+                 and run the command again with --create-topics"
+            ),
+        )))
+    }
+
+    /// Saves the result of the recovery, after which the trackers start again at the first deferred record.
+    async fn end_recovery(&mut self) -> Result<()> {
+        self.flush().await?;
+        // The next recovery starts behind everything that this one has looked at.
+        let partitions: Vec<At> =
+            self.state.ends.keys().filter(|(topic, index)| self.queue(topic, *index).is_some()).cloned().collect();
+        self.acknowledged.extend(fetch::log_offsets(&self.job.destination, &partitions, OffsetAt::Latest).await?);
+        let Some(recovery) = self.recovery.take() else { return Ok(()) };
+        if let (Some(topic), true, count @ 1..) = (self.mirror_topic(), recovery.had_election, recovery.tail.len()) {
+            let (records, from) = (plural(format::grouped(count as u64), "record"), &self.job.from);
+            self.note_gap(format!(
+                "{topic} has {records} that {from} lacks: an election removed them from the source, or another producer \
+                 wrote them"
+            ));
+        }
+        self.partitions.values_mut().for_each(|each| each.tracker = OffsetTracker::new(each.tracker.done()));
+        if self.job.keeps_rest {
+            // The deferred records are read again, so do not count them twice.
+            let Counts { read, filtered, unrouted, .. } = self.counts;
+            self.counts = Counts { read: read - filtered - unrouted, filtered: 0, unrouted: 0, ..self.counts };
+        }
+        self.finish().await
+    }
+}
+
+impl Partition {
+    fn new(done: CompletedOffsets) -> Partition {
+        let (tracker, unmapped) = (OffsetTracker::new(done), VecDeque::new());
+        Partition { tracker, read: None, new_until: None, timestamp_ms: None, map: None, unmapped }
+    }
+
+    /// Advances `read`. A redrive reads its deferred records again, which must not move it back.
+    fn note_read(&mut self, end: Position) {
+        if self.read.is_none_or(|read| end.offset >= read.offset) {
+            self.read = Some(end);
+        }
+    }
+}
+
+/// Returns once the flag is set.
+async fn stopped(stop: &AtomicBool) {
+    while !stop.load(Ordering::Acquire) {
+        tokio::time::sleep(STOP_CHECK_INTERVAL).await;
+    }
+}

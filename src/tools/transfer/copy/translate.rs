@@ -1,0 +1,321 @@
+//! Translates group offsets from a topic to its copy.
+//!
+//! The offset map answers for most offsets. It lacks those that a run with `--group` or an older release copied, and
+//! thins out in a log with many gaps. There, the record is found again. If it is the n-th last copied record before a
+//! known point, it is expected at the same distance from that point in the destination. If another record is there,
+//! because of compaction or other producers, the destination is searched. The search takes the first match, so a
+//! consumer may repeat identical records but does not skip any.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use super::copier::readable_configs;
+use super::job::{Job, Report};
+use super::route::{Partitioning, Route};
+use super::state::Resume;
+use crate::fetch;
+use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
+use logbus_client::{At, LocalBoxFuture, OffsetAt, glob_matches};
+use logbus_model::{CollectRows as _, TimestampMs, plural};
+use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
+use logbus_ops::{OpsError, Result};
+use logbus_wire::batch::Record;
+
+/// Number of records after a group's offset to search for. Compaction may have removed the first ones from the copy.
+const MAX_CANDIDATES: usize = 1_000;
+
+/// The result of translating group offsets.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Translation {
+    /// The groups and their translated offsets.
+    pub groups: Vec<GroupTranslation>,
+    /// Things that the operator should know.
+    pub warnings: Vec<String>,
+    /// Messages about the offsets that could not be translated.
+    pub failures: Vec<String>,
+}
+
+/// What a copy knows about the new offsets of its records.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Copied {
+    /// The job.
+    pub job: Arc<Job>,
+    /// The offset up to which each source partition is copied.
+    pub next: BTreeMap<i32, i64>,
+    /// The offset maps.
+    pub maps: BTreeMap<i32, OffsetMap>,
+    /// Whether the copies may have other schema IDs.
+    pub rewrites_ids: bool,
+}
+
+impl Copied {
+    /// Returns the destination topic.
+    ///
+    /// # Errors
+    /// Fails if the records did not keep their partitions.
+    pub fn destination(&self) -> Result<&str> {
+        match (&self.job.route, self.job.partitioning) {
+            (Route::Topic(to), Partitioning::Keep) => Ok(to),
+            _ => Err(OpsError::Invalid("offsets can be translated only if records keep their partitions".into())),
+        }
+    }
+
+    /// Looks up an offset of a partition in its map.
+    pub fn look_up(&self, partition: i32, offset: i64) -> Translated {
+        self.maps.get(&partition).map_or(Translated::Unknown { floor: None, next: None }, |map| map.translate(offset))
+    }
+
+    /// Translates offsets of a partition by finding their records in the destination. Those that are not there are
+    /// missing from the result.
+    ///
+    /// # Errors
+    /// Fails if a cluster does not respond.
+    pub async fn search(&self, partition: i32, offsets: &BTreeSet<i64>) -> Result<BTreeMap<i64, i64>> {
+        let (job, to, mut found) = (&*self.job, self.destination()?, BTreeMap::new());
+        let Some(&copied_to) = self.next.get(&partition).filter(|_| !offsets.is_empty()) else { return Ok(found) };
+        let with_time = !preflight::replaces_timestamps(&readable_configs(&job.destination, to).await?);
+        let (from, to) = ((job.from.clone(), partition), (to.to_owned(), partition));
+        let pair = Pair { job, from, to, with_time, ignores_ids: self.rewrites_ids };
+        let mut by_known_point: BTreeMap<Option<(i64, i64)>, BTreeSet<i64>> = BTreeMap::new();
+        for &offset in offsets {
+            let point =
+                if let Translated::Unknown { next, .. } = self.look_up(partition, offset) { next } else { None };
+            by_known_point.entry(point).or_default().insert(offset);
+        }
+        for (point, offsets) in by_known_point {
+            found.extend(
+                pair.locate(&offsets, point.map_or(copied_to, |(old, _)| old), point.map(|(_, new)| new)).await?,
+            );
+        }
+        Ok(found)
+    }
+
+    /// Translates offsets of a partition whose destination starts at `start`.
+    async fn translate(&self, partition: i32, offsets: BTreeSet<i64>, start: i64) -> Result<BTreeMap<i64, i64>> {
+        let mapped = |offset: &i64| match self.look_up(partition, *offset) {
+            Translated::Exact(new) if new >= start => Some((*offset, new)),
+            _ => None,
+        };
+        let mut found: BTreeMap<i64, i64> = offsets.iter().filter_map(mapped).to_map();
+        let unmapped = offsets.into_iter().filter(|offset| !found.contains_key(offset)).collect();
+        found.extend(self.search(partition, &unmapped).await?);
+        Ok(found)
+    }
+}
+
+impl Job {
+    /// Returns whether a group matches one of `patterns`, and does not hold the progress of this copy.
+    #[doc(hidden)]
+    pub fn selects_group(&self, patterns: &[String], group: &str) -> bool {
+        !matches!(&self.resume, Resume::Group(own) if own == group)
+            && patterns.iter().any(|glob| glob_matches(glob, group))
+    }
+}
+
+/// Commits, in the destination cluster, the translated offsets of the groups that match one of `patterns`. `copies`
+/// are finished copies between the same two clusters.
+///
+/// # Errors
+/// Fails if a cluster does not respond, or if a copy did not keep the partitions of its records.
+pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) -> Result<Translation> {
+    let copied = |(job, report): &(Job, Report)| Copied {
+        job: Arc::new(job.clone()),
+        next: report.next.clone(),
+        maps: BTreeMap::new(),
+        rewrites_ids: false,
+    };
+    translate_copied(&copies.iter().map(copied).collect::<Vec<_>>(), patterns).await
+}
+
+/// Like [`translate_offsets`], with offset maps.
+///
+/// # Errors
+/// As for [`translate_offsets`].
+pub async fn translate_copied(copies: &[Copied], patterns: &[String]) -> Result<Translation> {
+    translate_copied_boxed(copies, patterns).await
+}
+
+fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> LocalBoxFuture<'f, Result<Translation>> {
+    Box::pin(async move {
+        let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
+        let source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;
+        let mut result = Translation { failures: source.failures.clone(), ..Translation::default() };
+        let mut translated: BTreeMap<&String, Vec<TranslatedOffset>> = BTreeMap::new();
+        let mut seen = BTreeSet::new();
+        for copied in copies {
+            let (topic, to) = (&copied.job.from, copied.destination()?);
+            let is_read = |index: &&i32| source.of((topic.clone(), **index)).next().is_some();
+            let partitions: Vec<At> = copied.next.keys().filter(is_read).map(|index| (to.to_owned(), *index)).collect();
+            for (at, start) in fetch::log_offsets(&first.destination, &partitions, OffsetAt::Earliest).await? {
+                let committed = || source.of((topic.clone(), at.1));
+                let found = copied.translate(at.1, committed().map(|(_, each)| each.offset).collect(), start).await?;
+                for (group, committed) in committed() {
+                    seen.insert(group);
+                    let old = committed.offset;
+                    match found.get(&old) {
+                        Some(&new) => {
+                            let offset = TranslatedOffset::new(at.clone(), old, new, &committed.metadata);
+                            translated.entry(group).or_default().push(offset);
+                        }
+                        None => result.failures.push(format!(
+                            "cannot translate offset {old} of group {group} in {topic}-{}: its record is not in {to}",
+                            at.1
+                        )),
+                    }
+                }
+            }
+        }
+        for glob in patterns.iter().filter(|glob| !seen.iter().any(|group| glob_matches(glob, group))) {
+            let messages = if glob == "*" { &mut result.warnings } else { &mut result.failures };
+            messages.push(format!("no group that matches {glob} has committed offsets for the copied partitions"));
+        }
+        let active: Vec<&str> =
+            seen.iter().filter(|group| source.active.contains(**group)).map(|g| g.as_str()).collect();
+        if !active.is_empty() {
+            let (groups, names) = (plural(active.len(), "group"), active.join(", "));
+            result.warnings.push(format!("{groups} with members in the source may still move on: {names}"));
+        }
+        for (group, offsets) in translated {
+            let kind = source.kind(group);
+            let mut translation = GroupTranslation::plan(&first.destination, group.clone(), kind, offsets).await;
+            translation.commit(&first.destination).await;
+            result.groups.push(translation);
+        }
+        Ok(result)
+    })
+}
+
+/// Consecutive copied records that mark a position.
+struct Landmark {
+    first: Fingerprint,
+    all: HashSet<Fingerprint>,
+    min_timestamp: TimestampMs,
+}
+
+impl Landmark {
+    fn new(first: Fingerprint, min_timestamp: TimestampMs) -> Landmark {
+        Landmark { first, all: HashSet::from([first]), min_timestamp }
+    }
+}
+
+/// A source partition and its copy.
+struct Pair<'a> {
+    job: &'a Job,
+    from: At,
+    to: At,
+    /// Whether the copy kept its timestamps.
+    with_time: bool,
+    ignores_ids: bool,
+}
+
+impl Pair<'_> {
+    /// Translates source offsets, given that the source was copied up to `copied_to`. `known_end` is the new offset of
+    /// that point. Offsets whose records cannot be found are missing from the result.
+    async fn locate(
+        &self,
+        offsets: &BTreeSet<i64>,
+        copied_to: i64,
+        known_end: Option<i64>,
+    ) -> Result<BTreeMap<i64, i64>> {
+        let copied = fetch::log_offset(&self.job.source, &self.from, OffsetAt::Earliest).await?..copied_to;
+        let start = fetch::log_offset(&self.job.destination, &self.to, OffsetAt::Earliest).await?;
+        let log = start..fetch::log_offset(&self.job.destination, &self.to, OffsetAt::Latest).await?;
+        // The log end will not do, because producers may already have moved to the destination.
+        let end_of_copy = match known_end {
+            Some(end) => Some(end),
+            None => match self.last_copied(&copied).await? {
+                Some(last) => self.find(&last, Some(log.end - 1), &log).await?.map(|offset| offset + 1),
+                None => log.is_empty().then_some(log.end),
+            },
+        };
+        let (landmarks, total) = self.landmarks(offsets, &copied).await?;
+        let mut found = BTreeMap::new();
+        for (position, offset) in offsets.iter().enumerate() {
+            let new = match landmarks.get(position) {
+                Some((index, landmark)) => {
+                    self.find(landmark, end_of_copy.map(|end| end - (total - index)), &log).await?
+                }
+                None => end_of_copy,
+            };
+            found.extend(new.map(|new| (*offset, new)));
+        }
+        Ok(found)
+    }
+
+    fn fingerprint(&self, record: &Record<'_>) -> Fingerprint {
+        fingerprint(&if self.ignores_ids { without_schema_ids(record) } else { *record }, self.with_time)
+    }
+
+    /// Finds the last source record that was copied, by reading ever larger ranges before the end.
+    async fn last_copied(&self, copied: &Range<i64>) -> Result<Option<Landmark>> {
+        let (mut end, mut length, mut last) = (copied.end, 16_i64, None);
+        while last.is_none() && end > copied.start {
+            let start = end.saturating_sub(length).max(copied.start);
+            fetch::scan(&self.job.source, &self.from, start..end, &mut |_, record| {
+                if self.job.filter.matches(record) {
+                    last = Some((self.fingerprint(record), record.timestamp));
+                }
+                true
+            })
+            .await?;
+            (end, length) = (start, length.saturating_mul(8));
+        }
+        Ok(last.map(|(fingerprint, timestamp)| Landmark::new(fingerprint, timestamp)))
+    }
+
+    /// Reads the copied records from the lowest offset on. Returns their number and, for each offset that has records
+    /// after it, the index of the first one and a landmark.
+    async fn landmarks(&self, offsets: &BTreeSet<i64>, copied: &Range<i64>) -> Result<(Vec<(i64, Landmark)>, i64)> {
+        let start = offsets.first().map_or(copied.end, |&lowest| lowest.max(copied.start));
+        let mut pending = offsets.iter().peekable();
+        let (mut landmarks, mut count) = (Vec::<(i64, Landmark)>::new(), 0);
+        fetch::scan(&self.job.source, &self.from, start..copied.end, &mut |_, record| {
+            if !self.job.filter.matches(record) {
+                return true;
+            }
+            while pending.next_if(|&&offset| offset <= record.offset.0).is_some() {
+                landmarks.push((count, Landmark::new(self.fingerprint(record), record.timestamp)));
+            }
+            for (_, landmark) in landmarks.iter_mut().rev().take_while(|(at, _)| count - *at < MAX_CANDIDATES as i64) {
+                landmark.all.insert(self.fingerprint(record));
+                landmark.min_timestamp = landmark.min_timestamp.min(record.timestamp);
+            }
+            count += 1;
+            true
+        })
+        .await?;
+        Ok((landmarks, count))
+    }
+
+    /// Returns the destination offset of a landmark: `expected` if it is there, and otherwise its first occurrence.
+    async fn find(&self, landmark: &Landmark, expected: Option<i64>, log: &Range<i64>) -> Result<Option<i64>> {
+        if let Some(offset) = expected.filter(|offset| log.contains(offset))
+            && self.first_match(offset..offset + 1, &|found| *found == landmark.first).await?.is_some()
+        {
+            return Ok(Some(offset));
+        }
+        let mut start = log.start;
+        if self.with_time && landmark.min_timestamp.0 >= 0 {
+            start = fetch::log_offset(&self.job.destination, &self.to, OffsetAt::Time(landmark.min_timestamp)).await?;
+        }
+        if start < 0 {
+            return Ok(None);
+        }
+        self.first_match(start..log.end, &|found| landmark.all.contains(found)).await
+    }
+
+    async fn first_match(&self, offsets: Range<i64>, is_match: &dyn Fn(&Fingerprint) -> bool) -> Result<Option<i64>> {
+        let mut found = None;
+        fetch::scan(&self.job.destination, &self.to, offsets, &mut |_, record| {
+            found = is_match(&self.fingerprint(record)).then_some(record.offset.0);
+            found.is_none()
+        })
+        .await?;
+        Ok(found)
+    }
+}
