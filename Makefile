@@ -56,7 +56,7 @@ golden: ## Regenerate the committed generated files; review the diff before you 
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
 test-full: setup test test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
-	chaos-xfs histories package-test
+	chaos-xfs histories test-dist package-test
 test-full: ## Run both tiers, as root (several hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	CRASH_STATES=100000 cargo test --profile quick --lib crash_states::
@@ -197,8 +197,15 @@ screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 
 ##@ Releases
 
-dist: release ## Write a release archive and its checksum to target/dist
-	scripts/release/dist $(RELEASE) $(TARGET)/dist
+dist: ## Write a release archive for glibc 2.28 or macOS, and its checksum, to target/dist
+	binary=$$(scripts/release/build) && scripts/release/dist "$$binary" $(TARGET)/dist
+
+test-dist: dist ## Run Getting started with that archive (needs jq, and the ports 9092 and 8082)
+	scripts/release/test-dist $(TARGET)/dist
+
+publish: ## Attach the archives in target/dist to a draft release of the current tag on GitHub (needs gh)
+	gh release create "$$(git describe --tags --exact-match)" --draft --verify-tag --notes "See CHANGELOG.md." \
+		$(TARGET)/dist/logbus-*.tar.gz*
 
 package: release ## Build the Debian packages in target/package
 	scripts/release/package $(TARGET)/release/logbus $(TARGET)/package
