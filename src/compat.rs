@@ -10,10 +10,12 @@ pub mod ops {
     /// Backs up topics, and restores them on any cluster.
     pub mod backup {
         pub use logbus_transfer::backup::{
-            Backup, BackupError, CreateOptions, CreateReport, Destination, Manifest, OnProgress, Partition,
-            PruneReport, PrunedTopic, Restore, RestoreOptions, RestoreReport, RestoredTopic, Run, Topic, TopicReport,
-            create,
+            Backup, BackupError, CreateOptions, CreateReport, Destination, Manifest, OnProgress, Partition, Restore,
+            RestoreOptions, RestoreReport, RestoredTopic, Run, Topic, TopicReport, create,
         };
+
+        #[doc(hidden)]
+        pub use logbus_transfer::backup::{PruneReport, PrunedTopic};
     }
 
     /// Throughput and latency benchmarks.
@@ -42,9 +44,12 @@ pub mod ops {
     /// Copies records to another topic in the same or another cluster.
     pub mod copy {
         pub use logbus_transfer::copy::{
-            Copied, CopyProgress, Counts, Filter, Job, Options, Outcome, Partitioning, Prepared, Remarks, Report,
-            Resume, Route, TopicPair, Translation, Until, match_topics, prepare_destinations, run, translate_offsets,
+            CopyProgress, Counts, Filter, Job, Partitioning, Report, Resume, Route, Translation, Until, match_topics,
+            prepare_destinations, run, translate_offsets,
         };
+
+        #[doc(hidden)]
+        pub use logbus_transfer::copy::{Copied, Options, Outcome, Prepared, Remarks, TopicPair};
 
         #[deprecated(note = "use `CopyProgress`")]
         pub type Seen = CopyProgress;
@@ -58,6 +63,20 @@ pub mod ops {
     /// Reads a limited number of records.
     pub mod read {
         pub use logbus_transfer::read::{Bounds, Read, ReadRecord, parse_start, read};
+    }
+
+    #[doc(hidden)]
+    pub mod bounded {
+        pub use logbus_transfer::bounded::Omission;
+    }
+
+    #[doc(hidden)]
+    pub mod transfer {
+        pub use logbus_transfer::transfer::{OffsetMap, SchemaTransfer};
+
+        pub mod preflight {
+            pub use logbus_transfer::transfer::preflight::SourceConfigs;
+        }
     }
 
     #[deprecated(note = "use `machine::links`")]

@@ -24,8 +24,7 @@ pub mod in_sync;
 pub mod isr;
 pub mod lag;
 pub mod log_dirs;
-#[doc(hidden)]
-pub mod log_size;
+mod log_size;
 pub mod manifest;
 pub mod metrics;
 pub mod migration;

@@ -8,8 +8,6 @@ mod list;
 mod rate;
 pub mod skew;
 
-#[doc(hidden)]
-pub use crate::log_size;
 pub use change::{CreatedTopic, NewPartitions, NewTopic, create, create_checking_min_isr, create_partitions, delete};
 pub use describe::{DescribedPartition, DescribedTopic, PartitionProblem, Problem, describe, problems};
 pub use list::{ListedTopic, TopicDetail, list, sizes};
@@ -18,3 +16,9 @@ pub use list::{SizedTopic, list_with_tiers};
 pub use rate::{Written, rates};
 
 pub use crate::compat::topics::*;
+
+/// The sizes of logs, including their remote tier.
+#[doc(hidden)]
+pub mod log_size {
+    pub use crate::log_size::*;
+}

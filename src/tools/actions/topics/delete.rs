@@ -10,9 +10,9 @@ use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Ri
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
-use logbus_ops::log_size::{self, Logs};
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
+use logbus_ops::topics::log_size::{self, Logs};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
 use logbus_ops::{Outcome, topics};
 use logbus_text::display;

@@ -11,7 +11,7 @@ use logbus_model::SortRows as _;
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Resource, ResourceConfigs};
 use logbus_ops::lag::{Lags, PartitionVerdict, TopicLag};
-use logbus_ops::log_size;
+use logbus_ops::topics::log_size;
 
 /// Returns the forecast for each group and topic that has one, the earliest first. Sends requests only if a group does
 /// not keep up. A topic whose configs are unavailable has no forecast.

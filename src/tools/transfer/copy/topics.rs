@@ -8,9 +8,9 @@ use crate::fetch;
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, SourceConfigs};
 use logbus_client::{At, BoxFuture, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Peeked, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
-use logbus_ops::log_size;
 use logbus_ops::tiering::protection;
 use logbus_ops::topic_patterns::{Rename, TopicSelection, rename_all};
+use logbus_ops::topics::log_size;
 use logbus_ops::topics::{self, DescribedTopic, NewPartitions, NewTopic};
 use logbus_ops::{OpsError, Result};
 

@@ -12,8 +12,8 @@ use crate::table::Table;
 use logbus_client::{Cluster, Topics};
 use logbus_findings::{remote_metadata, uploads};
 use logbus_model::{TimestampMs, plural};
-use logbus_ops::log_size::{LogSize, RemoteTier};
 use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, Uploads};
+use logbus_ops::topics::log_size::{LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
 use logbus_ops::{OpsError, Refusal};
 

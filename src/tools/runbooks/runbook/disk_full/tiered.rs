@@ -6,8 +6,8 @@ use super::disks::Disks;
 use crate::runbook::{Result, Run};
 use logbus_client::{At, Cluster};
 use logbus_model::SuggestedCommand;
-use logbus_ops::log_size;
 use logbus_ops::tiering::{TieredTopic, discover};
+use logbus_ops::topics::log_size;
 
 /// Number of tiered topics that get advice.
 const MAX_ADVISED: usize = 3;
