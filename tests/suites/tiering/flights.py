@@ -122,7 +122,7 @@ class Suite:
         wait_until(
             "every replica has only its active segment",
             lambda: all(len(local_bases(*replica)) == 1 for replica in replicas),
-            TIERING_TIMEOUT_S,
+            seconds=TIERING_TIMEOUT_S,
         )
 
     def check_placement(self) -> None:
