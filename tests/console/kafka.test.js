@@ -79,7 +79,9 @@ async function startKafka(listeners, controllers) {
 
 async function startConnect(listeners, address) {
   // The file connectors need a class that Kafka 4.4 has moved.
-  const shim = await exec(join(ROOT, "scripts/java-classes"), [join(ROOT, "tests/harness/clients/java/AppInfoParser.java")]);
+  const shim = await exec(join(ROOT, "scripts/java-classes"), [
+    join(ROOT, "tests/harness/clients/java/AppInfoParser.java"),
+  ]);
   const java = JAVA.with(-1, `${JAVA.at(-1)}:${shim.stdout.trim()}`);
   const withPrefix = (prefix) => Object.entries(CLIENT).map(([key, value]) => [prefix + key, value]);
   const topics = ["config", "offset", "status"].map((kind) => [`${kind}.storage.topic`, `connect-${kind}`]);
