@@ -224,7 +224,10 @@ fn flights(python: &Path, count: usize) -> PathBuf {
     if !path.exists() {
         let half_written = tempfile::NamedTempFile::new_in(repository().join(".cache")).expect("a temporary file");
         let mut script = Command::new(python);
-        script.arg(repository().join("tests/harness/clients/flights.py")).arg(count.to_string()).arg(half_written.path());
+        script
+            .arg(repository().join("tests/harness/clients/flights.py"))
+            .arg(count.to_string())
+            .arg(half_written.path());
         run("flights.py", &mut script, Stdio::null());
         half_written.persist(&path).expect("a rename within one directory");
     }
