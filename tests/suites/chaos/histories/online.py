@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.nodes import Node
-from tests.harness.waits import holds_within as wait_until
+from tests.harness.waits import holds_within
 from tests.suites.chaos.probe_requests import metadata
 from tests.suites.chaos.segments import Record, read_log
 
@@ -141,7 +141,7 @@ def delete_key(world: World) -> None:
         # The cleaner keeps tombstones for a replica that is out of sync, so two rounds only show that it does.
         for _ in range(12 if len(state.isr) == len(state.replicas) else 2):
             partition.required += _send(world, partition, _pairs(world, partition, [b"filler"] * 6, 0))
-            if wait_until(functools.partial(_lacks, world.node(state.leader), partition, tombstones), 0.1):
+            if holds_within(functools.partial(_lacks, world.node(state.leader), partition, tombstones), 0.1):
                 world.did("tombstone cleaned", str(partition))
                 break
 
@@ -160,7 +160,7 @@ def offload(world: World) -> None:
         write_to(world, partition, 10)
         leader = world.node(world.leader(partition.key))
         is_remote = functools.partial(_lacks, leader, partition, partition.required[count : count + 1])
-        if wait_until(is_remote, BACKGROUND_SECONDS if len(world.healthy()) == len(world.brokers) else 0.5):
+        if holds_within(is_remote, BACKGROUND_SECONDS if len(world.healthy()) == len(world.brokers) else 0.5):
             world.did("local segment offloaded", str(partition))
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.nodes import Node
 from tests.harness.isolated.shell import run
-from tests.harness.waits import holds_within as wait_until
+from tests.harness.waits import holds_within
 
 from . import online, wire
 from .checks import check_leader, stored_values
@@ -435,7 +435,7 @@ def roll_back_metadata(world: World) -> None:
         topic = online.create_topic(world, "late", "tiered" if world.has_tiering else "plain")
         if world.has_tiering:
             write_to(world, topic.partitions[0], 10)
-            wait_until(lambda: any(world.bucket.glob("late-*/*/*.rsm-manifest")), online.BACKGROUND_SECONDS)
+            holds_within(lambda: any(world.bucket.glob("late-*/*/*.rsm-manifest")), online.BACKGROUND_SECONDS)
     world.stop_all()
     current = [_copy(world, _metadata_log(node)) for node in world.nodes]
     for node, copy in zip(world.nodes, older, strict=True):

@@ -18,7 +18,7 @@ from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.network import Network, address
 from tests.harness.isolated.nodes import CONTROLLER, KAFKA, Node
 from tests.harness.isolated.shell import run
-from tests.harness.waits import holds_within as wait_until
+from tests.harness.waits import holds_within
 from tests.suites.chaos.probe_requests import Partition, PartitionState, metadata
 
 from .oracle import Expected, Violation
@@ -161,7 +161,7 @@ class World:
                 return isinstance(failure, Violation) and failure.kind in self.ignored
             return True
 
-        wait_until(passes, seconds, pause=POLL_SECONDS)
+        holds_within(passes, seconds, pause=POLL_SECONDS)
         if results:
             return results[0]
         raise failures[0] if isinstance(failures[0], Violation) else Violation("stuck", f"{what}: {failures[0]}")
