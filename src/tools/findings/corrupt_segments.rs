@@ -25,7 +25,7 @@ fn finding(replicas: &[&Notice]) -> Option<Finding> {
     let cause =
         format!("{topic}-{partition} is corrupt {}", Vec::from_iter(replicas.iter().map(describe)).join(", and "));
     let dir = if location.is_empty() { "LOG_DIR" } else { location };
-    let next = SuggestedCommand::new("dump-log").arg(format!("{dir}/{topic}-{partition}")).into();
+    let next = String::from(SuggestedCommand::new("dump-log").arg(format!("{dir}/{topic}-{partition}")));
     let effect = "consumers and followers cannot read past the damage unless an intact replica leads";
     Some(Finding {
         effects: vec![effect.to_owned()],
