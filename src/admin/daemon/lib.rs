@@ -2,7 +2,7 @@
 //! number of Kafka clusters.
 //!
 //! The daemon uses only the Kafka protocol, through the same `ops` calls as the command-line tools. `logbus admin` runs
-//! it as a process of its own. A broker runs it through the crate in `embedded/`, which supplies the broker's metrics
+//! it as a process of its own. A broker runs it through the crate `embedded`, which supplies the broker's metrics
 //! and authentication.
 
 pub mod access;

@@ -1,4 +1,4 @@
-//! The broker, in four layers: pure state machines (`state`), their tasks and files (`runtime`), request handlers with
+//! The broker, in three layers on the state machines of `state`: their tasks and files (`runtime`), request handlers with
 //! one file per API family (`api`), and sockets (`net`). Each layer imports only the layers before it.
 
 pub mod api;

@@ -5,7 +5,7 @@
 //!   anomalies.
 //! - `run` runs one seed from its first event to its verdict. `world` has the event queue and the processes, `nemesis`
 //!   injects faults, `operator` sends admin requests, and `invariants` checks internal state throughout the run.
-//! - `controller` and `broker` drive the pure state machines of `broker::state` as the runtime does, on simulated logs
+//! - `controller` and `broker` drive the pure state machines of the crate `state` as the runtime does, on simulated logs
 //!   (`log`), network, disks and clocks. `client` has the producers and consumers.
 //! - `remote` has the bucket and the metadata topic of tiered storage.
 //! - `scale` measures the controller with thousands of brokers.

@@ -1,5 +1,5 @@
-//! The Kafka-named tools, with the same parsers, output, streams and exit codes as Kafka's own. Each tool has its own
-//! file. What they share is in the crate `kafka_common`, and the tools that loop over records are in `kafka_records`.
+//! The Kafka-named tools, with the same parsers, output, streams and exit codes as Kafka's own. They are grouped by
+//! subject. What they share is in the crate `kafka_common`, and the tools that loop over records are in `kafka_records`.
 //!
 //! A tool parses its arguments, calls `ops` and prints the result. It has no logic that the native commands also need.
 

@@ -1,5 +1,5 @@
 //! A client for any Schema Registry with Confluent's API, and the operations that take several requests. The registry
-//! that logbus serves is in `server/`.
+//! that logbus serves is in the crate `registry_server`.
 
 pub mod backup;
 pub mod check;

@@ -6,7 +6,7 @@
 //! - A [`Conclusion`] is what the broker infers from its files. The records are only [set aside](set_aside).
 //! - Absence and ambiguity are no reason, so the caller must leave the files alone.
 //!
-//! `tests/it/project/house.rs` keeps the rest of the broker from removing, renaming or truncating files.
+//! `tests/it/project/house/removal.rs` keeps the rest of the broker from removing, renaming or truncating files.
 
 mod error;
 mod files;

@@ -12,7 +12,8 @@
 //! | [`forecasts`] | Disks that will be full, and unread records that retention will delete |
 //! | [`uploads`] | Tiered topics whose uploads are behind |
 //! | [`remote_metadata`] | Remote records that the metadata topic does not locate |
-//! | [`remote_objects`] | Objects that a logbus broker cannot read or delete, or that belong to no log |
+//! | `corrupt_segments` | Replicas in which a logbus broker has detected corruption |
+//! | `remote_objects` | Objects that a logbus broker cannot read or delete, or that belong to no log |
 //! | [`notices`] | Records that a logbus broker has lost or set aside |
 //! | [`rewinds`] | End offsets that went backward |
 //! | [`sampled`] | What only the health checks measure, such as latency and transactions |

@@ -1,5 +1,5 @@
 //! Backs up topics with their configs, group offsets, ACLs and schemas, and restores them on any cluster.
-//! `docs/tools/backup.md` specifies the format.
+//! `docs/tools/backup.md` specifies the format, and `manifest` and `session` name its files.
 //!
 //! A backup is a sequence of checksummed frames (`frame`) and a `manifest` that describes them. [`create`] takes a
 //! `snapshot` of the cluster's metadata, then passes fetched batches to the `writer` thread. [`Backup`] reads and

@@ -23,7 +23,11 @@ fn a_crate_depends_only_on_its_own_group_and_on_lower_ones() {
         for package in manifest.lines().filter(|line| line.starts_with("logbus-")) {
             let declared = format!("{} = ", package.split(['.', ' ']).next().unwrap());
             let group = workspace.lines().find(|line| line.starts_with(&declared)).and_then(group_of).unwrap();
-            assert!(rank(&group) <= rank(crate_dir.split('/').next().unwrap()), "src/{crate_dir} depends on {package}");
+            let own = crate_dir.split('/').next().unwrap();
+            // The tools work with any cluster, so only these may use the broker.
+            let may_use_broker = matches!(own, "broker" | "cli") || crate_dir == "admin/embedded";
+            let is_allowed = rank(&group) <= rank(own) && (group != "broker" || may_use_broker);
+            assert!(is_allowed, "src/{crate_dir} depends on {package}");
         }
     }
 }
