@@ -130,8 +130,13 @@ def produce(number, options, recorder, tally, stop):
             recorder.note("failed", client=client, seq=seq)
             tally.add(name, "failed")
             if isinstance(refused, KafkaException) and refused.args[0].code() == KafkaError._FATAL:
-                dead.add(client)
-                tally.fatal.append(f"{client}: {refused}")
+                # Only `poll` names the cause, which may be an allowed one.
+                for _ in range(20):
+                    if client not in dead:
+                        serve(producer.poll, 0.25)
+                if client not in dead:
+                    dead.add(client)
+                    tally.fatal.append(f"{client}: {refused}")
         seq, sent = seq + 1, sent + 1
         # `poll` returns with the first report, and the next record may not be due yet.
         serve(producer.poll, 0)
