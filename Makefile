@@ -83,7 +83,7 @@ test-build: ## Build the tests and target/quick/logbus
 test-suites: parity-stored after-rust-test-console after-rust-versions-smoke
 
 test-rust: ## Run the quick tier's Rust tests
-	cargo test --profile quick
+	MAKEFLAGS= MFLAGS= cargo test --profile quick
 
 after-rust-%: test-rust
 	$(MAKE) --no-print-directory $*

@@ -63,7 +63,7 @@ fn every_link_in_the_manual_leads_to_a_file_and_a_heading() {
     );
     let mut broken = Vec::new();
     for page in &pages {
-        let text = fs::read_to_string(page).unwrap();
+        let text: String = fs::read_to_string(page).unwrap().split("```").step_by(2).collect();
         let links = text.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
         for link in links.filter(|link| !link.contains([':', ' '])) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));

@@ -23,6 +23,7 @@ const STORE_RECORDS: [&str; 7] = [
 const MAY_DESTROY: &[(&str, &str, &str)] = &[
     ("src/storage/log/files/atomic.rs", ".truncate(true)", "a temporary file"),
     ("src/storage/log/files/disk_failure.rs", "File::create(", "an empty marker"),
+    ("src/storage/set_aside/deletion.rs", "fs::write(", "a marker with one offset"),
     ("src/storage/log/files/reserve.rs", "File::create(", "the reserve has no records"),
     ("src/storage/log/compaction/rewrite.rs", "File::create(", "`.cleaned` files, which no log has loaded"),
     ("src/storage/log/storage/checkpoint.rs", "File::create(", "a `.part` file"),
