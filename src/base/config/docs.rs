@@ -19,7 +19,7 @@ Without a config file, or with one that does not set `process.roles`, logbus run
 factor of 1 for internal topics.
 
 A description in **bold** marks a setting of high importance. *No effect* marks a setting that logbus accepts only so that
-existing Kafka configs work unchanged. The node and the tools [warn about it](broker.md#configs-without-effect).
+existing Kafka configs work unchanged. The node and the tools [warn about it](../broker/README.md#configs-without-effect).
 
 | Update mode | How to change the setting |
 |---|---|

@@ -13,7 +13,7 @@ pub fn apis_markdown() -> String {
          Generated from `src/broker/node/api/table.rs`; do not edit. The versions are those of Apache Kafka 4.4.\n\n\
          - **ACLs**: the operations that the client must be authorized for if `authorizer.class.name` is set. Where \
          several are listed,\n  the request determines which apply.\n\
-         - **Quota**: the [quotas](broker.md#quotas) that the request counts against.\n\
+         - **Quota**: the [quotas](../broker/README.md#quotas) that the request counts against.\n\
          - **Handled by**: the node that receives the request, or the active controller, to which brokers forward \
          it.\n\n\
          | API | Key | Versions | Listener | ACLs | Quota | Handled by |\n\

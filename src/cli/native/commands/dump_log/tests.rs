@@ -16,7 +16,7 @@ fn run_dump(args: &[&str]) -> (Exit, String, String) {
     (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
 
-const TXN: &str = "../../../../tests/data/golden/dump-log/txn-0/00000000000000000000.log";
+const TXN: &str = "../../../tests/data/golden/dump-log/txn-0/00000000000000000000.log";
 
 #[test]
 fn prints_files_like_kafka_dump_log() {
@@ -40,7 +40,7 @@ fn prints_one_json_document_per_line() {
 
 #[test]
 fn prints_a_directory_as_a_table_of_segments() {
-    let (code, out, err) = run_dump(&["../../../../tests/data/golden/dump-log/torn-0"]);
+    let (code, out, err) = run_dump(&["../../../tests/data/golden/dump-log/torn-0"]);
     assert_eq!(code, Exit::Done);
     let lines: Vec<&str> = out.lines().collect();
     assert!(lines[0].starts_with("SEGMENT               RECORDS  BATCHES   SIZE"), "{out}");
@@ -50,13 +50,13 @@ fn prints_a_directory_as_a_table_of_segments() {
 
 #[test]
 fn decodes_internal_topics_by_directory_name() {
-    let (_, out, _) = run_dump(&["../../../../tests/data/golden/dump-log/__transaction_state-0", "-p"]);
+    let (_, out, _) = run_dump(&["../../../tests/data/golden/dump-log/__transaction_state-0", "-p"]);
     assert!(out.contains(r#"key: {"type":"0","data":{"transactionalId":"tx-1"}}"#));
 }
 
 #[test]
 fn unreadable_path_prints_error_and_hint_and_exits_1() {
-    let (code, _, err) = run_dump(&["../../../../tests/data/golden/dump-log/nowhere.log"]);
+    let (code, _, err) = run_dump(&["../../../tests/data/golden/dump-log/nowhere.log"]);
     assert_eq!(code, Exit::Failed);
     let lines: Vec<&str> = err.lines().collect();
     assert!(lines.len() == 2 && lines[0].starts_with("error: ") && lines[1].starts_with("hint: "), "{err}");
@@ -87,8 +87,8 @@ fn filters_select_records_and_their_batches() {
 
 #[test]
 fn prints_files_in_order_with_selected_columns() {
-    let lz4 = "../../../../tests/data/golden/dump-log/lz4-0/00000000000000000000.log";
-    let gzip = "../../../../tests/data/golden/dump-log/gzip-0";
+    let lz4 = "../../../tests/data/golden/dump-log/lz4-0/00000000000000000000.log";
+    let gzip = "../../../tests/data/golden/dump-log/gzip-0";
     let (code, out, _) = run_dump(&[lz4, gzip, lz4, "-p", "-o", "csv", "--columns", "partition,offset,key"]);
     assert_eq!(code, Exit::Done);
     let partitions: Vec<&str> = out.lines().map(|line| line.split(',').next().unwrap()).collect();
@@ -101,7 +101,7 @@ fn prints_files_in_order_with_selected_columns() {
 #[test]
 fn merges_directories_into_one_table_and_summarizes_transactions() {
     let (_, out, _) = run_dump(&[
-        "../../../../tests/data/golden/dump-log/lz4-0",
+        "../../../tests/data/golden/dump-log/lz4-0",
         "../../tests/data/golden/dump-log/gzip-0",
         "-o",
         "csv",
@@ -109,7 +109,7 @@ fn merges_directories_into_one_table_and_summarizes_transactions() {
     let firsts: Vec<&str> = out.lines().map(|line| line.split(',').next().unwrap()).collect();
     assert_eq!(firsts, ["PARTITION", "lz4-0", "gzip-0"]);
     let (_, out, _) =
-        run_dump(&["../../../../tests/data/golden/dump-log/txn-0", "--summary", "transactions", "-o", "json"]);
+        run_dump(&["../../../tests/data/golden/dump-log/txn-0", "--summary", "transactions", "-o", "json"]);
     let document: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(document["kind"], "transactions");
     assert_eq!(document["data"][0]["partition"], "txn-0");
@@ -123,8 +123,7 @@ fn rebuilds_indexes_unless_a_broker_has_locked_the_directory() {
     std::fs::create_dir(&partition).unwrap();
     std::fs::write(data.path().join("meta.properties"), "").unwrap();
     for file in ["00000000000000000000.log", "00000000000000000000.index", "00000000000000000000.timeindex"] {
-        std::fs::copy(Path::new("../../../../tests/data/golden/dump-log/txn-0").join(file), partition.join(file))
-            .unwrap();
+        std::fs::copy(Path::new("../../../tests/data/golden/dump-log/txn-0").join(file), partition.join(file)).unwrap();
     }
     let times = partition.join("00000000000000000000.timeindex");
     let before = std::fs::read(&times).unwrap();

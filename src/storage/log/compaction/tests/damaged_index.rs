@@ -24,6 +24,7 @@ fn write_log(dir: &Path, is_late: bool) -> std::path::PathBuf {
     append(&mut log, &marker(1, 0, false));
     if !is_late {
         log.roll_active(NOW).unwrap();
+        append(&mut log, &keyed(1, 0));
     }
     log.close_clean(NOW).unwrap();
     dir.join(format!("{:020}.txnindex", if is_late { 3 } else { 0 }))
