@@ -102,7 +102,7 @@ fn prints_files_in_order_with_selected_columns() {
 fn merges_directories_into_one_table_and_summarizes_transactions() {
     let (_, out, _) = run_dump(&[
         "../../../tests/data/golden/dump-log/lz4-0",
-        "../../tests/data/golden/dump-log/gzip-0",
+        "../../../tests/data/golden/dump-log/gzip-0",
         "-o",
         "csv",
     ]);
