@@ -58,7 +58,7 @@ impl Partition {
         now: TimestampMs,
     ) -> Result<Produced, ProduceRefusal> {
         self.check_online().map_err(|code| ProduceRefusal::new(code, ""))?;
-        self.check_remote_metadata()?;
+        self.check_remote_metadata(&records)?;
         let batch = {
             let config = self.config.load();
             let mut batch = validate_with_record_limit(records, &config.produce, max_record_bytes, api_version, now)?;

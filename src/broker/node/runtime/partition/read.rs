@@ -250,6 +250,13 @@ impl Partition {
         ErrorCode::CorruptMessage
     }
 
+    /// Returns whether this replica leads and has the offset, but may not serve it yet.
+    pub(crate) fn leads_above_high_watermark(&self, offset: Offset) -> bool {
+        let inner = self.inner.lock();
+        let uncommitted = inner.state.high_watermark()..inner.log.end_offset();
+        inner.state.is_leader() && !self.is_offline() && uncommitted.contains(&offset)
+    }
+
     /// Updates a follower's state from a fetch whose epoch and offset are valid.
     fn update_follower_state(
         &self,

@@ -12,6 +12,7 @@ use logbus_log::files::write_atomically;
 use logbus_log::tiered::RemotePart;
 use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_state::produce::ProduceRefusal;
+use logbus_wire::batch::BatchHeader;
 
 /// Has the offset at which the log was restarted, until the remote part reaches it.
 const RESUMED_FILE: &str = "logbus-resumed-at";
@@ -23,14 +24,21 @@ impl Partition {
     }
 
     #[inline]
-    pub(super) fn check_remote_metadata(&self) -> Result<(), ProduceRefusal> {
-        if self.awaits_remote_metadata.load(Ordering::Acquire) { self.refuse_without_remote_metadata() } else { Ok(()) }
+    pub(super) fn check_remote_metadata(&self, records: &[u8]) -> Result<(), ProduceRefusal> {
+        if self.awaits_remote_metadata.load(Ordering::Acquire) {
+            self.refuse_without_remote_metadata(records)
+        } else {
+            Ok(())
+        }
     }
 
     #[cold]
-    fn refuse_without_remote_metadata(&self) -> Result<(), ProduceRefusal> {
-        let inner = self.inner.lock();
+    fn refuse_without_remote_metadata(&self, records: &[u8]) -> Result<(), ProduceRefusal> {
+        let mut inner = self.inner.lock();
         if inner.log.is_tiered() && inner.state.is_leader() && inner.log.end_offset() == Offset::ZERO {
+            if let Ok(header) = BatchHeader::parse(records) {
+                inner.record_rejected(&header, ErrorCode::LeaderNotAvailable);
+            }
             let message =
                 "The leader has no local records, and is loading __remote_log_metadata to find the next offset.";
             return Err(ProduceRefusal::new(ErrorCode::LeaderNotAvailable, message));

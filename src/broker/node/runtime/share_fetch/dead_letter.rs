@@ -15,7 +15,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::origin::{ListenerRole, Origin};
 use crate::runtime::partition::{Produced, run_blocking};
-use logbus_model::{BrokerId, ErrorCode, PartitionId, Principal, TimestampMs, Uuid};
+use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, Principal, TimestampMs, Uuid};
 use logbus_state::metadata::ConfigResource;
 use logbus_state::partition::{Acks, Isolation};
 use logbus_state::share_partition::{DeadLetterCause, DeadLetterConfig, DeadLetters};
@@ -120,6 +120,11 @@ impl LiveSharePartition {
     /// Reads the batch that contains `offset`. The result is empty if it has been deleted or is corrupt.
     async fn read_originals(&self, offset: i64) -> Result<Originals, Failure> {
         loop {
+            // A new leader's high watermark may be behind the records that the previous one delivered.
+            if self.partition.leads_above_high_watermark(Offset(offset)) {
+                tokio::time::sleep(Duration::from_millis(BACKOFFS_MS[0])).await;
+                continue;
+            }
             match run_blocking(|| self.read_log(offset, 1, true, Isolation::ReadUncommitted)) {
                 Ok(LogRead { loading: Some(loading), .. }) => loading.wait().await,
                 // The record still exists, and the next attempt or the next leader can copy it.
