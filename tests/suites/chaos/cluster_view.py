@@ -171,7 +171,10 @@ class Cluster:
         def step():
             try:
                 reached = fetch(address(node.id), KAFKA, {key: positions[key] for key in open_ends})
-            except OSError:
+                if None in reached.values():
+                    # Retention may have moved the start meanwhile.
+                    ends.update(self.ends())
+            except (OSError, KafkaException):
                 return False
             for key, offset in reached.items():
                 # Refused: it is damaged, or being mended, and what was read may be gone again.
