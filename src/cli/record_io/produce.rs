@@ -37,7 +37,7 @@ pub struct Sender<'a> {
     pub partition: Option<i32>,
     /// The headers to add to every record.
     pub headers: &'a [(String, String)],
-    /// The text that stands for null.
+    /// The text that represents null.
     pub null: Option<&'a str>,
     /// Whether to report only warnings.
     pub quiet: bool,

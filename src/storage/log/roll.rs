@@ -59,7 +59,7 @@ impl Log {
     }
 
     /// Records that a gap before a segment that starts at or below `offset` is no loss. The segments before it are synced
-    /// first, because recovery could not tell any longer that a power cut took their tails.
+    /// first, because recovery could no longer detect that a power cut took their tails.
     pub(super) fn mark_compacted_to(&mut self, offset: Offset) -> Result<(), LogError> {
         if self.recovery_point < offset.min(self.end) {
             let first = self.segment_index(self.recovery_point);

@@ -1,4 +1,4 @@
-//! Tells logbus from Apache Kafka by the configs of a broker.
+//! Distinguishes logbus from Apache Kafka by the configs of a broker.
 
 use std::fmt;
 
