@@ -19,6 +19,7 @@ use logbus::wire::batch::batches;
 use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
+const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;

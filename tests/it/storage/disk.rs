@@ -194,8 +194,9 @@ fn a_full_disk_keeps_aborted_transactions_in_memory_until_their_index_fits() {
     let aborted = |log: &Log| log.aborted_transactions(Offset(0), Offset(2)).unwrap().len();
     let mut log = open(false);
     append(&mut log, &batch.build().unwrap());
-    let filler = disk.path().join("filler");
-    assert!(std::fs::write(&filler, vec![0; 2 << 20]).is_err());
+    let filler = std::fs::File::create(disk.path().join("filler")).unwrap();
+    let fill_disk = || assert!(std::io::copy(&mut std::io::repeat(0), &mut &filler).is_err());
+    fill_disk();
     // The marker fits into the segment's last block.
     append(&mut log, &abort);
     assert_eq!((aborted(&log), log.fence_cause()), (1, None));
@@ -203,8 +204,10 @@ fn a_full_disk_keeps_aborted_transactions_in_memory_until_their_index_fits() {
 
     let mut log = open(false);
     assert_eq!(aborted(&log), 1);
+    fill_disk();
     assert!(log.close_clean(now).unwrap_err().is_full());
-    std::fs::remove_file(filler).unwrap();
+    // Removing the file would free nothing while a process that another test is forking has it open.
+    filler.set_len(0).unwrap();
     log.close_clean(now).unwrap();
     assert_eq!((aborted(&log), aborted(&open(true))), (1, 1));
 }

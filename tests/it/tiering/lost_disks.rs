@@ -70,7 +70,9 @@ fn a_partition_on_an_empty_disk_continues_after_its_remote_records_and_hides_ope
     tiered.cluster.nodes[0].wait_for_log("loaded the metadata of remote segments");
     elect(&tiered);
     let client = tiered.cluster.client(0);
-    assert_eq!(client.produce("t", 0, record(7)).base_offset, 7);
+    // The new leader rejects records until it has found its next offset.
+    produce(&client, 0, 7..8);
+    assert_eq!(list_offset(&client, LATEST).unwrap().0, 8);
     assert_eq!(client.read("t", 0, 7).last().unwrap(), format!("{:200}", 7).as_bytes());
     let data = fetch(&client, &FetchRequest { isolation_level: 1, ..fetch_request(&[(0, 0)]) }).remove(0);
     let aborted: Vec<_> = data.aborted_transactions.iter().flatten().map(|txn| txn.first_offset).collect();
