@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::error::ErrorKind;
-use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use super::commands::{
     acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, docs, doctor,
@@ -250,6 +250,9 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     if args.get(1).is_some_and(|word| word == complete::NAME) {
         return complete::run(&args[2..]);
     }
+    if let Some(broker) = parse_broker(&args) {
+        return broker.run().map_or_else(|e| e.or_help_of("logbus broker").report(), ExitCode::from);
+    }
     let mut definition = command();
     let parsed = definition.try_get_matches_from_mut(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
     let (cli, matches) = match parsed {
@@ -277,6 +280,14 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(exit) => exit.into(),
         Err(e) => e.or_help_of(&command_path(&args)).report(),
     }
+}
+
+/// Parses a valid `logbus broker` command line without defining the other commands, whose code would stay in the
+/// broker's resident memory.
+fn parse_broker(args: &[OsString]) -> Option<broker::Broker> {
+    let args = args.get(1..).filter(|args| args.first().is_some_and(|word| word == "broker"))?;
+    let matches = broker::Broker::augment_args(clap::Command::new("broker")).try_get_matches_from(args).ok()?;
+    broker::Broker::from_arg_matches(&matches).ok()
 }
 
 /// Returns the `--watch` interval, at any subcommand level.
