@@ -11,6 +11,8 @@
 mod abort_check;
 mod append;
 mod catch_up;
+#[doc(hidden)]
+pub mod check;
 mod compaction;
 mod compat;
 mod config;
@@ -46,6 +48,7 @@ mod time;
 mod truncate;
 mod txn_index;
 mod unsynced;
+mod validity;
 mod verify;
 mod writeback;
 
@@ -70,6 +73,8 @@ pub use open_files::set_max_open_files;
 pub use page_cache::CachedRange;
 pub use read::FileSlice;
 pub use reindex::{IndexReport, IndexState, SegmentIndexes, check_indexes};
+#[doc(hidden)]
+pub use reindex::{plan_indexes, replace_indexes};
 pub use retention::{ClosedSegment, DeleteReason, DeletedSegment, RetiredFiles};
 pub use scan::LogEntry;
 pub use source::{Source, warm};

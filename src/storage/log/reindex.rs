@@ -1,22 +1,27 @@
-//! Verifies the indexes of a log against its batches and rebuilds them, while no broker has the log open. The `.log`
-//! files are never modified: truncating a torn write is left to the broker.
+//! Rebuilds the indexes of a log from its batches, while no broker has it open. The `.log` files are never modified.
 
-use std::fs::{self, File};
+use std::fs::File;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::append::read_marker;
+use super::check::{Observer, Problem, ProblemKind, Replica, Report, Unverified, ValidBatch};
 use super::config::LogConfig;
 use super::error::{IoContext, LogError};
-use super::files::{FileKind, parse_file_name, segment_file_name, write_atomically};
+use super::files::{FileKind, sync_dir};
 use super::index::{Entry, OffsetEntry, TimeEntry};
-use super::open::list_file_names;
-use super::producers::ProducerStates;
-use super::scan::{LogEntry, SCAN_CHUNK, Scanner, Step, read_entry};
 use super::segment::Segment;
 use super::txn_index::{ABORTED_TXN_LEN, AbortedTxn};
-use logbus_model::plural;
 use logbus_model::{Offset, TimestampMs};
+use logbus_removal::set_aside::{MANIFEST_FILE, Manifest, Tail};
+use logbus_removal::{Conclusion, Owner, remove_derived, replace_derived};
+
+/// The indexes of a segment, with the size of their entries.
+const INDEXES: [(FileKind, usize); 3] = [
+    (FileKind::OffsetIndex, OffsetEntry::LEN),
+    (FileKind::TimeIndex, TimeEntry::LEN),
+    (FileKind::TxnIndex, ABORTED_TXN_LEN),
+];
 
 /// The result of verifying an index file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,13 +49,23 @@ pub struct IndexReport {
     pub made: usize,
     /// The result of the verification.
     pub state: IndexState,
-    content: Vec<u8>,
+    /// The rebuilt index, or the reason why the batches do not determine it.
+    content: Result<Vec<u8>, String>,
 }
 
 impl IndexReport {
-    /// Replaces the file with the index rebuilt from the batches.
+    /// Sets the file aside, and replaces it with the index rebuilt from the batches.
+    ///
+    /// # Errors
+    /// [`LogError::Corrupt`] if this segment or an earlier one is damaged, or [`LogError::Io`].
     pub fn write(&self) -> Result<(), LogError> {
-        write_atomically(&self.path, &self.content)
+        replace_indexes(&[self]).map(drop)
+    }
+
+    /// Returns the reason why the index can be neither verified nor rebuilt, if there is one.
+    #[doc(hidden)]
+    pub fn obstacle(&self) -> Option<&str> {
+        self.content.as_ref().err().map(String::as_str)
     }
 }
 
@@ -61,7 +76,7 @@ pub struct SegmentIndexes {
     pub base: Offset,
     /// Size of its `.log` file.
     pub bytes: u64,
-    /// The position of the first invalid batch and the reason, if any. The indexes end there too.
+    /// The position of the first invalid batch and the reason, if any.
     pub torn: Option<(u64, String)>,
     /// Offset, time and transaction index.
     pub indexes: [IndexReport; 3],
@@ -77,229 +92,163 @@ pub fn check_indexes(
     interval: u32,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Vec<SegmentIndexes>, LogError> {
-    let mut bases: Vec<Offset> = list_file_names(dir)?
-        .iter()
-        .filter_map(|name| parse_file_name(name))
-        .filter_map(|(base, kind, suffix)| (kind == FileKind::Log && suffix.is_empty()).then_some(base))
-        .collect();
-    bases.sort_unstable();
-    let shared: Arc<Path> = Arc::from(dir);
-    // If older segments were deleted, transactions may already be open at the start of the log.
-    let mut producers = bases.first().map_or(ProducerStates::default(), |&base| producers_before(dir, base));
-    let mut before = 0;
-    let mut found = Vec::with_capacity(bases.len());
-    for base in bases {
-        let read = check_segment(&shared, base, interval, &mut producers, &mut |at| progress(before + at))?;
-        before += read.bytes;
-        found.push(read);
+    let (segments, report) = plan_indexes(&Replica::open(dir)?, interval, progress)?;
+    match report.problems.iter().find(|problem| problem.kind == ProblemKind::Unreadable) {
+        Some(problem) => Err(std::io::Error::other(problem.detail.clone())).at("check", &problem.file),
+        None => Ok(segments),
     }
-    Ok(found)
 }
 
-fn producers_before(dir: &Path, base: Offset) -> ProducerStates {
-    let path = dir.join(segment_file_name(base, FileKind::Snapshot));
-    let read =
-        fs::read(path).ok().and_then(|bytes| ProducerStates::from_snapshot(&bytes, TimestampMs(0), i64::MAX).ok());
-    read.unwrap_or_default()
-}
-
-fn check_segment(
-    dir: &Arc<Path>,
-    base: Offset,
+/// Like [`check_indexes`], and also returns the check of the whole replica.
+#[doc(hidden)]
+pub fn plan_indexes(
+    replica: &Replica,
     interval: u32,
-    producers: &mut ProducerStates,
     progress: &mut dyn FnMut(u64),
-) -> Result<SegmentIndexes, LogError> {
-    let path = dir.join(segment_file_name(base, FileKind::Log));
-    let file = File::open(&path).at("open", &path)?;
-    let bytes = file.metadata().at("stat", &path)?.len();
-    let mut segment = Segment::new(Arc::clone(dir), base, bytes, TimestampMs(0));
-    segment.reset_indexes(0, &LogConfig::default())?;
-    let mut offsets = IndexVerifier::<OffsetEntry>::read(segment.path(FileKind::OffsetIndex))?;
-    let mut times = IndexVerifier::<TimeEntry>::read(segment.path(FileKind::TimeIndex))?;
-    let mut aborted = Vec::new();
-    let mut torn = None;
-    let mut expected = base;
-    let mut scanner = Scanner::new(&file, &path, 0, bytes, SCAN_CHUNK);
-    loop {
-        let at = scanner.position();
-        let entry = match scanner.next()? {
-            Step::Entry(entry) => entry,
-            Step::End => break,
-            Step::Torn(reason) => {
-                torn = Some((at, reason));
-                break;
-            }
-        };
-        let is_early = entry.last_offset < expected || (entry.header.is_some() && entry.base_offset < expected);
-        if is_early || !segment.can_hold(entry.last_offset) {
-            torn = Some((at, format!("unexpected offset {} after {}", entry.base_offset, expected + -1)));
-            break;
-        }
-        if !scanner.checksum_matches(&entry)? {
-            torn = Some((at, "CRC mismatch".to_owned()));
-            break;
-        }
-        progress(at);
-        segment.index_entry(&entry, interval);
-        offsets.verify_against(&entry, base);
-        times.verify_against(&entry, base);
-        aborted.extend(apply_batch(&file, &path, &entry, producers)?);
-        expected = entry.last_offset.next();
-    }
-    let (rebuilt_offsets, rebuilt_times) = segment.scanned_indexes();
-    Ok(SegmentIndexes {
-        base,
-        bytes,
-        torn,
-        indexes: [
-            offsets.report(FileKind::OffsetIndex, rebuilt_offsets),
-            times.report(FileKind::TimeIndex, rebuilt_times),
-            check_txn_index(segment.path(FileKind::TxnIndex), &aborted)?,
-        ],
-    })
-}
-
-/// Applies a batch to the producer state. Returns the transaction that it aborts, if any.
-fn apply_batch(
-    file: &File,
-    path: &Path,
-    entry: &LogEntry,
-    producers: &mut ProducerStates,
-) -> Result<Option<AbortedTxn>, LogError> {
-    let Some(header) = entry.header.filter(|header| header.has_producer_id()) else { return Ok(None) };
-    if !header.is_control() || entry.size > 1 << 16 {
-        producers.apply(&header);
-        return Ok(None);
-    }
-    let bytes = read_entry(file, path, entry)?;
-    let marker = read_marker(&header, &bytes).map_err(|e| LogError::corrupt(path, e.to_string()))?;
-    let Some(txn) = marker.and_then(|marker| producers.apply_marker(&header, marker)) else { return Ok(None) };
-    let aborted = txn.aborted.then(|| AbortedTxn {
-        producer_id: txn.producer_id,
-        first_offset: txn.first_offset,
-        last_offset: txn.last_offset,
-        last_stable_offset: producers.stable_offset_after(&txn),
-    });
-    producers.complete(&txn);
-    Ok(aborted)
-}
-
-fn check_txn_index(path: PathBuf, aborted: &[AbortedTxn]) -> Result<IndexReport, LogError> {
-    let content: Vec<u8> = aborted.iter().flat_map(AbortedTxn::encode).collect();
-    let existing = read_if_exists(&path)?;
-    let state = match &existing {
-        None if content.is_empty() => IndexState::Good,
-        None => IndexState::Missing,
-        Some(bytes) if *bytes == content => IndexState::Good,
-        Some(_) => IndexState::Wrong("it does not match the aborted transactions in the log".to_owned()),
+) -> Result<(Vec<SegmentIndexes>, Report), LogError> {
+    let mut rebuilder = Rebuilder {
+        replica,
+        interval,
+        progress,
+        before: 0,
+        read: 0,
+        segment: None,
+        aborted: Vec::new(),
+        built: Vec::new(),
     };
-    let found = existing.map_or(0, |bytes| bytes.len() / ABORTED_TXN_LEN);
-    Ok(IndexReport { kind: FileKind::TxnIndex, path, found, made: aborted.len(), state, content })
-}
-
-fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, LogError> {
-    match fs::read(path) {
-        Ok(bytes) => Ok(Some(bytes)),
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(e).at("read", path),
-    }
-}
-
-/// An index entry that can be verified against a batch.
-trait VerifiableEntry: Entry + std::fmt::Debug {
-    /// Returns whether the entry refers to an earlier batch, so that no later batch can match it.
-    fn precedes(self, entry: &LogEntry, base: Offset) -> bool;
-    /// Returns whether the entry refers to this batch.
-    fn refers_to(self, entry: &LogEntry, base: Offset) -> bool;
-}
-
-impl VerifiableEntry for OffsetEntry {
-    fn precedes(self, entry: &LogEntry, _: Offset) -> bool {
-        u64::from(self.position) < entry.position
-    }
-
-    fn refers_to(self, entry: &LogEntry, base: Offset) -> bool {
-        u64::from(self.position) == entry.position && base + i64::from(self.offset) == entry.last_offset
-    }
-}
-
-impl VerifiableEntry for TimeEntry {
-    fn precedes(self, entry: &LogEntry, base: Offset) -> bool {
-        base + i64::from(self.offset) < entry.last_offset
-    }
-
-    fn refers_to(self, entry: &LogEntry, base: Offset) -> bool {
-        // In a legacy wrapper message, the timestamps are in the inner messages.
-        let same_time = entry.header.is_none() || entry.max_timestamp.0 == self.timestamp;
-        base + i64::from(self.offset) == entry.last_offset && same_time
-    }
-}
-
-/// Verifies the entries of an index file as the batches are scanned.
-struct IndexVerifier<E> {
-    path: PathBuf,
-    exists: bool,
-    entries: Vec<E>,
-    verified: usize,
-    error: Option<String>,
-}
-
-impl<E: VerifiableEntry> IndexVerifier<E> {
-    fn read(path: PathBuf) -> Result<IndexVerifier<E>, LogError> {
-        let existing = read_if_exists(&path)?;
-        let bytes = existing.as_deref().unwrap_or_default();
-        let mut entries: Vec<E> = Vec::new();
-        let mut error = None;
-        for (at, chunk) in bytes.chunks(E::LEN).enumerate() {
-            // After a crash, a preallocated file ends in zeros.
-            if at > 0 && bytes[at * E::LEN..].iter().all(|&byte| byte == 0) {
-                break;
+    let report = replica.check(&mut rebuilder);
+    let damage = report.problems.iter().find(|problem| problem.is_in_log());
+    let mut segments = Vec::new();
+    for ((segment, check), built) in replica.segments.iter().zip(&report.segments).zip(rebuilder.built) {
+        let reaches = |problem: &&Problem| segment.next_base.is_none_or(|next| problem.offset < next);
+        let obstacle = match damage.filter(reaches) {
+            _ if !check.problems.is_empty() => Some("the segment is damaged".to_owned()),
+            Some(problem) => Some(format!("the log is damaged at offset {}", problem.offset)),
+            None if replica.is_interrupted() => {
+                Some("a broker must first finish a change: start and stop it".to_owned())
             }
-            if chunk.len() < E::LEN {
-                error = Some(format!("{} after the last complete entry", plural(chunk.len(), "byte")));
-                break;
-            }
-            let entry = E::decode(chunk);
-            if entries.last().is_some_and(|&last| !entry.follows(last)) {
-                error = Some(format!("entry {at} is out of order"));
-                break;
-            }
-            entries.push(entry);
-        }
-        let is_blank = !bytes.is_empty() && bytes.iter().all(|&byte| byte == 0);
-        if is_blank {
-            entries.clear();
-        }
-        Ok(IndexVerifier { path, exists: existing.is_some(), entries, verified: 0, error })
-    }
-
-    fn verify_against(&mut self, entry: &LogEntry, base: Offset) {
-        while let Some(&index_entry) = self.entries.get(self.verified) {
-            if index_entry.refers_to(entry, base) {
-                self.verified += 1;
-            } else if index_entry.precedes(entry, base) {
-                let at = self.verified;
-                self.error.get_or_insert_with(|| format!("entry {at} does not match any batch"));
-                self.verified += 1;
-            } else {
-                return;
-            }
-        }
-    }
-
-    fn report(mut self, kind: FileKind, content: Vec<u8>) -> IndexReport {
-        let (found, made) = (self.entries.len(), content.len() / E::LEN);
-        if self.verified < found {
-            let at = self.verified;
-            self.error.get_or_insert_with(|| format!("entry {at} does not match any batch"));
-        }
-        let state = match self.error {
-            Some(error) => IndexState::Wrong(error),
-            None if !self.exists => IndexState::Missing,
-            None if found * 2 < made => IndexState::Sparse,
-            None => IndexState::Good,
+            None => check.has_changed.then(|| "the segment is being written".to_owned()),
         };
-        IndexReport { kind, path: self.path, found, made, state, content }
+        let lacks_remote_part = replica.may_be_tiered() && !report.knows_first_transactions;
+        let mut indexes = INDEXES.into_iter().zip(built?).map(|((kind, entry_len), (found, content))| {
+            let (path, made) = (segment.sibling(kind), content.len() / entry_len);
+            let is_txn = kind == FileKind::TxnIndex;
+            let state = match (report.problems.iter().find(|problem| problem.file == path), found) {
+                (Some(problem), Some(_)) => IndexState::Wrong(problem.detail.clone()),
+                (Some(_), None) => IndexState::Missing,
+                (None, None) if report.unverified.contains(&Unverified::NoIndexes) && (made > 0 || !is_txn) => {
+                    IndexState::Missing
+                }
+                // Only a sealed segment has all of its entries, and only the offset index has them at regular distances.
+                (None, Some(found))
+                    if kind == FileKind::OffsetIndex && segment.next_base.is_some() && found * 2 < made =>
+                {
+                    IndexState::Sparse
+                }
+                (None, _) => IndexState::Good,
+            };
+            let remote = || "no snapshot shows the transactions that began in remote storage".to_owned();
+            let obstacle = obstacle.clone().or_else(|| (is_txn && lacks_remote_part).then(remote));
+            IndexReport {
+                kind,
+                path,
+                found: found.unwrap_or(0),
+                made,
+                state,
+                content: obstacle.map_or(Ok(content), Err),
+            }
+        });
+        let torn =
+            check.problems.iter().find_map(|problem| Some((problem.bytes.as_ref()?.start, problem.detail.clone())));
+        if let (Some(offsets), Some(times), Some(aborts)) = (indexes.next(), indexes.next(), indexes.next()) {
+            segments.push(SegmentIndexes {
+                base: segment.base,
+                bytes: check.bytes,
+                torn,
+                indexes: [offsets, times, aborts],
+            });
+        }
     }
+    Ok((segments, report))
+}
+
+/// The number of entries in each index file of a segment, if it exists, and the rebuilt index.
+type Built = [(Option<usize>, Vec<u8>); 3];
+
+struct Rebuilder<'a> {
+    replica: &'a Replica,
+    interval: u32,
+    progress: &'a mut dyn FnMut(u64),
+    /// The bytes that were read of earlier segments, and of this one.
+    before: u64,
+    read: u64,
+    segment: Option<Result<Segment, LogError>>,
+    aborted: Vec<u8>,
+    built: Vec<Result<Built, LogError>>,
+}
+
+impl Observer for Rebuilder<'_> {
+    fn on_batch(&mut self, index: usize, batch: &ValidBatch) {
+        self.read = batch.entry.end();
+        (self.progress)(self.before + self.read);
+        let segment = self.segment.get_or_insert_with(|| {
+            let mut segment =
+                Segment::new(Arc::from(&*self.replica.dir), self.replica.segments[index].base, 0, TimestampMs(0));
+            segment.reset_indexes(0, &LogConfig::default()).map(|()| segment)
+        });
+        if let (Ok(segment), true) = (segment, batch.is_placed) {
+            segment.index_entry(&batch.entry, self.interval);
+        }
+    }
+
+    fn on_abort(&mut self, txn: AbortedTxn) {
+        self.aborted.extend(txn.encode());
+    }
+
+    fn on_segment_end(&mut self, _: usize, [offsets, times, aborts]: [Option<usize>; 3]) {
+        self.before += std::mem::take(&mut self.read);
+        let aborted = std::mem::take(&mut self.aborted);
+        self.built.push(self.segment.take().transpose().map(|segment| {
+            let rebuilt = segment.map(|mut segment| segment.scanned_indexes()).unwrap_or_default();
+            [(offsets, rebuilt.0), (times, rebuilt.1), (aborts, aborted)]
+        }));
+    }
+}
+
+/// Replaces indexes of one log. Returns the directory in which their files are set aside, if any existed.
+///
+/// # Errors
+/// As for [`IndexReport::write`]. No index is replaced before all old ones are set aside.
+#[doc(hidden)]
+pub fn replace_indexes(indexes: &[&IndexReport]) -> Result<Option<PathBuf>, LogError> {
+    let Some(dir) = indexes.first().and_then(|index| index.path.parent()) else { return Ok(None) };
+    let mut contents = Vec::new();
+    for index in indexes {
+        let refuse =
+            |reason: &String| LogError::corrupt(&index.path, format!("it cannot be rebuilt, because {reason}"));
+        contents.push((&index.path, index.content.as_ref().map_err(refuse)?));
+    }
+    let old: Vec<_> = contents.iter().map(|(path, _)| *path).filter(|path| path.exists()).collect();
+    let mut aside = None;
+    if !old.is_empty() {
+        let tail = Tail::begin(dir, &Manifest::new(Conclusion::Replaced, Offset::ZERO, TimestampMs::now()))?;
+        let owner = Owner::of(dir)?;
+        aside = tail.dir().map(Path::to_owned);
+        aside.iter().try_for_each(|aside| owner.adopt(aside).and_then(|()| owner.adopt(&aside.join(MANIFEST_FILE))))?;
+        old.into_iter().try_for_each(|path| Owner::of(path)?.adopt(&tail.keep_copy(path)?))?;
+    }
+    // A broker rebuilds a segment's other indexes only while the offset index is missing, so that one comes last.
+    for (path, content) in contents.into_iter().rev() {
+        let temporary = path.with_added_extension("tmp");
+        remove_derived(&temporary)?;
+        let write = || {
+            let mut file = File::create_new(&temporary).at("create", &temporary)?;
+            Owner::of(&path.with_extension(FileKind::Log.extension()))?.with_mode_of(path).adopt(&temporary)?;
+            file.write_all(content).and_then(|()| file.sync_all()).at("write to", &temporary)?;
+            Ok::<_, LogError>(replace_derived(&temporary, path)?)
+        };
+        write().inspect_err(|_| drop(remove_derived(&temporary)))?;
+        sync_dir(dir)?;
+    }
+    Ok(aside)
 }

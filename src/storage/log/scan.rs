@@ -209,7 +209,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Returns `len` bytes at `at`, through the buffer. `len` must not exceed the chunk size or the file.
-    fn bytes(&mut self, at: u64, len: usize) -> Result<&[u8], LogError> {
+    pub(crate) fn bytes(&mut self, at: u64, len: usize) -> Result<&[u8], LogError> {
         let have = at >= self.buffer_at && at + len as u64 <= self.buffer_at + self.buffer.len() as u64;
         if !have {
             let want = (self.chunk as u64).min(self.end - at) as usize;

@@ -12,6 +12,7 @@ use super::files::{FileKind, segment_file_name};
 use super::handle::Log;
 use super::read::FileSlice;
 use super::scan::{LOOKUP_CHUNK, SCAN_CHUNK, Scanner, Step};
+use super::validity::{Bounds, Defect};
 use logbus_model::Offset;
 
 /// Maximum size of a read that needs verification, because the reader has to wait for it.
@@ -67,35 +68,28 @@ impl FileSlice {
     }
 
     fn find_corruption(&self, scanner: &mut Scanner<'_>, known: Unchecked) -> Result<Option<(u64, String)>, LogError> {
-        const WRONG_OFFSETS: &str = "unexpected offsets";
         let end = self.position + self.len as u64;
-        let mut next = self.segment_base;
-        let mut position = self.position;
-        let damaged = |position: u64, reason: &str| Ok(Some((position, reason.to_owned())));
+        let mut bounds = Bounds { next: self.segment_base, end: known.upper_bound };
         while scanner.position() < end {
-            position = scanner.position();
-            let entry = match scanner.next()? {
-                Step::Entry(entry) => entry,
-                Step::End => return damaged(position, "unexpected end of file"),
-                Step::Torn(reason) => return damaged(position, &reason),
+            let position = scanner.position();
+            let reason = match scanner.next()? {
+                Step::End => "unexpected end of file".to_owned(),
+                Step::Torn(reason) => reason,
+                Step::Entry(entry) if entry.end() > end => "invalid length".to_owned(),
+                Step::Entry(entry) if position == self.position && entry.last_offset < known.requested => {
+                    Defect::Offset { found: entry.base_offset, expected: known.requested }.to_string()
+                }
+                Step::Entry(entry) => match scanner.find_defect(&entry, bounds)? {
+                    Some(defect) => defect.to_string(),
+                    None => {
+                        bounds.next = entry.last_offset.next();
+                        continue;
+                    }
+                },
             };
-            let is_first = position == self.position;
-            if entry.base_offset < next
-                || entry.last_offset >= known.upper_bound
-                || (is_first && entry.last_offset < known.requested)
-            {
-                return damaged(position, WRONG_OFFSETS);
-            }
-            if entry.end() > end || !scanner.checksum_matches(&entry)? {
-                return damaged(position, "CRC mismatch");
-            }
-            next = entry.last_offset.next();
+            return Ok(Some((position, reason)));
         }
-        // The next batch bounds the offsets of the last one.
-        match scanner.next()? {
-            Step::Entry(after) if after.last_offset < next => damaged(position, WRONG_OFFSETS),
-            _ => Ok(None),
-        }
+        Ok(None)
     }
 }
 

@@ -21,6 +21,8 @@ pub use decode::{Control, Decoded, Decoder, Plain, control_record, jackson};
 pub use entries::Entries;
 pub use filter::{Filter, KeyMatch};
 pub use parallel::{Put, cores, in_order};
+#[doc(hidden)]
+pub use paths::segment_of;
 pub use paths::{expand, partitions, segments};
 pub use small_files::{
     IndexEntry, OffsetIndexFile, TimeIndexEntry, TimeIndexFile, read_producer_snapshot, read_transaction_index,

@@ -7,6 +7,8 @@ mod state;
 
 use serde::Serialize;
 
+#[doc(hidden)]
+pub use files::read_tree;
 pub use files::{HistoryError, read};
 pub use state::{Broker, History, Partition};
 

@@ -17,9 +17,10 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use super::dump::{DECOMPRESSED_LIMIT, DumpError, Entries};
+use super::dump::{DECOMPRESSED_LIMIT, DumpError, segment_of};
 use image::Provenance;
-use logbus_wire::batch::{BatchError, BatchHeader, RecordsIter, compute_crc};
+use logbus_log::check::{Halt, Item, ProblemKind, read_segment};
+use logbus_wire::batch::{BatchError, BatchHeader, RecordsIter};
 use logbus_wire::codec::DecodeError;
 use logbus_wire::records::metadata::MetadataRecord;
 
@@ -79,38 +80,52 @@ impl MetadataBatch {
     }
 }
 
-/// Calls `visit` for every data batch in a `.log` or `.checkpoint` file, stopping at a torn tail.
-pub(crate) fn each_batch(path: &Path, mut visit: impl FnMut(&MetadataBatch)) -> Result<(), TreeError> {
-    let mut entries = Entries::open(path)?;
-    let mut scratch = Vec::new();
-    while let Some((position, bytes)) = entries.next_entry()? {
-        let damaged = |reason: String| TreeError::Batch { position, reason };
-        let on_error = |error: BatchError| damaged(error.to_string());
-        let header = BatchHeader::parse(bytes).map_err(on_error)?;
-        if compute_crc(bytes) != header.crc {
-            return Err(damaged("it does not match its checksum".to_owned()));
+/// Calls `visit` for every data batch in a `.log` or `.checkpoint` file. Only the last file of a log may have a torn
+/// tail.
+pub(crate) fn each_batch(path: &Path, is_last: bool, mut visit: impl FnMut(&MetadataBatch)) -> Result<(), TreeError> {
+    let (mut scratch, mut result) = (Vec::new(), Ok(()));
+    let mut read = |item: Item<'_>| match item {
+        Item::Damage(problem, _) if problem.kind == ProblemKind::TornTail && is_last => Ok(()),
+        Item::Damage(problem, _) => {
+            let position = problem.bytes.as_ref().map_or(0, |bytes| bytes.start);
+            Err(TreeError::Batch { position, reason: problem.detail.clone() })
         }
-        if let Some(batch) = MetadataBatch::read(header, bytes, &mut scratch, on_error)? {
-            visit(&batch);
+        Item::Batch(batch, bytes) => {
+            let on_error =
+                |error: BatchError| TreeError::Batch { position: batch.entry.position, reason: error.to_string() };
+            let header = BatchHeader::parse(bytes).map_err(on_error)?;
+            MetadataBatch::read(header, bytes, &mut scratch, on_error)?.iter().for_each(&mut visit);
+            Ok(())
         }
-    }
-    Ok(())
+    };
+    read_segment(&segment_of(path), true, &mut |item| {
+        result = read(item);
+        result.as_ref().map(drop).map_err(|_| Halt::Stop)
+    })
+    .map_err(DumpError::from)?;
+    result
 }
 
 /// Loads a `.log` or `.checkpoint` file into `/image`, and puts the given version and commit under `/local`.
 pub fn load(path: &Path, version: &str, commit: &str) -> Result<Node, TreeError> {
     let mut image = Image::default();
-    each_batch(path, |batch| {
-        batch.records.iter().for_each(|(_, _, record)| image.replay(record.clone()));
-        image.provenance = Some(Provenance {
-            offset: batch.header.last_offset().get(),
-            epoch: batch.header.leader_epoch.get(),
-            time: batch.header.max_timestamp.get(),
-        });
-    })?;
+    each_batch(path, true, |batch| replay(&mut image, batch))?;
+    Ok(tree_of(&image, version, commit))
+}
+
+pub(crate) fn replay(image: &mut Image, batch: &MetadataBatch) {
+    batch.records.iter().for_each(|(_, _, record)| image.replay(record.clone()));
+    image.provenance = Some(Provenance {
+        offset: batch.header.last_offset().get(),
+        epoch: batch.header.leader_epoch.get(),
+        time: batch.header.max_timestamp.get(),
+    });
+}
+
+pub(crate) fn tree_of(image: &Image, version: &str, commit: &str) -> Node {
     let mut root = Node::directory();
     root.put(&["image"], image.tree());
     root.put(&["local", "version"], Node::File(version.to_owned()));
     root.put(&["local", "commitId"], Node::File(commit.to_owned()));
-    Ok(root)
+    root
 }

@@ -10,6 +10,7 @@
 
 mod error;
 mod files;
+mod owner;
 mod reason;
 pub mod remote;
 pub mod set_aside;
@@ -20,5 +21,6 @@ pub use files::{
     delete_dir, delete_file, holds_records, remove_derived, rename, replace, replace_derived, resize_derived, retire,
     sync_dir, truncate,
 };
+pub use owner::Owner;
 pub use reason::{Conclusion, Order};
 pub use space::DiskUsage;

@@ -63,7 +63,7 @@ pub enum Conclusion {
     Duplicate,
     /// A copy for a move between log directories cannot be continued.
     UnfinishedMove,
-    /// A restored log, or the copy that a move made, has taken their place.
+    /// A restored log, the copy that a move made, or a rebuilt index has taken their place.
     Replaced,
     /// The log lacks offsets that were committed. There are no records to set aside.
     Missing,

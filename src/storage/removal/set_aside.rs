@@ -166,6 +166,17 @@ impl Tail {
         sync_dir(dir).and_then(|()| sync_dir(&self.log_dir))
     }
 
+    /// Keeps a copy of an index that is about to be replaced, and returns the copy's path. The index stays in place, so
+    /// that a crash does not leave its segment without one.
+    pub fn keep_copy(&self, index: &Path) -> Result<PathBuf, FileError> {
+        let (Some(dir), Some(name)) = (&self.dir, index.file_name()) else {
+            return Err(io::Error::from(io::ErrorKind::StorageFull)).at("set aside", index);
+        };
+        let kept = dir.join(name);
+        fs::copy(index, &kept).and_then(|_| File::open(&kept)?.sync_all()).at("set aside", index)?;
+        sync_dir(dir).map(|()| kept)
+    }
+
     /// Copies the bytes of `segment` from `position` on to a file named `name`, and then truncates it there.
     pub fn split_off(&self, segment: &Path, position: u64, name: &str) -> Result<(), FileError> {
         let file = File::options().read(true).write(true).open(segment).at("open", segment)?;

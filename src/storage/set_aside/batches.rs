@@ -1,17 +1,11 @@
 //! Finds the valid batches in a segment that may have torn or corrupt bytes anywhere.
 
-use std::fs::File;
 use std::ops::{ControlFlow, Range};
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use crate::error::IoContext as _;
-use logbus_removal::FileError;
-use logbus_wire::batch::{BatchHeader, HEADER_LEN, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET, validate_crc};
-
-const CHUNK: usize = 1 << 20;
-/// The smallest message of the formats before version 2.
-const MIN_OLD_MESSAGE: usize = 14;
+use logbus_log::LogError;
+use logbus_log::check::{Halt, Item, SegmentFile, read_segment};
+use logbus_model::Offset;
 
 /// A valid batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +44,7 @@ impl Summary {
     }
 }
 
-pub(crate) fn summarize(path: &Path, base: i64) -> Result<Summary, FileError> {
+pub(crate) fn summarize(path: &Path, base: i64) -> Result<Summary, LogError> {
     let mut summary = Summary::default();
     visit(path, base, &mut |batch| {
         match summary.valid.last_mut() {
@@ -65,89 +59,33 @@ pub(crate) fn summarize(path: &Path, base: i64) -> Result<Summary, FileError> {
     Ok(summary)
 }
 
-/// Passes each valid batch to `on_batch`, until that breaks. `base` is the offset in the file's name.
+/// Passes each batch that is valid as it is stored to `on_batch`, until that breaks. `base` is the offset in the file's
+/// name.
 pub(crate) fn visit(
     path: &Path,
     base: i64,
     on_batch: &mut dyn FnMut(Batch) -> ControlFlow<()>,
-) -> Result<(), FileError> {
-    let file = File::open(path).at("open", path)?;
-    let size = file.metadata().at("stat", path)?.len();
-    let mut window = Window { file, size, start: 0, bytes: Vec::new() };
-    let (mut position, mut next, mut is_aligned) = (0, base, true);
-    while position < size {
-        let allowed = next..base.saturating_add(i64::from(i32::MAX));
-        let Some(batch) = window.batch_at(position, &allowed, is_aligned).at("read", path)? else {
-            (position, is_aligned) = (position + 1, false);
-            continue;
-        };
-        (position, next, is_aligned) = (batch.bytes.end, batch.offsets.end, true);
-        if on_batch(batch).is_break() {
-            break;
+) -> Result<(), LogError> {
+    let mut damaged_until = 0;
+    let mut visit = |item: Item<'_>| {
+        match item {
+            Item::Damage(problem, _) => damaged_until = problem.bytes.as_ref().map_or(damaged_until, |bytes| bytes.end),
+            Item::Batch(batch, _) if batch.entry.position < damaged_until => {}
+            Item::Batch(batch, _) => {
+                let entry = &batch.entry;
+                let flow = on_batch(Batch {
+                    bytes: entry.position..entry.end(),
+                    offsets: batch.first_offset.0..entry.last_offset.next().0,
+                    epoch: entry.header.map_or(-1, |header| header.leader_epoch.0),
+                    crc: batch.crc,
+                    is_transactional: entry.header.is_some_and(|header| header.is_transactional()),
+                });
+                if flow.is_break() {
+                    return Err(Halt::Stop);
+                }
+            }
         }
-    }
-    Ok(())
-}
-
-/// A buffered part of a file.
-struct Window {
-    file: File,
-    size: u64,
-    start: u64,
-    bytes: Vec<u8>,
-}
-
-impl Window {
-    /// Returns `length` bytes, or fewer at the end of the file. Positions never decrease.
-    fn get(&mut self, position: u64, length: usize) -> std::io::Result<&[u8]> {
-        let left = usize::try_from(self.size - position).unwrap_or(usize::MAX);
-        let length = length.min(left);
-        if position + length as u64 > self.start + self.bytes.len() as u64 {
-            self.bytes.resize(length.max(CHUNK).min(left), 0);
-            self.file.read_exact_at(&mut self.bytes, position)?;
-            self.start = position;
-        }
-        Ok(&self.bytes[(position - self.start) as usize..][..length])
-    }
-
-    /// Returns the valid batch that starts at `position` with an `allowed` offset, if there is one.
-    fn batch_at(&mut self, position: u64, allowed: &Range<i64>, is_aligned: bool) -> std::io::Result<Option<Batch>> {
-        let left = self.size - position;
-        let head = self.get(position, HEADER_LEN)?;
-        let word = |at: usize| head.get(at..)?.first_chunk().copied().map(u32::from_be_bytes);
-        let (Some(offset), Some(length), Some(old_crc), Some(&magic)) = (
-            head.first_chunk().copied().map(i64::from_be_bytes),
-            word(LENGTH_OFFSET),
-            word(LOG_OVERHEAD),
-            head.get(MAGIC_OFFSET),
-        ) else {
-            return Ok(None);
-        };
-        let size = u64::from(length) + LOG_OVERHEAD as u64;
-        if !allowed.contains(&offset) || size > left {
-            return Ok(None);
-        }
-        let bytes = position..position + size;
-        if magic < 2 {
-            // Recovery verifies its checksum. Its offset is that of its last record.
-            let is_message = is_aligned && length as usize >= MIN_OLD_MESSAGE;
-            return Ok(is_message.then(|| Batch {
-                bytes,
-                offsets: allowed.start..offset + 1,
-                epoch: -1,
-                crc: old_crc,
-                is_transactional: false,
-            }));
-        }
-        if BatchHeader::parse(head).is_err() {
-            return Ok(None);
-        }
-        Ok(validate_crc(self.get(position, size as usize)?).ok().map(|header| Batch {
-            bytes,
-            offsets: offset..offset.saturating_add(i64::from(header.last_offset_delta.max(0)) + 1),
-            epoch: header.leader_epoch.0,
-            is_transactional: header.is_transactional(),
-            crc: header.crc,
-        }))
-    }
+        Ok(())
+    };
+    read_segment(&SegmentFile::alone(path, Offset(base)), false, &mut visit).map(drop)
 }

@@ -29,7 +29,8 @@ impl Entry {
     pub fn delete_oldest(&self, count: usize, order: Order) -> Result<u64, FileError> {
         let (oldest, rest) = self.segments.split_at(count.min(self.segments.len()));
         let bytes = oldest.iter().map(|segment| segment.bytes).sum();
-        if rest.iter().all(|segment| segment.bytes == 0) && self.lost().is_none() && !self.has_tails()? {
+        let is_kept = self.lost().is_some() || self.has_only_indexes();
+        if rest.iter().all(|segment| segment.bytes == 0) && !is_kept && !self.has_tails()? {
             return self.delete(order).map(|()| bytes);
         }
         for segment in oldest {
@@ -43,6 +44,13 @@ impl Entry {
             info!(partition = %self.partition, id = %self.id, bytes, ?order, "deleted the oldest records that were set aside");
         }
         Ok(bytes)
+    }
+
+    /// Returns whether it has the indexes that a repair replaced. They stay until they expire.
+    fn has_only_indexes(&self) -> bool {
+        let is_repair =
+            |manifest: &Manifest| manifest.reason == Conclusion::Replaced && manifest.truncated_to.is_none();
+        !self.is_replica && self.manifest.as_ref().is_some_and(is_repair)
     }
 
     /// Returns whether it is a replica with tails, which expire on their own.

@@ -3,13 +3,11 @@
 //! Whatever is in the way is set aside. The entry goes last, so an interrupted restore is finished by running it again.
 
 mod checkpoints;
-mod owner;
 mod tail;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use self::owner::Owner;
 use crate::deletion::LOST_END_FILE;
 use crate::entry::{logs, segments};
 use crate::error::IoContext as _;
@@ -19,7 +17,7 @@ use logbus_log::files::{
 };
 use logbus_model::{Offset, TimestampMs};
 use logbus_removal::set_aside::{self, MANIFEST_FILE, Manifest};
-use logbus_removal::{Conclusion, remove_derived, rename, sync_dir};
+use logbus_removal::{Conclusion, Owner, remove_derived, rename, sync_dir};
 
 /// The start of the name of a marker of `logbus-log`.
 const START_MARKER: &str = "logbus-starts-at-";
@@ -51,7 +49,7 @@ pub fn restore(entry: &Entry, log_dirs: &[PathBuf], now: TimestampMs) -> Result<
 }
 
 fn lock(log_dir: &Path, owner: &Owner) -> Result<DirLock, Error> {
-    let lock = owner.keep(&log_dir.join(".lock"), || Ok(DirLock::try_acquire(log_dir)?))?;
+    let lock = owner.keep(&log_dir.join(".lock"), || DirLock::try_acquire(log_dir))?;
     lock.ok_or_else(|| refuse(format!("a running broker uses {}", log_dir.display()), "stop the broker first"))
 }
 

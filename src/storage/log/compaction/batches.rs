@@ -7,7 +7,8 @@ use super::rewrite::SourceSegment;
 use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
 use crate::scan::{LogEntry, SCAN_CHUNK, Scanner, Step};
-use logbus_wire::batch::{BatchError, BatchHeader, compute_crc};
+use crate::validity::Bounds;
+use logbus_wire::batch::{BatchError, BatchHeader};
 use logbus_wire::legacy::upconvert;
 
 /// A callback that receives the size of each chunk read or written, and returns whether to continue.
@@ -30,6 +31,7 @@ pub(super) fn for_each_batch(
     let file = OPEN_FILES.open_with_retry(|| File::open(path)).at("open", path)?;
     let mut scanner = Scanner::new(&file, path, 0, source.size, SCAN_CHUNK.min(source.size as usize));
     let (mut large, mut reported) = (Vec::new(), 0);
+    let mut bounds = Bounds::of_segment(source.base, Some(source.end));
     loop {
         let entry = match scanner.next()? {
             Step::Entry(entry) => entry,
@@ -47,10 +49,17 @@ pub(super) fn for_each_batch(
             }
             reported = entry.end();
         }
+        if entry.size <= SCAN_CHUNK as u64 {
+            // The checksum and `visit` then share one read.
+            scanner.bytes(entry.position, entry.size as usize)?;
+        }
+        if let Some(defect) = scanner.find_defect(&entry, bounds)? {
+            return Err(corrupt_batch(path, &entry, &defect.to_string()));
+        }
+        bounds.next = entry.last_offset.next();
         let bytes = scanner.entry_bytes(&entry, &mut large)?;
         let proceeds = match &entry.header {
-            Some(header) if compute_crc(bytes) == header.crc => visit(&entry, header, bytes)?,
-            Some(_) => return Err(corrupt_batch(path, &entry, "CRC mismatch")),
+            Some(header) => visit(&entry, header, bytes)?,
             None => {
                 let (header, batch) =
                     convert(bytes).map_err(|error| corrupt_batch(path, &entry, &error.to_string()))?;

@@ -5,8 +5,9 @@ use crate::config::LogConfig;
 use crate::epochs::LeaderEpochs;
 use crate::error::LogError;
 use crate::files::FileKind;
-use crate::scan::{LOOKUP_CHUNK, LogEntry, SCAN_CHUNK, Scanner, Step};
+use crate::scan::{LOOKUP_CHUNK, SCAN_CHUNK, Scanner, Step};
 use crate::segment::Segment;
+use crate::validity::Bounds;
 use logbus_model::Offset;
 
 pub(super) struct SegmentScan {
@@ -32,6 +33,7 @@ pub(super) fn scan_segment(
     let (file, path) = (segment.file()?, segment.path(FileKind::Log));
     let chunk = SCAN_CHUNK.min(segment.size as usize).max(LOOKUP_CHUNK);
     let mut scanner = Scanner::new(&file, &path, position, segment.size, chunk);
+    let bounds = Bounds::of_segment(segment.base, next_base);
     let mut scan =
         SegmentScan { valid_bytes: position, end: segment.base, saw_producer: false, saw_gap: false, torn: None };
     scan.torn = loop {
@@ -40,21 +42,10 @@ pub(super) fn scan_segment(
             Step::End => break None,
             Step::Torn(reason) => break Some(reason),
         };
-        let expected = scan.end;
-        let unexpected = || format!("unexpected offset {} after {}", entry.base_offset, expected + -1);
-        // The CRC does not cover a batch's base offset. For a compressed legacy message, only the last offset is known.
-        let is_early = entry.last_offset < expected || (entry.header.is_some() && entry.base_offset < expected);
-        let is_late = next_base.is_some_and(|later| entry.last_offset >= later);
-        if is_early || is_late || !segment.can_hold(entry.last_offset) {
-            break Some(unexpected());
+        if let Some(defect) = scanner.find_defect(&entry, Bounds { next: scan.end, ..bounds })? {
+            break Some(defect.to_string());
         }
-        if !scanner.checksum_matches(&entry)? {
-            break Some("CRC mismatch".to_owned());
-        }
-        if entry.base_offset > expected {
-            if overlaps_next_entry(&mut scanner, &entry)? {
-                break Some(format!("{}, followed by a lower offset", unexpected()));
-            }
+        if entry.base_offset > scan.end {
             scan.saw_gap |= entry.header.is_some() && (position == 0 || entry.position > position);
         }
         segment.index_entry(&entry, config.index_interval_bytes);
@@ -67,12 +58,4 @@ pub(super) fn scan_segment(
     report.scanned_bytes += scan.valid_bytes - position;
     segment.unchecked = 0..position;
     Ok(scan)
-}
-
-/// Returns whether an entry after an offset gap reaches past the next entry. Compaction leaves gaps, but never such an
-/// overlap.
-fn overlaps_next_entry(scanner: &mut Scanner<'_>, entry: &LogEntry) -> Result<bool, LogError> {
-    let next = scanner.next()?;
-    scanner.rewind_to(entry.end());
-    Ok(matches!(next, Step::Entry(next) if next.last_offset <= entry.last_offset))
 }

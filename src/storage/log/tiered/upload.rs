@@ -13,6 +13,7 @@ use crate::handle::Log;
 use crate::producers::{ProducerStates, parse_snapshot};
 use crate::scan::{LOOKUP_CHUNK, SCAN_CHUNK, Scanner, Step, read_entry};
 use crate::txn_index::read_txn_index;
+use crate::validity::Bounds;
 use logbus_model::{Offset, TimestampMs};
 
 /// A closed segment. Its methods read from disk, and need no lock on the log.
@@ -55,26 +56,25 @@ impl SegmentToCopy {
     pub fn verify(&self) -> Result<(), LogError> {
         let path = self.path(FileKind::Log);
         let mut scanner = Scanner::new(&self.file, &path, 0, self.size, SCAN_CHUNK);
-        let mut next = self.base;
+        let mut bounds = Bounds::of_segment(self.base, Some(self.end));
         let mut aborts = AbortCheck::new(&read_txn_index(&self.path(FileKind::TxnIndex))?);
         loop {
             let position = scanner.position();
             let reason = match scanner.next()? {
                 Step::End => return Ok(()),
                 Step::Torn(reason) => reason,
-                Step::Entry(entry) if entry.base_offset < next || entry.last_offset >= self.end => {
-                    format!("unexpected offset {}", entry.base_offset)
-                }
-                Step::Entry(entry) if !scanner.checksum_matches(&entry)? => "wrong checksum".to_owned(),
-                Step::Entry(entry) => {
-                    if let Some(header) = entry.header.filter(|header| header.is_transactional()) {
-                        let bytes =
-                            if header.is_control() { read_entry(&self.file, &path, &entry)? } else { Vec::new() };
-                        aborts.on_batch(&path, &header, &bytes)?;
+                Step::Entry(entry) => match scanner.find_defect(&entry, bounds)? {
+                    Some(defect) => defect.to_string(),
+                    None => {
+                        if let Some(header) = entry.header.filter(|header| header.is_transactional()) {
+                            let bytes =
+                                if header.is_control() { read_entry(&self.file, &path, &entry)? } else { Vec::new() };
+                            aborts.on_batch(&path, &header, &bytes)?;
+                        }
+                        bounds.next = entry.last_offset.next();
+                        continue;
                     }
-                    next = entry.last_offset.next();
-                    continue;
-                }
+                },
             };
             return Err(LogError::corrupt(&path, format!("no valid batch at position {position}: {reason}")));
         }

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::{Batch, Control, DECOMPRESSED_LIMIT, DumpError, Entries, Filter, control_record};
+use super::{Batch, Control, DECOMPRESSED_LIMIT, DumpError, Filter, control_record};
+use crate::dump::paths::segment_of;
+use logbus_log::check::{Halt, Item, ProblemKind, read_segment};
 use logbus_model::SortRows as _;
 use logbus_wire::batch::BatchHeader;
 
@@ -90,40 +92,83 @@ pub struct Activity {
     producers: HashMap<i64, ProducerActivity>,
     open: HashMap<i64, TransactionActivity>,
     ended: Vec<TransactionActivity>,
+    /// The transactions that were open where records are lost, so that their marker may be among those.
+    interrupted: Vec<TransactionActivity>,
 }
 
 impl Activity {
-    /// Reads the next segment of the partition, stopping at a torn tail. `progress` receives the current position.
+    /// Reads the next segment of the partition. `progress` receives the current position.
     ///
     /// # Errors
-    /// If the segment cannot be read.
+    /// If the segment cannot be read, or has other damage than a torn tail.
     pub fn read(&mut self, path: &Path, filter: &Filter, progress: &mut dyn FnMut(u64)) -> Result<(), DumpError> {
-        let mut entries = Entries::open(path)?;
-        while let Some((position, bytes)) = entries.next_entry()? {
-            progress(position);
-            let batch_error = |source| DumpError::Batch { position, source };
-            let batch = Batch::parse(bytes).map_err(batch_error)?;
-            // Formats before magic 2 have no producer IDs.
-            let Batch::V2 { header, .. } = &batch else { continue };
-            if !filter.may_hold(&batch) {
-                continue;
+        let check = read_segment(&segment_of(path), false, &mut |item| match item {
+            Item::Batch(batch, _) => {
+                progress(batch.entry.position);
+                self.on_item(item, filter)
             }
-            if !header.is_control() {
-                self.add(header);
-            } else if header.has_producer_id() {
-                let mut marker = None;
-                batch.each_record(&mut Vec::new(), DECOMPRESSED_LIMIT, batch_error, |record| {
-                    if let Control::EndTransaction(end) = control_record(&record).map_err(batch_error)? {
-                        marker = Some((end.committed, end.coordinator_epoch));
-                    }
-                    Ok(())
-                })?;
-                if let Some((committed, coordinator_epoch)) = marker {
-                    self.end(header, committed, coordinator_epoch);
-                }
-            }
+            Item::Damage(..) => Ok(()),
+        })?;
+        match check.problems.iter().find(|problem| problem.kind != ProblemKind::TornTail) {
+            Some(problem) => Err(DumpError::Corrupt(problem.to_string())),
+            None => Ok(()),
         }
-        Ok(())
+    }
+
+    /// Processes the next part of a segment.
+    #[doc(hidden)]
+    pub fn on_item(&mut self, item: Item<'_>, filter: &Filter) -> Result<(), Halt> {
+        let (header, bytes) = match item {
+            Item::Batch(batch, bytes) if batch.is_placed => (batch.entry.header, bytes),
+            Item::Damage(problem, _) if problem.lost.is_none() => return Ok(()),
+            Item::Batch(..) | Item::Damage(..) => {
+                self.interrupt();
+                return Ok(());
+            }
+        };
+        // Formats before magic 2 have no producer IDs.
+        let Some(header) = header else { return Ok(()) };
+        let batch = Batch::V2 { header, bytes };
+        let is_selected = filter.may_hold(&batch);
+        if !header.is_control() {
+            if is_selected {
+                self.add(&header);
+            }
+            return Ok(());
+        }
+        // A marker outside the filter still ends a transaction that began inside.
+        let ends_open =
+            self.open.get(&header.producer_id.0).is_some_and(|open| open.last_offset < header.base_offset.0);
+        if !header.has_producer_id() || !(is_selected || ends_open) {
+            return Ok(());
+        }
+        let undecodable = |error: logbus_wire::batch::BatchError| Halt::BadRecords(error.to_string());
+        batch.each_record(&mut Vec::new(), DECOMPRESSED_LIMIT, undecodable, |record| {
+            if let Control::EndTransaction(end) = control_record(&record).map_err(undecodable)? {
+                self.end(&header, end.committed, end.coordinator_epoch);
+            }
+            Ok(())
+        })
+    }
+
+    /// Records that records are lost here. The outcome of the open transactions is then unknown.
+    #[doc(hidden)]
+    pub fn interrupt(&mut self) {
+        self.producers.values_mut().for_each(|producer| producer.open_since = None);
+        self.interrupted.extend(self.open.drain().map(|(_, transaction)| transaction));
+    }
+
+    /// Removes and returns the transactions whose outcome is unknown.
+    #[doc(hidden)]
+    pub fn take_interrupted(&mut self) -> Vec<TransactionActivity> {
+        self.interrupted.sort_rows_by_key(|transaction| transaction.first_offset);
+        std::mem::take(&mut self.interrupted)
+    }
+
+    /// Returns the first offset of the oldest open transaction.
+    #[doc(hidden)]
+    pub fn open_since(&self) -> Option<i64> {
+        self.open.values().filter_map(|transaction| transaction.first_offset).min()
     }
 
     fn producer(&mut self, header: &BatchHeader) -> &mut ProducerActivity {

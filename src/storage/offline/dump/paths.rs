@@ -1,12 +1,13 @@
 //! Resolves the paths of a dump: files, partition directories, log directories and glob patterns.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::path::{Component, Path, PathBuf};
 
 use regex::Regex;
 
+use logbus_log::check::SegmentFile;
 use logbus_log::files::parse_dir_name;
-use logbus_model::SortRows as _;
+use logbus_model::{Offset, SortRows as _};
 
 /// Returns the `.log` files of a directory with their base offsets, in order.
 ///
@@ -23,6 +24,20 @@ pub fn segments(directory: &Path) -> io::Result<Vec<(PathBuf, i64)>> {
     }
     logs.sort_rows_by_key(|(_, base)| *base);
     Ok(logs)
+}
+
+/// Describes a file of batches without its neighbors. If its name has no base offset, its first batch gives a lower bound.
+#[doc(hidden)]
+pub fn segment_of(path: &Path) -> SegmentFile {
+    let named = path.file_stem().and_then(|stem| stem.to_str()?.parse().ok()).filter(|base| *base >= 0);
+    let below_first = || {
+        let mut first = [0; 8];
+        std::fs::File::open(path).and_then(|mut file| file.read_exact(&mut first)).ok()?;
+        // A compressed message of magic 0 or 1 starts with its last offset.
+        Some(i64::from_be_bytes(first).saturating_sub(1 << 30).max(0))
+    };
+    let is_snapshot = path.extension().is_some_and(|extension| extension == "checkpoint");
+    SegmentFile::alone(path, Offset(if is_snapshot { 0 } else { named.or_else(below_first).unwrap_or(0) }))
 }
 
 /// Returns the directory itself if it has segments, and otherwise the partition directories in it.

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::{Batch, DumpError, Entries};
-use logbus_wire::batch::BatchError;
-use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
+use super::DumpError;
+use logbus_log::check::{Item, Problem, ProblemKind, SegmentCheck, SegmentFile, read_segment};
+use logbus_model::Offset;
 
 /// A summary of a `.log` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -48,14 +48,14 @@ pub enum Fault {
         /// Its position.
         position: u64,
     },
-    /// A batch whose base offset is not above the previous batch's last offset.
+    /// A batch whose offsets do not fit between those of its neighbors.
     OutOfOrder {
         /// Its first offset.
         offset: i64,
         /// Its position.
         position: u64,
     },
-    /// A batch that cannot be parsed. The rest of the file was not read.
+    /// Bytes that cannot be parsed.
     Unreadable {
         /// Its position.
         position: u64,
@@ -65,74 +65,48 @@ pub enum Fault {
 }
 
 impl SegmentSummary {
-    /// Reads all batches of a segment without decoding their records, except in wrappers of magic 0 and 1, which have
-    /// no count. `progress` receives the current position.
+    /// Reads all valid batches of a segment, also those after damage. It decodes no records, except in wrappers of magic
+    /// 0 and 1, which have no count. `progress` receives the current position.
     ///
     /// # Errors
     /// If the file cannot be read. Corruption is reported in [`SegmentSummary::fault`] instead.
     pub fn read(path: &Path, base_offset: i64, progress: &mut dyn FnMut(u64)) -> Result<SegmentSummary, DumpError> {
-        let mut entries = Entries::open(path)?;
-        let mut summary = SegmentSummary { base_offset, bytes: entries.len(), ..SegmentSummary::default() };
-        loop {
-            match entries.next_entry() {
-                Ok(None) => break,
-                Ok(Some((position, bytes))) => {
-                    progress(position);
-                    match Batch::parse(bytes) {
-                        Ok(batch) => summary.add(position, &batch),
-                        Err(reason) => {
-                            summary.unreadable(position, &reason);
-                            return Ok(summary);
-                        }
-                    }
-                }
-                Err(error @ DumpError::Io { .. }) => return Err(error),
-                Err(_) => {
-                    let left = entries.len() - entries.position();
-                    summary.fault.get_or_insert(Fault::TornTail { bytes: left });
-                    return Ok(summary);
-                }
+        let check = read_segment(&SegmentFile::alone(path, Offset(base_offset)), false, &mut |item| {
+            if let Item::Batch(batch, _) = item {
+                progress(batch.entry.position);
             }
-        }
-        let left = entries.len() - entries.position();
-        if left > 0 {
-            summary.fault.get_or_insert(Fault::TornTail { bytes: left });
-        }
-        Ok(summary)
+            Ok(())
+        })?;
+        Ok(SegmentSummary::of(Offset(base_offset), &check))
     }
 
-    fn unreadable(&mut self, position: u64, reason: &BatchError) {
-        self.fault.get_or_insert(Fault::Unreadable { position, reason: reason.to_string() });
+    /// Summarizes a segment that has been read.
+    #[doc(hidden)]
+    pub fn of(base: Offset, check: &SegmentCheck) -> SegmentSummary {
+        SegmentSummary {
+            base_offset: base.0,
+            records: check.records,
+            batches: check.batches,
+            bytes: check.bytes,
+            last_offset: check.last_offset.map(|offset| offset.0),
+            first_timestamp: check.first_timestamp.map(|at| at.0),
+            last_timestamp: check.max_timestamp.map(|at| at.0),
+            codecs: check.codecs.clone(),
+            fault: check.problems.first().map(Fault::of),
+        }
     }
+}
 
-    fn add(&mut self, position: u64, batch: &Batch<'_>) {
-        let (base, last) = (batch.base_offset().0, batch.last_offset().0);
-        if !batch.is_valid() {
-            self.fault.get_or_insert(Fault::BadChecksum { offset: base, position });
-        } else if self.last_offset.is_some_and(|before| base <= before) {
-            self.fault.get_or_insert(Fault::OutOfOrder { offset: base, position });
+impl Fault {
+    fn of(problem: &Problem) -> Fault {
+        let bytes = problem.bytes.clone().unwrap_or_default();
+        let (offset, position) = (problem.offset.0, bytes.start);
+        match problem.kind {
+            ProblemKind::TornTail => Fault::TornTail { bytes: bytes.end - bytes.start },
+            ProblemKind::BadChecksum => Fault::BadChecksum { offset, position },
+            ProblemKind::BadOffset => Fault::OutOfOrder { offset, position },
+            _ => Fault::Unreadable { position, reason: problem.detail.clone() },
         }
-        self.batches += 1;
-        let (records, first) = match batch {
-            Batch::V2 { header, .. } => {
-                (u64::try_from(header.record_count).unwrap_or_default(), header.base_timestamp.0)
-            }
-            Batch::Legacy(message) => match message.records(DEFAULT_DECOMPRESSED_LIMIT) {
-                Ok(records) => (records.len() as u64, records.first().map_or(-1, |record| record.timestamp.0)),
-                Err(reason) => {
-                    self.unreadable(position, &reason);
-                    (0, message.timestamp.0)
-                }
-            },
-        };
-        self.records += records;
-        self.last_offset = Some(last);
-        if self.first_timestamp.is_none() {
-            self.first_timestamp = Some(first).filter(|&at| at >= 0);
-        }
-        let newest = Some(batch.max_timestamp().0).filter(|&at| at >= 0);
-        self.last_timestamp = self.last_timestamp.max(newest);
-        self.codecs.insert(batch.codec().map_or("unknown", |codec| codec.name()));
     }
 }
 

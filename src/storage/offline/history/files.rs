@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::state::History;
 use crate::dump::segments;
-use crate::metadata_tree::{TreeError, each_batch};
+use crate::metadata_tree::{Image, MetadataBatch, Node, TreeError, each_batch, replay, tree_of};
 use logbus_model::SortRows as _;
 
 /// The directory of the metadata log in `metadata.log.dir`.
@@ -39,24 +39,37 @@ pub enum HistoryError {
 /// deleted, the history starts with a snapshot.
 pub fn read(path: &Path) -> Result<History, HistoryError> {
     let mut history = History::default();
-    let mut from = 0;
-    for file in files(path)? {
+    each_batch_of_log(path, &mut |batch, snapshot_end| match snapshot_end {
+        Some(end) => history.apply_snapshot_batch(batch, end),
+        None => history.apply_batch(batch),
+    })?;
+    history.finish();
+    Ok(history)
+}
+
+/// Like [`read`], and returns the final image as the tree of the metadata shell.
+#[doc(hidden)]
+pub fn read_tree(path: &Path, version: &str, commit: &str) -> Result<Node, HistoryError> {
+    let mut image = Image::default();
+    each_batch_of_log(path, &mut |batch, _| replay(&mut image, batch))?;
+    Ok(tree_of(&image, version, commit))
+}
+
+/// Calls `visit` for every data batch in order. A batch of a snapshot comes with the snapshot's end offset.
+fn each_batch_of_log(path: &Path, visit: &mut dyn FnMut(&MetadataBatch, Option<i64>)) -> Result<(), HistoryError> {
+    let (files, mut from) = (files(path)?, 0);
+    for (index, file) in files.iter().enumerate() {
         let is_snapshot = file.extension().is_some_and(|extension| extension == "checkpoint");
-        let snapshot_end = is_snapshot.then(|| snapshot_end(&file)).flatten();
-        let result = each_batch(&file, |batch| {
-            if let Some(end) = snapshot_end {
-                history.apply_snapshot_batch(batch, end);
-            } else if batch.header.last_offset().get() >= from {
-                history.apply_batch(batch);
+        let snapshot_end = is_snapshot.then(|| snapshot_end(file)).flatten();
+        let result = each_batch(file, !is_snapshot && index + 1 == files.len(), |batch| {
+            if snapshot_end.is_some() || batch.header.last_offset().get() >= from {
+                visit(batch, snapshot_end);
             }
         });
         result.map_err(|source| HistoryError::File { path: file.clone(), source })?;
-        if let Some(end) = snapshot_end {
-            from = end;
-        }
+        from = snapshot_end.unwrap_or(from);
     }
-    history.finish();
-    Ok(history)
+    Ok(())
 }
 
 fn files(path: &Path) -> Result<Vec<PathBuf>, HistoryError> {

@@ -102,6 +102,27 @@ impl Shell {
         })
     }
 
+    /// Returns the reason why [`Shell::run`] cannot do all of a command, if there is one.
+    #[doc(hidden)]
+    pub fn failure_of(&self, words: &[String]) -> Option<String> {
+        let (name, args) = words.split_first()?;
+        if !COMMANDS.iter().any(|command| command.name == name && (self.interactive || !command.interactive)) {
+            return Some(format!("unknown command `{name}`"));
+        }
+        if args.iter().any(|arg| arg == "-h" || arg == "--help") {
+            return None;
+        }
+        let failure = |path: &String| match self.glob(path).as_slice() {
+            [] => Some(format!("no such path: {path}")),
+            found if name == "cat" && found.iter().any(|(_, node)| node.is_directory()) => {
+                Some(format!("{path} is a directory"))
+            }
+            _ => None,
+        };
+        let needs_path = args.is_empty() && matches!(name.as_str(), "cat" | "tree");
+        args.iter().find_map(failure).or_else(|| needs_path.then(|| format!("`{name}` needs a path")))
+    }
+
     fn glob(&self, path: &str) -> Vec<(Vec<String>, &Node)> {
         self.root.glob(&components(&self.cwd, path))
     }

@@ -2,14 +2,13 @@
 
 use std::path::Path;
 
-use super::owner::Owner;
 use crate::Error;
 use logbus_log::files::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_CHECKPOINT, LOG_START_OFFSET_CHECKPOINT, RECOVERY_POINT_CHECKPOINT,
     REPLICATION_OFFSET_CHECKPOINT, WRITTEN_CHECKPOINT, read_offsets, read_written, write_offsets, write_written,
 };
 use logbus_model::{Offset, TopicPartition};
-use logbus_removal::{remove_derived, sync_dir};
+use logbus_removal::{Owner, remove_derived, sync_dir};
 
 pub(super) fn log_start(log_dir: &Path, partition: &TopicPartition) -> Result<i64, Error> {
     Ok(read_offsets(&log_dir.join(LOG_START_OFFSET_CHECKPOINT))?.get(partition).map_or(0, |offset| offset.0))
@@ -44,7 +43,7 @@ pub(super) fn raise_high_watermark(
 fn set_all(log_dir: &Path, partition: &TopicPartition, log_start: i64, owner: &Owner) -> Result<(), Error> {
     let mut written = read_written(log_dir);
     if written.remove(partition).is_some() {
-        owner.keep(&log_dir.join(WRITTEN_CHECKPOINT), || Ok(write_written(log_dir, &written)?))?;
+        owner.keep(&log_dir.join(WRITTEN_CHECKPOINT), || write_written(log_dir, &written))?;
     } else if written.is_empty() {
         // This process may see the disk through another mount than the broker, which would still trust the file.
         remove_derived(&log_dir.join(WRITTEN_CHECKPOINT))?;
