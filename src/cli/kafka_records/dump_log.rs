@@ -231,14 +231,41 @@ fn absolute(file: &str) -> String {
     std::path::absolute(file).map_or_else(|_| file.to_owned(), |path| path.display().to_string())
 }
 
-fn dump_log(
-    file: &str,
-    name: &str,
-    log_options: &LogOptions<'_>,
-    findings: &mut Findings,
-    progress: &mut dyn FnMut(u64),
-    out: &mut dyn Write,
-) -> Result<(), Stop> {
+/// Prints the batches of one file that its caller reads, as [`dump_files`] does.
+pub struct BatchPrinter<'a> {
+    options: LogOptions<'a>,
+    scratch: Vec<u8>,
+}
+
+impl<'a> BatchPrinter<'a> {
+    /// Prints the lines that precede the batches of `file`.
+    pub fn start(
+        file: &str,
+        options: &Options,
+        filter: &'a Filter,
+        schemas: Option<&'a logbus_records::Decoder>,
+        out: &mut dyn Write,
+    ) -> Result<BatchPrinter<'a>, Stop> {
+        writeln!(out, "Dumping {file}")?;
+        print_start(file.rsplit('/').next().unwrap_or(file), out)?;
+        let options = LogOptions { schemas, ..LogOptions::from_options(options, filter, file)? };
+        Ok(BatchPrinter { options, scratch: Vec::new() })
+    }
+
+    /// Prints a batch, and its records if the options request them.
+    pub fn print(&mut self, position: u64, bytes: &[u8], out: &mut dyn Write) -> Result<(), Stop> {
+        dump_batch(position, bytes, &self.options, &mut -1, None, &mut self.scratch, out)
+    }
+
+    /// Prints only the header of a batch, if it can be parsed and passes the filter.
+    pub fn print_header(&self, position: u64, bytes: &[u8], out: &mut dyn Write) -> Result<(), Stop> {
+        let filter = self.options.filter;
+        let is_shown = |batch: &Batch<'_>| batch.codec().is_ok() && !filter.filters_records() && filter.may_hold(batch);
+        Batch::parse(bytes).ok().filter(is_shown).map_or(Ok(()), |batch| print_batch(&batch, position, out))
+    }
+}
+
+fn print_start(name: &str, out: &mut dyn Write) -> Result<(), Stop> {
     if name.ends_with(".log") {
         writeln!(out, "Log starting offset: {}", base_offset(name)?)?;
     } else if name == "bootstrap.checkpoint" {
@@ -250,6 +277,18 @@ fn dump_log(
             ids.ok_or_else(|| Stop::uncaught("java.util.NoSuchElementException", "No value present"))?;
         writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?;
     }
+    Ok(())
+}
+
+fn dump_log(
+    file: &str,
+    name: &str,
+    log_options: &LogOptions<'_>,
+    findings: &mut Findings,
+    progress: &mut dyn FnMut(u64),
+    out: &mut dyn Write,
+) -> Result<(), Stop> {
+    print_start(name, out)?;
     let mut entries = Entries::open(Path::new(file)).map_err(uncaught)?;
     let Ok(max_bytes) = u64::try_from(log_options.max_bytes) else {
         return Err(Stop::uncaught(
@@ -265,7 +304,8 @@ fn dump_log(
         match entries.next_entry().map_err(uncaught) {
             Ok(Some((position, bytes))) => {
                 progress(position);
-                let done = dump_batch(position, bytes, log_options, &mut last_offset, &mut gaps, &mut scratch, out);
+                let done =
+                    dump_batch(position, bytes, log_options, &mut last_offset, Some(&mut gaps), &mut scratch, out);
                 if done.is_err() {
                     break done;
                 }
@@ -290,7 +330,7 @@ fn dump_batch(
     bytes: &[u8],
     log_options: &LogOptions<'_>,
     last_offset: &mut i64,
-    gaps: &mut BTreeMap<i64, i64>,
+    mut gaps: Option<&mut BTreeMap<i64, i64>>,
     scratch: &mut Vec<u8>,
     out: &mut dyn Write,
 ) -> Result<(), Stop> {
@@ -309,7 +349,7 @@ fn dump_batch(
         return Ok(());
     }
     batch.each_record(scratch, DECOMPRESSED_LIMIT, batch_error, |record| {
-        if record.offset.0 != *last_offset + 1 {
+        if let Some(gaps) = gaps.as_mut().filter(|_| record.offset.0 != last_offset.wrapping_add(1)) {
             gaps.insert(*last_offset, record.offset.0);
         }
         *last_offset = record.offset.0;

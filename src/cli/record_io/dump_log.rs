@@ -2,24 +2,27 @@
 
 pub mod chunks;
 pub mod progress;
+pub mod transactions;
 
 use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-use self::progress::FileProgress;
+use self::transactions::Outcomes;
 use crate::format::Format;
 use crate::yaml;
-use logbus_cli_common::dump_json::{add_decoded, batch_json, partition_of, record_json};
+use logbus_cli_common::dump_json::{add_decoded, add_exact_bytes, batch_json, partition_of, record_json};
+use logbus_log::check::{Item, Problem, ProblemKind, ValidBatch};
 use logbus_offline::dump::{
-    Batch, DECOMPRESSED_LIMIT, Decoder, DumpError, Entries, Filter, OffsetIndexFile, RecordView, TimeIndexFile,
-    control_record, read_producer_snapshot, read_transaction_index,
+    Batch, DECOMPRESSED_LIMIT, Decoder, DumpError, Filter, OffsetIndexFile, RecordView, TimeIndexFile, control_record,
+    read_producer_snapshot, read_transaction_index,
 };
 use logbus_text::display;
 use logbus_text::table::Table;
 
 /// Options for dumping a log segment.
+#[derive(Clone, Copy)]
 pub struct DumpOptions<'a> {
     /// Whether to print records as well as batches.
     pub deep: bool,
@@ -33,6 +36,8 @@ pub struct DumpOptions<'a> {
     pub format: Format,
     /// The indexes of the CSV columns to print, or none for all.
     pub columns: &'a [usize],
+    /// Returns the outcomes of the log's transactions. It is called only if they are needed.
+    pub outcomes: &'a dyn Fn() -> &'a Outcomes,
 }
 
 /// The reason why a file could not be printed.
@@ -62,36 +67,81 @@ pub fn write_value(format: Format, value: &Value, out: &mut dyn Write) -> Result
     Ok(())
 }
 
-/// Writes the batches of a log segment, and their records if requested.
-pub fn log(
-    path: &Path,
-    options: &DumpOptions<'_>,
-    progress: &mut FileProgress<'_>,
-    out: &mut dyn Write,
-) -> Result<(), EntryError> {
-    let DumpOptions { deep, decoder, schemas, filter, format, columns } = *options;
-    let partition = partition_of(path);
-    let for_batches = matches!(format, Format::Json | Format::Yaml);
-    let mut entries = Entries::open(path)?;
-    let mut scratch = Vec::new();
-    while let Some((position, bytes)) = entries.next_entry()? {
-        progress.set_position(position);
-        let batch_error = |source| EntryError::Dump(DumpError::Batch { position, source });
+/// Returns the JSON form of damage.
+pub fn problem_json(partition: &str, problem: &Problem) -> Value {
+    json!({
+        "kind": "damage",
+        "partition": partition,
+        "problem": problem.kind.name(),
+        "file": problem.file.to_string_lossy(),
+        "offset": problem.offset.0,
+        "position": problem.bytes.as_ref().map(|bytes| bytes.start),
+        "bytes": problem.bytes.as_ref().map(|bytes| bytes.end - bytes.start),
+        "first_lost_offset": problem.lost.map(|lost| lost.first.0),
+        "last_lost_offset": problem.lost.and_then(|lost| lost.last).map(|last| last.0),
+        "message": problem.detail,
+    })
+}
+
+/// Writes the batches of one segment, and their records if requested.
+pub struct SegmentWriter<'a> {
+    options: DumpOptions<'a>,
+    partition: String,
+    scratch: Vec<u8>,
+    /// The number of records in CSV whose bytes are not text.
+    pub lossy_records: u64,
+}
+
+impl<'a> SegmentWriter<'a> {
+    /// Creates a writer for the segment at `path`.
+    pub fn new(path: &Path, options: DumpOptions<'a>) -> SegmentWriter<'a> {
+        SegmentWriter { options, partition: partition_of(path), scratch: Vec::new(), lossy_records: 0 }
+    }
+
+    /// Writes a batch, or the lines that describe damage.
+    pub fn write(&mut self, item: Item<'_>, out: &mut dyn Write) -> Result<(), EntryError> {
+        let DumpOptions { filter, format, .. } = self.options;
+        let (problem, bytes) = match item {
+            Item::Batch(batch, bytes) => return self.write_batch(batch, bytes, out),
+            Item::Damage(problem, bytes) if matches!(format, Format::Json | Format::Yaml) => (problem, bytes),
+            Item::Damage(..) => return Ok(()),
+        };
+        let (partition, range) = (&self.partition, problem.bytes.clone().unwrap_or_default());
+        let batch = bytes.and_then(|bytes| Batch::parse(bytes).ok());
+        if let Some(batch) = batch.filter(|batch| !filter.filters_records() && filter.may_hold(batch)) {
+            write_value(format, &batch_json(partition, &batch, range.start), out)?;
+        }
+        write_value(format, &problem_json(partition, problem), out)?;
+        if problem.kind == ProblemKind::TornTail {
+            let (position, bytes) = (range.start, range.end - range.start);
+            let torn = json!({"kind": "torn_tail", "partition": partition, "position": position, "bytes": bytes});
+            write_value(format, &torn, out)?;
+        }
+        Ok(())
+    }
+
+    fn write_batch(&mut self, valid: &ValidBatch, bytes: &[u8], out: &mut dyn Write) -> Result<(), EntryError> {
+        let DumpOptions { deep, decoder, schemas, filter, format, columns, outcomes } = self.options;
+        let (partition, position) = (&self.partition, valid.entry.position);
+        let for_batches = matches!(format, Format::Json | Format::Yaml);
+        let batch_error = |source: logbus_wire::batch::BatchError| EntryError::Message(source.to_string());
         let batch = Batch::parse(bytes).map_err(batch_error)?;
         if !filter.may_hold(&batch) {
-            continue;
+            return Ok(());
         }
         // With a record filter, a batch is printed only before its first matching record.
         let mut batch_written = !for_batches;
         if for_batches && !filter.filters_records() {
-            write_value(format, &batch_json(&partition, &batch, position), out)?;
+            write_value(format, &batch_json(partition, &batch, position), out)?;
             batch_written = true;
         }
         if !deep && for_batches {
-            continue;
+            return Ok(());
         }
+        let is_in_transaction =
+            valid.entry.header.is_some_and(|header| header.is_transactional() && !header.is_control());
         let mut rows = Table::new(&COLUMNS);
-        batch.each_record(&mut scratch, DECOMPRESSED_LIMIT, batch_error, |record| {
+        let read = batch.each_record(&mut self.scratch, DECOMPRESSED_LIMIT, batch_error, |record| {
             if !filter.matches(&batch, &record) {
                 return Ok(());
             }
@@ -99,29 +149,28 @@ pub fn log(
                 return Ok(writeln!(out, "{partition}:{}", record.offset.0)?);
             }
             if !std::mem::replace(&mut batch_written, true) {
-                write_value(format, &batch_json(&partition, &batch, position), out)?;
+                write_value(format, &batch_json(partition, &batch, position), out)?;
             }
             let control = if batch.is_control() { Some(control_record(&record).map_err(batch_error)?) } else { None };
-            let mut json = record_json(&partition, &batch, &record, control, decoder).map_err(EntryError::Message)?;
-            schemas.iter().for_each(|schemas| add_decoded(&mut json, schemas, &partition, &record));
-            if for_batches {
-                return write_value(format, &json, out);
+            let mut json = record_json(partition, &batch, &record, control, decoder).map_err(EntryError::Message)?;
+            schemas.iter().for_each(|schemas| add_decoded(&mut json, schemas, partition, &record));
+            let is_lossy = matches!(decoder, Some(Decoder::Plain { .. })) && add_exact_bytes(&mut json, &record);
+            if !for_batches {
+                self.lossy_records += u64::from(is_lossy);
+                rows.row(cells(partition, &batch, &record, &json));
+                return Ok(());
             }
-            rows.row(cells(&partition, &batch, &record, &json));
-            Ok(())
-        })?;
+            if is_in_transaction && decoder.is_some() {
+                json["transaction"] = outcomes().of(valid).into();
+            }
+            write_value(format, &json, out)
+        });
         if !rows.is_empty() {
             let rows = if columns.is_empty() { rows } else { rows.with_columns(columns) };
             out.write_all(rows.csv(false).as_bytes())?;
         }
+        read
     }
-    let trailing = entries.len() - entries.position();
-    if trailing > 0 && for_batches {
-        let position = entries.position();
-        let torn = json!({"kind": "torn_tail", "partition": partition, "position": position, "bytes": trailing});
-        write_value(format, &torn, out)?;
-    }
-    Ok(())
 }
 
 fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Value) -> [String; 10] {

@@ -1,11 +1,13 @@
 //! Turns lines of input into records, and passes them to a producer.
 
+mod dump_line;
 mod encoders;
 mod json_line;
 
 use std::fmt::Arguments;
 use std::path::Path;
 
+use self::dump_line::DumpLine;
 pub use self::encoders::{Chosen, Encoders, no_registry};
 use self::json_line::JsonLine;
 use logbus_actions::ActionError;
@@ -56,8 +58,43 @@ pub struct Totals {
     pub truncated: u64,
     /// Number of records whose key or value differs from the one that was consumed.
     pub changed: u64,
+    /// Number of a dump's records that were aborted, which are not sent.
+    pub aborted: u64,
+    /// Number of a dump's records whose transaction has no known outcome, which are not sent.
+    pub undecided: u64,
+    /// Number of places at which a dump lacks records.
+    pub losses: u64,
     /// Size of their lines.
     pub bytes: u64,
+}
+
+fn invalid(why: String) -> ActionError {
+    ActionError::failed(why).with_hint(
+        "a line must be a record as `logbus consume -f json` writes it; omit --input-format for plain values",
+    )
+}
+
+/// Parses a line of `consume` or of `dump-log`. Returns `None` for a line of a dump that is not sent, and counts it.
+fn read_json<'a>(
+    line: &'a [u8],
+    converted: &'a mut Vec<u8>,
+    sent: &mut Totals,
+) -> Result<Option<JsonLine<'a>>, String> {
+    let why = match JsonLine::parse(line) {
+        Ok(record) => return Ok(Some(record)),
+        Err(why) => why,
+    };
+    match dump_line::parse(line).ok_or(why)?? {
+        DumpLine::Record(record) => {
+            *converted = record;
+            return JsonLine::parse(converted).map(Some);
+        }
+        DumpLine::Other => {}
+        DumpLine::Aborted => sent.aborted += 1,
+        DumpLine::Undecided => sent.undecided += 1,
+        DumpLine::Loss => sent.losses += 1,
+    }
+    Ok(None)
 }
 
 impl Sender<'_> {
@@ -125,7 +162,12 @@ impl Sender<'_> {
                     continue;
                 }
                 let result = if self.is_json {
-                    self.send_json(line, &headers, producer, encoders).await
+                    let mut converted = Vec::new();
+                    match read_json(line, &mut converted, sent) {
+                        Ok(Some(record)) => self.send_json(&record, &headers, producer, encoders).await,
+                        Ok(None) => continue,
+                        Err(why) => Err(invalid(why)),
+                    }
                 } else {
                     self.send_text(self.split(line, line_number)?, &headers, producer, encoders).await
                 };
@@ -166,17 +208,11 @@ impl Sender<'_> {
 
     async fn send_json(
         &self,
-        line: &[u8],
+        line: &JsonLine<'_>,
         added_headers: &[Header<'_>],
         producer: &mut Producer,
         encoders: &mut Encoders,
     ) -> Result<(), ActionError> {
-        let invalid = |why: String| {
-            ActionError::failed(why).with_hint(
-                "a line must be a record as `logbus consume -f json` writes it; omit --input-format for plain values",
-            )
-        };
-        let line = JsonLine::parse(line).map_err(invalid)?;
         let mut headers = line.headers().map_err(invalid)?;
         let mut encoded = [None, None];
         for part in [Part::Key, Part::Value] {

@@ -1,10 +1,14 @@
 //! `logbus dump-log`: prints the contents of partition files.
 //!
-//! Files are printed as `kafka-dump-log` prints them, and directories as a table of segments, unless `-o` selects
-//! another format. The command also summarizes producers and transactions, and rebuilds indexes. `remote` does the
-//! same for the objects of tiered topics.
+//! Files are printed as `kafka-dump-log` prints them, and directories are checked and printed as a table of segments,
+//! unless `-o` selects another format. The command also summarizes producers and transactions, compares replicas and
+//! rebuilds indexes. All of these read through `logbus_log::check`, and report to `damage`. `remote` does the same for
+//! the objects of tiered topics.
 
+mod compare;
+mod damage;
 mod error;
+mod files;
 mod paths;
 mod rebuild;
 mod remote;
@@ -16,10 +20,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use clap::{Args, ValueEnum};
-use paths::{PathGroup, bytes_to_read, directories, group_paths, total_bytes};
-use summary::Summary;
 
-use self::error::{ShowError, exception_message, print_error};
+use self::damage::Damage;
+use self::error::{ShowError, print_error};
+use self::paths::{Resolver, Target, only_segments, total_bytes};
+use self::summary::Summary;
 use crate::connection::ConnectionArgs;
 use crate::decoding::{Decoding, print_warnings};
 use crate::display;
@@ -27,14 +32,10 @@ use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
 use crate::table::Table;
 use logbus_java_regex::JavaRegex;
-use logbus_kafka_common::grammar::jopt;
-use logbus_kafka_common::grammar::usage::{Stop, Streams};
-use logbus_kafka_records::dump_log::{OPTIONS, dump_files_with_schemas};
 use logbus_model::TimestampMs;
-use logbus_offline::dump::{Decoder, Filter, KeyMatch, Plain, cores, expand, in_order};
+use logbus_offline::dump::{Filter, KeyMatch, expand};
 use logbus_record_io::dump_log as lines;
-use logbus_record_io::dump_log::chunks::{Chunk, in_chunks};
-use logbus_record_io::dump_log::progress::{FileProgress, Progress};
+use logbus_record_io::dump_log::progress::Progress;
 
 /// Arguments of `logbus dump-log`.
 #[derive(Args, Clone, Debug)]
@@ -82,7 +83,8 @@ pub struct DumpLog {
     /// Same as `--decode metadata --print-data-log`
     #[arg(long, hide = true)]
     cluster_metadata_decoder: bool,
-    /// Only verify indexes against their log segments
+    /// Verify index files against their log segments without printing them; the indexes of a directory are always
+    /// verified
     #[arg(long)]
     verify_index_only: bool,
     /// Only run the index sanity check that a broker runs at startup
@@ -91,8 +93,14 @@ pub struct DumpLog {
     /// Print a summary of producers or transactions instead of the records
     #[arg(long, value_enum, value_name = "KIND", conflicts_with_all = ["keys", "print_data_log", "deep_iteration"])]
     summary: Option<Summary>,
-    /// Rebuild offset, time and transaction indexes that are missing or do not match the log; the broker must be
-    /// stopped
+    /// Compare the directories that several brokers have for one partition, and name the longest intact replica; exit
+    /// code 5 if they differ
+    #[arg(long, conflicts_with_all = [
+        "summary", "rebuild_indexes", "print_data_log", "deep_iteration", "keys", "from_offset", "to_offset", "from_time", "to_time",
+    ])]
+    compare: bool,
+    /// Rebuild offset, time and transaction indexes that are missing or do not match the log, and set the old ones aside;
+    /// the broker must be stopped
     #[arg(long, conflicts_with_all = ["summary", "keys", "from_offset", "to_offset", "from_time", "to_time"])]
     rebuild_indexes: bool,
     /// Show what --rebuild-indexes would do without changing anything
@@ -139,7 +147,7 @@ enum Decode {
 type Dump<'a> = dyn FnMut(&Progress, &mut dyn Write, &mut dyn Write) -> Result<Exit, CliError> + 'a;
 
 impl DumpLog {
-    /// Runs the command. The exit code is non-zero if a path could not be read.
+    /// Runs the command. The exit code is 1 if a path could not be read, and 4 if a file is damaged.
     ///
     /// # Errors
     /// Fails if the arguments are invalid or conflict.
@@ -151,20 +159,25 @@ impl DumpLog {
             self.schemas.get_or_init(|| Arc::new(decoder));
         }
         if let Some(urls) = remote::urls(&self.paths)? {
+            if self.compare {
+                return Err(CliError::usage("--compare takes directories, not URLs"));
+            }
             return remote::run(self, &urls, &filter);
         }
         let mut paths = Vec::new();
-        let mut code = Exit::Done;
+        let mut damage = Damage::default();
         for path in &self.paths {
             match expand(path) {
                 Ok(found) => paths.extend(found),
-                Err(error) => code = print_error(path, ShowError::Io(error), &mut io::stderr()),
+                Err(error) => print_error(path, ShowError::Io(error), &mut damage, &mut io::stderr()),
             }
+        }
+        if self.compare && damage.has_failed {
+            return Ok(Exit::Failed);
         }
         let total = paths.iter().map(|path| total_bytes(path)).sum();
         self.with_streams(total, &mut |progress, out, err| {
-            let done = self.dump(&paths, &filter, progress, out, err)?;
-            Ok(if code == Exit::Done { done } else { code })
+            Ok(damage.exit().or(self.dump(&paths, &filter, progress, out, err)?))
         })
     }
 
@@ -205,101 +218,15 @@ impl DumpLog {
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<Exit, CliError> {
-        let mut code = Exit::Done;
-        if self.rebuild_indexes || self.summary.is_some() {
-            let directories = directories(paths, &mut code, err);
-            let done = match self.summary {
-                _ if directories.is_empty() => return Ok(code),
-                None => rebuild::run(
-                    &directories.into_iter().map(|(directory, _)| directory).collect::<Vec<_>>(),
-                    self.index_interval_bytes,
-                    self.dry_run,
-                    &self.output,
-                    progress,
-                    out,
-                    err,
-                ),
-                Some(summary) => {
-                    let logs: Vec<_> = directories.into_iter().map(|(_, logs)| logs).collect();
-                    summary::print(summary, &logs, filter, &self.output, progress, out)
-                }
-            };
-            return match done {
-                Ok(()) => Ok(code),
-                Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(code),
-                Err(ShowError::Cli(error)) => Err(error),
-                Err(ShowError::Message(text)) if self.rebuild_indexes => Err(CliError::failed(text)
-                    .with_hint("stop the broker first: a running broker maintains its own indexes")),
-                Err(failure) => Err(CliError::failed(failure.to_string())),
-            };
+        let (damage, resolver) = Default::default();
+        let mut run = Run { args: self, filter, progress, out, err, damage, resolver };
+        let done = if self.compare { run.compare(paths) } else { run.dump(paths).map(|()| Exit::Done) };
+        match done {
+            Ok(exit) => Ok(run.damage.exit().or(exit)),
+            Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(run.damage.exit()),
+            Err(ShowError::Cli(error)) => Err(error),
+            Err(failure) => Err(CliError::failed(failure.to_string()).with_hint("the output is incomplete")),
         }
-        for work in group_paths(paths, self.wants_records(), &mut code, err) {
-            let done = match work {
-                PathGroup::Table(directories) => segments::table(&directories, &self.output, progress, out, err),
-                PathGroup::Files(files) => self.dump_files(&files, filter, progress, &mut code, out, err),
-            };
-            match done {
-                Ok(()) => {}
-                Err(ShowError::Cli(error)) => return Err(error),
-                Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(code),
-                Err(failure) => {
-                    let _ = out.flush();
-                    code = print_error(paths.first().map_or(Path::new(""), PathBuf::as_path), failure, err);
-                }
-            }
-        }
-        Ok(code)
-    }
-
-    /// Dumps files in parallel and prints their output in the original order.
-    fn dump_files(
-        &self,
-        files: &[PathBuf],
-        filter: &Filter,
-        progress: &Progress,
-        code: &mut Exit,
-        out: &mut dyn Write,
-        err: &mut dyn Write,
-    ) -> Result<(), ShowError> {
-        self.output.check_stream()?;
-        if !self.output.is_table() {
-            out.write_all(self.header()?.as_bytes())?;
-        }
-        let mut result = Ok(());
-        in_order(
-            files,
-            cores(),
-            |path, emit| {
-                let (mut file_progress, mut done) = (progress.file(bytes_to_read(path)), Ok(()));
-                let is_read = in_chunks(&mut |chunk| emit(Ok(chunk)), &mut |out, err| {
-                    done = self.dump_file(path, filter, &mut file_progress, out, err);
-                });
-                if is_read && let Err(error) = done {
-                    emit(Err(error));
-                }
-            },
-            |path, piece| {
-                let written = match piece {
-                    Ok(Chunk::Stdout(bytes)) => out.write_all(&bytes),
-                    Ok(Chunk::Stderr(bytes)) => out.flush().and_then(|()| err.write_all(&bytes)),
-                    Err(ShowError::Cli(error)) => {
-                        result = Err(ShowError::Cli(error));
-                        return false;
-                    }
-                    Err(failure) => {
-                        let flushed = out.flush();
-                        *code = print_error(path, failure, err);
-                        flushed
-                    }
-                };
-                if let Err(error) = written {
-                    result = Err(ShowError::Io(error));
-                    return false;
-                }
-                true
-            },
-        );
-        result
     }
 
     /// Returns the CSV header, which is printed once for all files.
@@ -355,103 +282,49 @@ impl DumpLog {
     fn schemas(&self, decode: Decode) -> Option<&logbus_records::Decoder> {
         self.schemas.get().filter(|_| decode == Decode::Text).map(Arc::as_ref)
     }
+}
 
-    fn dump_file(
-        &self,
-        path: &Path,
-        filter: &Filter,
-        progress: &mut FileProgress<'_>,
-        out: &mut dyn Write,
-        err: &mut dyn Write,
-    ) -> Result<(), ShowError> {
-        // Kafka's tool ignores a name with an unknown suffix without checking that the file exists.
-        if !path.try_exists()? {
-            return Err(ShowError::Message("no such file or directory".to_owned()));
+/// One run of the command on local files.
+struct Run<'a> {
+    args: &'a DumpLog,
+    filter: &'a Filter,
+    progress: &'a Progress,
+    out: &'a mut dyn Write,
+    err: &'a mut dyn Write,
+    damage: Damage,
+    resolver: Resolver,
+}
+
+impl Run<'_> {
+    fn dump(&mut self, paths: &[PathBuf]) -> Result<(), ShowError> {
+        let args = self.args;
+        let reads_logs = args.rebuild_indexes || args.summary.is_some();
+        let targets = self.resolver.targets(paths, reads_logs, &mut self.damage, self.err);
+        let is_directory = |target: &Target| matches!(target, Target::Directory(_));
+        if args.only_verifies_indexes()
+            && (args.wants_records() || args.summary.is_some())
+            && targets.iter().any(is_directory)
+        {
+            let error = CliError::usage("a directory's indexes are not verified while its records are printed");
+            return Err(error.with_hint("run dump-log on the directory without other options").into());
         }
-        let decode = self.decode(path);
-        let extension = path.extension().and_then(|extension| extension.to_str());
-        if !self.output.is_table() {
-            return self.dump_structured(path, extension, decode, filter, progress, out);
+        if reads_logs {
+            let all = only_segments(targets, &mut self.damage, self.err);
+            return match args.summary {
+                _ if all.is_empty() => Ok(()),
+                Some(summary) => self.summarize(summary, &all),
+                None => self.rebuild(&all),
+            };
         }
-        let mut args = Vec::new();
-        let mut add_flag = |on: bool, name: &str| {
-            if on {
-                args.push(format!("--{name}"));
+        let is_checked = |target: &Target| is_directory(target) && !args.wants_records();
+        for run in targets.chunk_by(|a, b| is_checked(a) == is_checked(b)) {
+            let directories = run.iter().filter(|target| is_checked(target)).filter_map(Target::segments);
+            match directories.cloned().collect::<Vec<_>>().as_slice() {
+                [] => self.dump_files(run)?,
+                directories => self.check(directories)?,
             }
-        };
-        let contents = self.wants_contents();
-        add_flag(contents, "print-data-log");
-        add_flag(self.wants_records(), "deep-iteration");
-        add_flag(contents && decode == Decode::Offsets, "offsets-decoder");
-        add_flag(contents && decode == Decode::Transactions, "transaction-log-decoder");
-        add_flag(contents && decode == Decode::ShareState, "share-group-state-decoder");
-        add_flag(contents && decode == Decode::RemoteLog, "remote-log-metadata-decoder");
-        add_flag(contents && decode == Decode::Metadata, "cluster-metadata-decoder");
-        add_flag(self.verify_index_only, "verify-index-only");
-        add_flag(self.index_sanity_check, "index-sanity-check");
-        let options = jopt::parse(OPTIONS, &args).map_err(|error| ShowError::Message(error.to_string()))?;
-        let file = path.to_string_lossy();
-        let mut streams = Streams { out, err };
-        let mut on_progress = |position| progress.set_position(position);
-        dump_files_with_schemas(
-            std::iter::once(&*file),
-            &options,
-            filter,
-            self.schemas(decode),
-            &mut on_progress,
-            &mut streams,
-        )
-        .map_err(|stop| match stop {
-            Stop::Io(error) => ShowError::Io(error),
-            Stop::Usage(text) | Stop::Failure(text) => ShowError::Message(exception_message(&text)),
-            Stop::Exit(_) => ShowError::Message("the dump ended unexpectedly".to_owned()),
-        })
-    }
-
-    fn dump_structured(
-        &self,
-        path: &Path,
-        extension: Option<&str>,
-        decode: Decode,
-        filter: &Filter,
-        progress: &mut FileProgress<'_>,
-        out: &mut dyn Write,
-    ) -> Result<(), ShowError> {
-        if self.only_verifies_indexes() {
-            let error = CliError::usage("--verify-index-only and --index-sanity-check do not support -o");
-            return Err(ShowError::Cli(
-                error.with_hint("use --rebuild-indexes --dry-run to check indexes in any output format"),
-            ));
         }
-        if matches!(extension, Some("log" | "checkpoint")) {
-            let decoder = match decode {
-                Decode::Auto | Decode::Text => Decoder::Plain { key: Plain::Text, value: Plain::Text },
-                Decode::Offsets => Decoder::Offsets,
-                Decode::Transactions => Decoder::Transactions,
-                Decode::ShareState => Decoder::ShareGroupState,
-                Decode::RemoteLog => Decoder::RemoteLogMetadata,
-                Decode::Metadata => Decoder::ClusterMetadata,
-            };
-            let decoder = self.wants_contents().then_some(decoder);
-            let options = lines::DumpOptions {
-                deep: self.wants_records(),
-                decoder,
-                schemas: self.schemas(decode),
-                filter,
-                format: self.output.format,
-                columns: &self.output.chosen_columns(&Table::new(&lines::COLUMNS))?,
-            };
-            return Ok(lines::log(path, &options, progress, out)?);
-        }
-        if !matches!(self.output.format, Format::Json | Format::Yaml) {
-            return Err(ShowError::Message(
-                "-o csv and -o name only apply to records: use -o json or -o yaml for indexes and snapshots".to_owned(),
-            ));
-        }
-        match lines::entries(path, self.output.format, out)? {
-            true => Ok(()),
-            false => Err(ShowError::Message("not a log segment, index or snapshot".to_owned())),
-        }
+        Ok(())
     }
 }
 

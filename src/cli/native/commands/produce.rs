@@ -70,8 +70,26 @@ pub struct Args {
 enum InputFormat {
     /// A value, or a key and a value
     Text,
-    /// A whole record, as `logbus consume -f json` writes it
+    /// A whole record, as `logbus consume -f json` or `logbus dump-log -p -o json` writes it
     Json,
+}
+
+/// Reports the records of a dump that were not sent.
+fn report_left_out(sent: &Totals, is_quiet: bool) {
+    if sent.aborted > 0 && !is_quiet {
+        note!("note: left out {} of aborted transactions", plural(sent.aborted, "record"));
+    }
+    if sent.undecided > 0 {
+        note!(
+            "error: left out {} of transactions that are open, or whose marker is lost",
+            plural(sent.undecided, "record")
+        );
+        note!("hint: to send those that you know were committed, remove their field `transaction`");
+    }
+    if sent.losses > 0 {
+        note!("error: the dump lacks records in {}", plural(sent.losses, "place"));
+        note!("hint: its lines of the kind `damage` have the offsets");
+    }
 }
 
 impl Args {
@@ -117,7 +135,8 @@ impl Args {
                 display::duration(started.elapsed()),
             );
         }
-        Ok(if sent.truncated > 0 { Exit::Partly } else { Exit::Done })
+        report_left_out(&sent, self.quiet);
+        Ok(if sent.truncated + sent.undecided + sent.losses > 0 { Exit::Partly } else { Exit::Done })
     }
 
     async fn send_all(&self, mut producer: Producer, max_request_size: usize) -> Result<Totals, CliError> {

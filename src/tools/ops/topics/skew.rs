@@ -35,7 +35,7 @@ pub struct Share {
 /// One key of the sample.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct HotKey {
-    /// The key as text, or `None` for records without a key.
+    /// The key as text, or as `0x` and hexadecimal digits if it is not UTF-8. `None` for records without a key.
     pub key: Option<String>,
     /// The partition with most of its records.
     pub partition: i32,
@@ -194,8 +194,9 @@ async fn hot_keys(
 }
 
 fn most_frequent(counts: HashMap<Option<Vec<u8>>, BTreeMap<i32, u64>>, wanted: usize) -> Vec<HotKey> {
+    let hex = |key: &[u8]| key.iter().fold("0x".to_owned(), |text, byte| format!("{text}{byte:02x}"));
     let hot = |(key, by_partition): (Option<Vec<u8>>, BTreeMap<i32, u64>)| HotKey {
-        key: key.map(|key| String::from_utf8_lossy(&key).into_owned()),
+        key: key.map(|key| String::from_utf8(key).unwrap_or_else(|binary| hex(binary.as_bytes()))),
         partition: by_partition.iter().max_by_key(|(_, n)| **n).map_or(-1, |(p, _)| *p),
         records: by_partition.values().sum(),
     };

@@ -3,12 +3,13 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use crate::error::{CliError, Exit};
+use super::damage::Damage;
+use crate::error::CliError;
 use logbus_offline::dump::DumpError;
 use logbus_record_io::dump_log::EntryError;
 
 /// Prints an error and a hint for a path that could not be dumped.
-pub(super) fn print_error(path: &Path, failure: ShowError, err: &mut dyn Write) -> Exit {
+pub(super) fn print_error(path: &Path, failure: ShowError, damage: &mut Damage, err: &mut dyn Write) {
     let text = match failure {
         ShowError::Dump(error) => error.to_string(),
         ShowError::Io(error) => format!("{}: {error}", path.display()),
@@ -21,7 +22,7 @@ pub(super) fn print_error(path: &Path, failure: ShowError, err: &mut dyn Write) 
         "check the path; `logbus storage info` shows what a log directory contains"
     };
     let _ = writeln!(err, "error: {text}\nhint: {hint}");
-    Exit::Failed
+    damage.has_failed = true;
 }
 
 /// Strips the thread and class name from a Java exception message.

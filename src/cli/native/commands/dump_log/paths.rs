@@ -1,108 +1,176 @@
-//! Resolves local paths to partition directories and segment files.
+//! Resolves local paths to replicas and their files.
 
-use std::io::{self, Write};
+use std::collections::HashMap;
+use std::io::Write;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use super::damage::Damage;
 use super::error::{ShowError, print_error};
-use crate::error::Exit;
-use logbus_offline::dump::partitions;
+use logbus_cli_common::dump_json::partition_of;
+use logbus_log::check::{LogDir, Replica};
+use logbus_log::files::parse_dir_name;
+use logbus_offline::dump::{DumpError, partitions};
 
-/// Consecutive paths that are printed in the same way.
-pub(super) enum PathGroup {
-    /// Directories to print as one table of segments.
-    Table(Vec<PathBuf>),
-    /// Files whose contents are printed.
-    Files(Vec<PathBuf>),
+/// Consecutive segments of a replica.
+#[derive(Clone)]
+pub(super) struct Segments {
+    pub(super) replica: Arc<Replica>,
+    pub(super) range: Range<usize>,
 }
 
-/// Resolves paths to partition directories, each with its selected segments. Prints an error for any other path.
-pub(super) fn directories(paths: &[PathBuf], code: &mut Exit, err: &mut dyn Write) -> Vec<(PathBuf, Vec<PathBuf>)> {
-    let mut found: Vec<(PathBuf, Vec<PathBuf>)> = Vec::new();
-    for path in paths {
-        let is_log = path.extension().is_some_and(|extension| extension == "log") && path.is_file();
-        let named = if is_log {
-            let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-            Ok(vec![(parent.to_path_buf(), vec![path.clone()])])
-        } else {
-            partition_dirs(path).map(|all| {
-                let logs = |dir: &PathBuf| segment_files(dir).unwrap_or_default();
-                all.into_iter().map(|dir| (dir.clone(), logs(&dir))).collect()
-            })
-        };
-        match named {
-            Ok(all) => {
-                for (directory, logs) in all {
-                    match found.iter_mut().find(|(known, _)| *known == directory) {
-                        Some((_, known)) => {
-                            known.extend(logs.into_iter().filter(|log| !known.contains(log)).collect::<Vec<_>>())
+impl Segments {
+    pub(super) fn is_whole(&self) -> bool {
+        self.range.len() == self.replica.segments.len()
+    }
+}
+
+/// What the paths of a command line name. Consecutive segments are one item.
+pub(super) enum Target {
+    /// A replica's directory.
+    Directory(Segments),
+    /// Segment files.
+    Segments(Segments),
+    /// Any other file.
+    File(PathBuf),
+}
+
+impl Target {
+    pub(super) const fn segments(&self) -> Option<&Segments> {
+        match self {
+            Target::Directory(segments) | Target::Segments(segments) => Some(segments),
+            Target::File(_) => None,
+        }
+    }
+}
+
+/// Lists each directory, and reads each log directory's checkpoints, only once.
+#[derive(Default)]
+pub(super) struct Resolver {
+    pub(super) log_dirs: Vec<LogDir>,
+    replicas: HashMap<PathBuf, Arc<Replica>>,
+}
+
+impl Resolver {
+    /// Resolves paths in order, and prints an error for a directory that cannot be used. Unless `joins_any` is set, a
+    /// segment has neighbors only in a partition's directory, because copies of several logs may share another one.
+    pub(super) fn targets(
+        &mut self,
+        paths: &[PathBuf],
+        joins_any: bool,
+        damage: &mut Damage,
+        err: &mut dyn Write,
+    ) -> Vec<Target> {
+        let mut targets = Vec::new();
+        for path in paths {
+            if path.is_dir() {
+                for replica in self.replicas_in(path) {
+                    match replica {
+                        Ok(replica) => {
+                            targets.push(Target::Directory(Segments { range: 0..replica.segments.len(), replica }))
                         }
-                        None => found.push((directory, logs)),
+                        Err(failure) => print_error(path, failure, damage, err),
                     }
                 }
+                continue;
             }
-            Err(failure) => *code = print_error(path, failure, err),
+            let is_joined = joins_any || parse_dir_name(&partition_of(path)).is_some();
+            match (is_joined.then(|| self.segment(path)).flatten(), targets.last_mut()) {
+                (Some(next), Some(Target::Segments(run)))
+                    if Arc::ptr_eq(&run.replica, &next.replica) && run.range.end == next.range.start =>
+                {
+                    run.range.end = next.range.end;
+                }
+                (Some(segments), _) => targets.push(Target::Segments(segments)),
+                (None, _) => targets.push(Target::File(path.clone())),
+            }
+        }
+        targets
+    }
+
+    /// Returns the replicas at or under `path`.
+    fn replicas_in(&mut self, path: &Path) -> Vec<Result<Arc<Replica>, ShowError>> {
+        match partitions(path) {
+            Err(error) => vec![Err(error.into())],
+            Ok(dirs) if dirs.is_empty() => {
+                // A replica's other files may show that it has lost all of its segments.
+                let emptied = self.open(path).ok().filter(|replica| !replica.find_gaps(&[]).0.is_empty());
+                vec![emptied.ok_or_else(|| ShowError::Message("no log segments in this directory".to_owned()))]
+            }
+            Ok(dirs) => {
+                let replicas = dirs.iter().map(|dir| self.open(dir)).collect();
+                let own = LogDir::path_of(&path.join("_"));
+                for log_dir in self.log_dirs.iter_mut().filter(|log_dir| log_dir.path == own) {
+                    log_dir.problems.extend(log_dir.missing_replicas());
+                }
+                replicas
+            }
+        }
+    }
+
+    /// Returns the replica that a file is in.
+    pub(super) fn replica_of(&mut self, file: &Path) -> Option<Arc<Replica>> {
+        self.open(file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))).ok()
+    }
+
+    fn segment(&mut self, file: &Path) -> Option<Segments> {
+        let replica = file.extension().filter(|extension| *extension == "log").and_then(|_| self.replica_of(file))?;
+        let index = replica.segments.iter().position(|segment| segment.path.file_name() == file.file_name())?;
+        Some(Segments { replica, range: index..index + 1 })
+    }
+
+    fn open(&mut self, dir: &Path) -> Result<Arc<Replica>, ShowError> {
+        if let Some(replica) = self.replicas.get(dir) {
+            return Ok(Arc::clone(replica));
+        }
+        let parent = LogDir::path_of(dir);
+        let index = self.log_dirs.iter().position(|log_dir| log_dir.path == parent).unwrap_or_else(|| {
+            self.log_dirs.push(LogDir::read(&parent));
+            self.log_dirs.len() - 1
+        });
+        let replica = Arc::new(Replica::open_in(dir, &self.log_dirs[index]).map_err(DumpError::from)?);
+        self.replicas.insert(dir.to_owned(), Arc::clone(&replica));
+        Ok(replica)
+    }
+}
+
+/// Returns the segments among the targets, each only once. Prints an error for any other file.
+pub(super) fn only_segments(targets: Vec<Target>, damage: &mut Damage, err: &mut dyn Write) -> Vec<Segments> {
+    let mut found: Vec<Segments> = Vec::new();
+    for target in targets {
+        match target {
+            Target::Directory(next) | Target::Segments(next) => {
+                let overlaps = |known: &Segments| {
+                    Arc::ptr_eq(&known.replica, &next.replica)
+                        && known.range.start <= next.range.end
+                        && next.range.start <= known.range.end
+                };
+                match found.iter_mut().find(|known| overlaps(known)) {
+                    Some(known) => {
+                        known.range = known.range.start.min(next.range.start)..known.range.end.max(next.range.end)
+                    }
+                    None => found.push(next),
+                }
+            }
+            Target::File(path) => {
+                let text = if path.exists() { "not a segment that is named after its offset" } else { NO_SUCH_FILE };
+                print_error(&path, ShowError::Message(text.to_owned()), damage, err);
+            }
         }
     }
     found
 }
 
-/// Groups consecutive paths into directories and files, keeping their order. Prints an error for a directory that
-/// cannot be used.
-pub(super) fn group_paths(
-    paths: &[PathBuf],
-    wants_records: bool,
-    code: &mut Exit,
-    err: &mut dyn Write,
-) -> Vec<PathGroup> {
-    let mut all = Vec::new();
-    for path in paths {
-        if !path.is_dir() {
-            push_file(&mut all, path.clone());
-            continue;
-        }
-        match partition_dirs(path) {
-            Ok(directories) if wants_records => {
-                for directory in directories {
-                    segment_files(&directory).unwrap_or_default().into_iter().for_each(|log| push_file(&mut all, log));
-                }
-            }
-            Ok(directories) => match all.last_mut() {
-                Some(PathGroup::Table(run)) => run.extend(directories),
-                _ => all.push(PathGroup::Table(directories)),
-            },
-            Err(failure) => *code = print_error(path, failure, err),
-        }
-    }
-    all
-}
-
-fn push_file(all: &mut Vec<PathGroup>, file: PathBuf) {
-    match all.last_mut() {
-        Some(PathGroup::Files(run)) => run.push(file),
-        _ => all.push(PathGroup::Files(vec![file])),
-    }
-}
-
-/// Returns the partition directories at or under `path`.
-fn partition_dirs(path: &Path) -> Result<Vec<PathBuf>, ShowError> {
-    let found = partitions(path)?;
-    if found.is_empty() {
-        return Err(ShowError::Message("no log segments in this directory".to_owned()));
-    }
-    Ok(found)
-}
-
-fn segment_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    Ok(logbus_offline::dump::segments(directory)?.into_iter().map(|(log, _)| log).collect())
-}
+pub(super) const NO_SUCH_FILE: &str = "no such file or directory";
 
 /// Returns the total size of the log segments at or under `path`, for the progress bar.
 pub(super) fn total_bytes(path: &Path) -> u64 {
     if !path.is_dir() {
         return bytes_to_read(path);
     }
-    let directories = partitions(path).unwrap_or_default();
-    directories.iter().flat_map(|dir| segment_files(dir).unwrap_or_default()).map(|log| bytes_to_read(&log)).sum()
+    let segments = |dir: &PathBuf| logbus_offline::dump::segments(dir).unwrap_or_default();
+    partitions(path).unwrap_or_default().iter().flat_map(segments).map(|(log, _)| bytes_to_read(&log)).sum()
 }
 
 /// Returns the size of a log segment or metadata snapshot. Indexes and producer snapshots are small and count as 0.
@@ -111,4 +179,9 @@ pub(super) fn bytes_to_read(path: &Path) -> u64 {
         Some("log" | "checkpoint") => path.metadata().map_or(0, |metadata| metadata.len()),
         _ => 0,
     }
+}
+
+/// Returns the size of a replica's segments.
+pub(super) fn bytes_of(replica: &Replica) -> u64 {
+    replica.segments.iter().map(|segment| bytes_to_read(&segment.path)).sum()
 }

@@ -3,62 +3,90 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use super::ShowError;
+use super::paths::{Segments, bytes_of};
+use super::{Run, ShowError};
+use crate::error::CliError;
 use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_cli_common::dump_json::partition_of;
+use logbus_cli_common::terminal::line_for_err;
+use logbus_log::check::{Problem, ProblemKind};
 use logbus_model::plural;
-use logbus_offline::dump::{cores, in_order, segments};
-use logbus_offline::reindex::{Index, lock, reindex};
-use logbus_record_io::dump_log::progress::Progress;
+use logbus_offline::dump::{cores, in_order};
+use logbus_offline::reindex::{Index, ReindexError, lock, repair};
 
-/// Verifies the indexes of `partitions`, and rebuilds missing or incorrect ones unless `dry_run` is set.
-pub(super) fn run(
-    partitions: &[PathBuf],
-    interval: u32,
-    dry_run: bool,
-    output: &Output,
-    progress: &Progress,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> Result<(), ShowError> {
-    let _locks = lock(partitions).map_err(|error| ShowError::Message(error.to_string()))?;
-    let mut rows: Vec<Index> = Vec::new();
-    let mut failed = Vec::new();
-    in_order(
-        partitions,
-        cores(),
-        |partition, put| {
-            let bytes =
-                segments(partition).map_or(0, |logs| logs.iter().map(|(log, _)| super::bytes_to_read(log)).sum());
-            let mut file_progress = progress.file(bytes);
-            put(reindex(partition, interval, dry_run, &mut |position| file_progress.set_position(position)));
-        },
-        |partition, done| {
-            match done {
-                Ok(found) => rows.extend(found),
-                Err(error) => failed.push(format!("{}: {error}", partition_of(&partition.join("_")))),
-            }
-            true
-        },
-    );
-    write(&rows, output, out)?;
-    let bad = rows.iter().filter(|row| row.state != "ok").count();
-    if output.is_table() {
-        match (bad, dry_run) {
-            (0, _) => writeln!(err, "nothing to rebuild: all indexes match their log segments")?,
-            (bad, true) => writeln!(
-                err,
-                "would rebuild {}. Nothing was changed: leave out --dry-run to rebuild",
-                plural(bad, "index")
-            )?,
-            (bad, false) => writeln!(err, "rebuilt {}", plural(bad, "index"))?,
+impl Run<'_> {
+    /// Verifies the indexes of these segments, and rebuilds missing or incorrect ones unless this is a dry run.
+    pub(super) fn rebuild(&mut self, all: &[Segments]) -> Result<(), ShowError> {
+        let (args, progress) = (self.args, self.progress);
+        let dirs: Vec<PathBuf> = all.iter().map(|segments| segments.replica.dir.clone()).collect();
+        let _locks = lock(&dirs).map_err(|error| {
+            CliError::failed(error.to_string()).with_hint(match error {
+                ReindexError::Locked(_) => "stop the broker first: a running broker maintains its own indexes",
+                ReindexError::Log(_) => {
+                    "run the command as the broker's user; without this option, it only checks the indexes"
+                }
+            })
+        })?;
+        let (mut rows, mut problems, mut set_aside, mut failures) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        in_order(
+            all,
+            cores(),
+            |Segments { replica, range }, put| {
+                let mut bar = progress.file(bytes_of(replica));
+                let on_progress = &mut |position| bar.set_position(position);
+                put(repair(replica, range.clone(), args.index_interval_bytes, args.dry_run, on_progress));
+            },
+            |_, done| {
+                match done {
+                    Ok(repair) => {
+                        let is_left = |problem: &Problem| {
+                            !matches!(problem.kind, ProblemKind::MissingIndex | ProblemKind::WrongIndex)
+                                || repair.indexes.iter().any(|index| {
+                                    index.file == problem.file && !index.rebuilt && index.state != "unknown"
+                                })
+                        };
+                        problems.extend(repair.report.problems.into_iter().filter(is_left));
+                        rows.extend(repair.indexes);
+                        set_aside.extend(repair.set_aside);
+                    }
+                    Err(error) => failures.push(error.to_string()),
+                }
+                true
+            },
+        );
+        write(&rows, &args.output, self.out)?;
+        self.damage.report(&problems, false, self.out, self.err)?;
+        let unknown = rows.iter().filter(|row| row.state == "unknown").count();
+        if let Some(reason) = rows.iter().find(|row| row.state == "unknown").and_then(|row| row.reason.as_ref()) {
+            failures.push(format!(
+                "{} can be neither verified nor rebuilt; for the first, {reason}",
+                plural(unknown, "index")
+            ));
         }
-    }
-    match failed.is_empty() {
-        true => Ok(()),
-        false => Err(ShowError::Message(failed.join("; "))),
+        let count = rows.iter().filter(|row| !matches!(row.state, "ok" | "unknown")).count();
+        match (count, args.dry_run) {
+            _ if !args.output.is_table() => {}
+            (0, _) if failures.is_empty() => {
+                writeln!(self.err, "nothing to rebuild: all indexes match their log segments")?
+            }
+            (0, _) => {}
+            (_, true) => writeln!(
+                self.err,
+                "would rebuild {}. Nothing was changed: leave out --dry-run to rebuild",
+                plural(count, "index")
+            )?,
+            (_, false) => writeln!(self.err, "rebuilt {}", plural(count, "index"))?,
+        }
+        for dir in set_aside {
+            writeln!(self.err, "note: the old indexes are set aside in {}", line_for_err(&dir.display().to_string()))?;
+        }
+        for failure in &failures {
+            writeln!(self.err, "error: {}", line_for_err(failure))?;
+            writeln!(self.err, "hint: the remaining indexes are unchanged; fix the cause, and run the command again")?;
+        }
+        self.damage.has_failed |= !failures.is_empty();
+        Ok(())
     }
 }
 
@@ -77,9 +105,6 @@ fn table(rows: &[Index], style: Style) -> Table {
         let mut state = row.state.to_owned();
         if let Some(reason) = &row.reason {
             state.push_str(&format!(": {reason}"));
-        }
-        if let Some(at) = row.torn_at {
-            state.push_str(&format!(" (the log is torn at position {})", style.grouped(super::segments::signed(at))));
         }
         let done = if row.rebuilt { "rebuilt" } else { "" };
         table.row([

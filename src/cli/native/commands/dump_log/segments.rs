@@ -1,18 +1,19 @@
-//! Prints the segments of partition directories as a table.
+//! Checks replicas, and prints their segments as a table.
 
-use std::io::Write;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde::Serialize;
+use serde_json::Value;
 
-use super::ShowError;
+use super::paths::{Segments, bytes_of, bytes_to_read};
+use super::{Run, ShowError};
 use crate::display;
-use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_cli_common::dump_json::partition_of;
-use logbus_model::SuggestedCommand;
-use logbus_offline::dump::{DumpError, Fault, SegmentSummary, cores, in_order, segments};
+use logbus_log::check::{Problem, Replica, Report, SegmentFile, Unverified, ValidBatch};
+use logbus_offline::dump::{SegmentSummary, cores, in_order};
+use logbus_record_io::dump_log::problem_json;
 use logbus_record_io::dump_log::progress::Progress;
 
 #[derive(Serialize)]
@@ -21,76 +22,118 @@ struct Row {
     file: PathBuf,
     #[serde(flatten)]
     summary: SegmentSummary,
+    /// The damage in the segment and its other files, and the offsets that are missing up to the next segment.
+    problems: Vec<Value>,
+    /// What could not be verified in the whole replica.
+    not_examined: Vec<&'static str>,
+    #[serde(skip)]
+    state: String,
 }
 
-/// Prints the segments of `partitions`. If one is damaged, prints a command to inspect it on stderr.
-pub(super) fn table(
-    partitions: &[PathBuf],
-    output: &Output,
-    progress: &Progress,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> Result<(), ShowError> {
-    let mut logs = Vec::new();
-    for directory in partitions {
-        logs.extend(segments(directory)?);
-    }
-    let mut rows: Vec<Row> = Vec::with_capacity(logs.len());
-    let mut failed: Option<DumpError> = None;
-    in_order(
-        &logs,
-        cores(),
-        |(path, base), put| {
-            let mut file_progress = progress.file(super::bytes_to_read(path));
-            put(SegmentSummary::read(path, *base, &mut |position| file_progress.set_position(position)));
-        },
-        |(path, _), read| match read {
-            Ok(summary) => {
-                rows.push(Row { partition: partition_of(path), file: path.clone(), summary });
+impl Run<'_> {
+    /// Checks all files of these replicas, and prints one row for each segment.
+    pub(super) fn check(&mut self, all: &[Segments]) -> Result<(), ShowError> {
+        let (progress, mut checked) = (self.progress, Vec::new());
+        in_order(
+            all,
+            cores(),
+            |segments, put| _ = put(check_until_settled(&segments.replica, progress)),
+            |_, result| {
+                checked.push(result);
                 true
-            }
-            Err(error) => {
-                failed = Some(error);
-                false
-            }
-        },
-    );
-    if let Some(error) = failed {
-        return Err(error.into());
+            },
+        );
+        let rows: Vec<Row> = checked.iter().flat_map(|(replica, report)| rows(replica, report)).collect();
+        let names = || rows.iter().map(|row| row.file.display().to_string()).collect();
+        let table = |wide, style| segment_table(&rows, all.len() > 1, wide, style);
+        self.out.write_all(self.args.output.render("segments", &rows, names, table)?.as_bytes())?;
+        let log_dirs = self.resolver.log_dirs.iter_mut().flat_map(|log_dir| std::mem::take(&mut log_dir.problems));
+        self.damage.report(&log_dirs.collect::<Vec<_>>(), false, self.out, self.err)?;
+        for (_, report) in checked {
+            self.damage.report(&report.problems, false, self.out, self.err)?;
+            self.damage.add_unverified(report.unverified);
+        }
+        self.out.flush()?;
+        Ok(self.damage.print_limits(all.len(), false, self.err)?)
     }
-    let is_several = partitions.len() > 1;
-    let names = || rows.iter().map(|row| row.file.display().to_string()).collect();
-    let text =
-        output.render("segments", &rows, names, |wide, style| segment_table(&rows, is_several || wide, style))?;
-    out.write_all(text.as_bytes())?;
-    if let Some(damaged) = rows.iter().find(|row| row.summary.fault.is_some()).filter(|_| output.is_table()) {
-        out.flush()?;
-        let summary = &damaged.summary;
-        let from = summary.last_offset.unwrap_or(summary.base_offset).saturating_sub(10).max(summary.base_offset);
-        let dump = SuggestedCommand::new("dump-log").arg(damaged.file.display());
-        writeln!(err, "next: {}", dump.flag("--print-data-log").option("--from-offset", from))?;
-    }
-    Ok(())
 }
 
-fn segment_table(rows: &[Row], with_partition: bool, style: Style) -> Table {
-    let mut columns = vec!["SEGMENT", ">RECORDS", ">BATCHES", ">SIZE", "FIRST", "LAST", "CODEC", "STATE"];
-    if with_partition {
-        columns.insert(0, "PARTITION");
+/// Checks a replica, and again if a running broker may have caused the problems by replacing or deleting files.
+fn check_until_settled(replica: &Arc<Replica>, progress: &Progress) -> (Arc<Replica>, Report) {
+    const MAX_REPEATS: usize = 3;
+    let (mut replica, mut report) = (Arc::clone(replica), check(replica, progress));
+    for _ in 0..MAX_REPEATS {
+        let is_settled = report.problems.is_empty() || !replica.is_outdated();
+        let Some(relisted) = (!is_settled).then(|| Replica::open(&replica.dir).ok()).flatten() else {
+            return (replica, report);
+        };
+        let before = std::mem::replace(&mut report, check(&relisted, &Progress::none()));
+        replica = Arc::new(relisted);
+        if before.problems == report.problems {
+            return (replica, report);
+        }
     }
-    let mut table = Table::new(&columns);
+    report.unverified.insert(Unverified::Changing);
+    (replica, report)
+}
+
+fn check(replica: &Replica, progress: &Progress) -> Report {
+    let (mut bar, mut segment, mut before) = (progress.file(bytes_of(replica)), 0, 0);
+    replica.check(&mut |index, batch: &ValidBatch| {
+        if index > segment {
+            before += replica.segments[segment..index].iter().map(|done| bytes_to_read(&done.path)).sum::<u64>();
+            segment = index;
+        }
+        bar.set_position(before + batch.entry.position);
+    })
+}
+
+fn rows(replica: &Replica, report: &Report) -> Vec<Row> {
+    let mut problems: Vec<Vec<&Problem>> = vec![Vec::new(); replica.segments.len()];
+    for problem in &report.problems {
+        let by_offset = replica.segments.partition_point(|segment| segment.base <= problem.offset).saturating_sub(1);
+        // Bytes after a segment's last batch are at the base offset of the next one.
+        let own = (by_offset.saturating_sub(1)..by_offset).find(|&index| replica.segments[index].path == problem.file);
+        problems.get_mut(own.unwrap_or(by_offset)).into_iter().for_each(|problems| problems.push(problem));
+    }
+    let segments = replica.segments.iter().zip(&report.segments).zip(problems);
+    let row = |((segment, check), problems): ((&SegmentFile, _), Vec<&Problem>)| {
+        let mut kinds: Vec<String> = problems.iter().map(|problem| problem.kind.name().replace('_', " ")).collect();
+        kinds.sort_unstable();
+        kinds.dedup();
+        Row {
+            partition: replica.name.clone(),
+            file: segment.path.clone(),
+            summary: SegmentSummary::of(segment.base, check),
+            problems: problems.iter().map(|problem| problem_json(&replica.name, problem)).collect(),
+            not_examined: report.unverified.iter().map(|what| what.name()).collect(),
+            state: if kinds.is_empty() { "ok".to_owned() } else { kinds.join(", ") },
+        }
+    };
+    segments.map(row).collect()
+}
+
+fn segment_table(rows: &[Row], is_several: bool, wide: bool, style: Style) -> Table {
+    const COLUMNS: [&str; 10] =
+        ["PARTITION", "SEGMENT", ">RECORDS", ">BATCHES", ">SIZE", "FIRST", "LAST", "CODEC", "STATE", ">LAST OFFSET"];
+    let mut table = Table::new(&COLUMNS);
     for row in rows {
-        let partition = with_partition.then(|| row.partition.clone());
-        table.row(partition.into_iter().chain(cells(&row.summary, style)));
+        table.row(cells(row, style));
     }
-    table
+    match (wide, is_several) {
+        // Programs may read the columns of CSV by position.
+        (true, _) => table,
+        (false, true) => table.with_columns(&[0, 1, 9, 2, 4, 8]),
+        (false, false) => table.with_columns(&[1, 9, 2, 4, 8]),
+    }
 }
 
-fn cells(summary: &SegmentSummary, style: Style) -> [String; 8] {
+fn cells(Row { partition, summary, state, .. }: &Row, style: Style) -> [String; 10] {
     let time = |at: Option<i64>| display::or_empty(at, |ms| style.time(ms));
     let grouped = |number: u64| style.grouped(signed(number));
     let codecs: Vec<&str> = summary.codecs.iter().copied().collect();
     [
+        partition.clone(),
         format!("{:020}", summary.base_offset),
         grouped(summary.records),
         grouped(summary.batches),
@@ -98,28 +141,11 @@ fn cells(summary: &SegmentSummary, style: Style) -> [String; 8] {
         time(summary.first_timestamp),
         time(summary.last_timestamp),
         codecs.join(","),
-        state(summary, style),
+        state.clone(),
+        display::or_empty(summary.last_offset, |offset| style.grouped(offset)),
     ]
 }
 
 pub(super) fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
-}
-
-pub(super) fn state(summary: &SegmentSummary, style: Style) -> String {
-    let grouped = |number: &u64| style.grouped(signed(*number));
-    match (&summary.fault, summary.last_offset) {
-        (None, _) => "ok".to_owned(),
-        (Some(Fault::TornTail { bytes }), Some(last)) => {
-            format!("torn tail: {} bytes after offset {last}", grouped(bytes))
-        }
-        (Some(Fault::TornTail { bytes }), None) => format!("torn tail: {} bytes and no batch", grouped(bytes)),
-        (Some(Fault::BadChecksum { offset, position }), _) => {
-            format!("bad checksum: batch at offset {offset}, position {position}")
-        }
-        (Some(Fault::OutOfOrder { offset, position }), _) => {
-            format!("out of order: batch at offset {offset}, position {position}")
-        }
-        (Some(Fault::Unreadable { position, reason }), _) => format!("unreadable at position {position}: {reason}"),
-    }
 }

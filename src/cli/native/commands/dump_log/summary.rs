@@ -1,23 +1,20 @@
 //! `--summary`: the producers that wrote to a partition, and the outcomes of their transactions.
 
 use std::io::Write;
-use std::path::PathBuf;
 
 use clap::ValueEnum;
 use serde::Serialize;
 
-use super::ShowError;
+use super::paths::Segments;
 use super::segments::signed;
+use super::{Run, ShowError};
 use crate::display;
 use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_cli_common::dump_json::partition_of;
 use logbus_model::SortRows as _;
-use logbus_offline::dump::{
-    Activity, DumpError, Filter, ProducerActivity, TransactionActivity, TransactionEnd, cores, in_order,
-};
-use logbus_record_io::dump_log::progress::Progress;
+use logbus_offline::dump::{Activity, ProducerActivity, TransactionActivity, TransactionEnd, cores, in_order};
+use logbus_record_io::dump_log::transactions::{self, UNKNOWN};
 
 /// Kind of summary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -35,41 +32,48 @@ struct PartitionRow<T> {
     row: T,
 }
 
-/// Prints a summary of each partition's segments.
-pub(super) fn print(
-    summary: Summary,
-    partitions: &[Vec<PathBuf>],
-    filter: &Filter,
-    output: &Output,
-    progress: &Progress,
-    out: &mut dyn Write,
-) -> Result<(), ShowError> {
-    let mut read = Vec::new();
-    let mut failed = None;
-    in_order(
-        partitions,
-        cores(),
-        |logs, put| {
-            let mut activity = Activity::default();
-            let all = logs.iter().try_for_each(|path| {
-                let mut file_progress = progress.file(super::bytes_to_read(path));
-                activity.read(path, filter, &mut |position| file_progress.set_position(position))
-            });
-            put(all.map(|()| activity));
-        },
-        |logs, activity: Result<Activity, DumpError>| {
-            let partition = logs.first().map(|log| partition_of(log)).unwrap_or_default();
-            match activity {
-                Ok(activity) => read.push((partition, activity)),
-                Err(error) => failed = Some(ShowError::Message(format!("{partition}: {error}"))),
-            }
-            failed.is_none()
-        },
-    );
-    if let Some(error) = failed {
-        return Err(error);
+/// A transaction, and the name of its outcome.
+struct Transaction {
+    activity: TransactionActivity,
+    state: &'static str,
+}
+
+impl Serialize for Transaction {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = serde_json::to_value(&self.activity).map_err(serde::ser::Error::custom)?;
+        fields["state"] = self.state.into();
+        fields.serialize(serializer)
     }
-    write(summary, read, output, out)
+}
+
+impl Run<'_> {
+    /// Prints a summary of each run of segments.
+    pub(super) fn summarize(&mut self, summary: Summary, all: &[Segments]) -> Result<(), ShowError> {
+        let (filter, progress) = (self.filter, self.progress);
+        let (mut read, mut problems) = (Vec::new(), Vec::new());
+        in_order(
+            all,
+            cores(),
+            |Segments { replica, range }, put| _ = put(transactions::read(replica, range.clone(), filter, progress)),
+            |segments, (activity, found)| {
+                read.push((segments.replica.name.clone(), activity));
+                problems.extend(found);
+                true
+            },
+        );
+        write(summary, read, &self.args.output, self.out)?;
+        Ok(self.damage.report(&problems, false, self.out, self.err)?)
+    }
+}
+
+/// Returns the transactions: open ones first, then those with an unknown outcome.
+fn transactions_of(mut activity: Activity) -> Vec<Transaction> {
+    let unknown = activity.take_interrupted().into_iter().map(|activity| Transaction { activity, state: UNKNOWN });
+    let known =
+        activity.transactions().into_iter().map(|activity| Transaction { state: activity.state.name(), activity });
+    let (mut all, ended): (Vec<_>, Vec<_>) = known.partition(|txn| txn.activity.state == TransactionEnd::Open);
+    all.extend(unknown.chain(ended));
+    all
 }
 
 /// Prints the activity that was read from each of the named partitions.
@@ -87,12 +91,13 @@ pub(super) fn write(
             output.render("producers", &rows, names, |wide, style| producers(&rows, several || wide, wide, style))?
         }
         Summary::Transactions => {
-            let rows = rows(read, Activity::transactions, |t| (t.state != TransactionEnd::Open, 0));
+            let rows = rows(read, transactions_of, |t| (t.activity.state != TransactionEnd::Open, 0));
             let name =
                 |t: &TransactionActivity| format!("{}@{}", t.producer_id, t.first_offset.unwrap_or(t.last_offset));
-            let names = || rows.iter().map(|row| name(&row.row)).collect();
-            output
-                .render("transactions", &rows, names, |wide, style| transactions(&rows, several || wide, wide, style))?
+            let names = || rows.iter().map(|row| name(&row.row.activity)).collect();
+            output.render("transactions", &rows, names, |wide, style| {
+                transaction_table(&rows, several || wide, wide, style)
+            })?
         }
     };
     Ok(out.write_all(text.as_bytes())?)
@@ -165,7 +170,7 @@ fn producers(rows: &[PartitionRow<ProducerActivity>], with_partition: bool, wide
     })
 }
 
-fn transactions(rows: &[PartitionRow<TransactionActivity>], with_partition: bool, wide: bool, style: Style) -> Table {
+fn transaction_table(rows: &[PartitionRow<Transaction>], with_partition: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![
         "STATE",
         ">PRODUCER",
@@ -178,9 +183,9 @@ fn transactions(rows: &[PartitionRow<TransactionActivity>], with_partition: bool
         "LAST RECORD",
     ];
     columns.extend(wide.then_some(">COORD EPOCH"));
-    build_table(&columns, rows, with_partition, |t| {
+    build_table(&columns, rows, with_partition, |Transaction { activity: t, state }| {
         let mut cells = vec![
-            t.state.name().to_owned(),
+            (*state).to_owned(),
             t.producer_id.to_string(),
             t.epoch.to_string(),
             display::or_empty(t.first_offset, |n| style.grouped(n)),

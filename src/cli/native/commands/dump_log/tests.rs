@@ -41,11 +41,11 @@ fn prints_one_json_document_per_line() {
 #[test]
 fn prints_a_directory_as_a_table_of_segments() {
     let (code, out, err) = run_dump(&["../../../tests/data/golden/dump-log/torn-0"]);
-    assert_eq!(code, Exit::Done);
+    assert_eq!(code, Exit::Partly);
     let lines: Vec<&str> = out.lines().collect();
-    assert!(lines[0].starts_with("SEGMENT               RECORDS  BATCHES   SIZE"), "{out}");
-    assert!(lines[1].contains("torn tail: "), "{out}");
-    assert!(err.contains("next: logbus dump-log "), "{err}");
+    assert!(lines[0].starts_with("SEGMENT               LAST OFFSET  RECORDS   SIZE"), "{out}");
+    assert!(lines[1].ends_with("torn tail"), "{out}");
+    assert!(err.contains("hint: `logbus dump-log "), "{err}");
 }
 
 #[test]

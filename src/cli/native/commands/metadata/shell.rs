@@ -9,13 +9,15 @@ use crate::error::{CliError, Exit};
 use crate::output::{Format, Output, print_out};
 use logbus_cli_common::prompt::run_shell;
 use logbus_cli_common::terminal::EscapingWriter;
-use logbus_offline::metadata_tree::{Node, Reply, Shell, components, load};
+use logbus_offline::history::read_tree;
+use logbus_offline::metadata_tree::{Node, Reply, Shell, components};
 
 /// Browse a metadata log or snapshot offline
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A .log or .checkpoint file from __cluster_metadata-0, written by logbus or Apache Kafka
-    #[arg(short, long, value_name = "FILE")]
+    /// The directory __cluster_metadata-0, its parent, or a .log or .checkpoint file in it, written by logbus or Apache
+    /// Kafka
+    #[arg(short, long, value_name = "PATH")]
     snapshot: PathBuf,
     /// Run one command (ls, cat, find or tree) and exit; omit it for an interactive shell
     #[arg(value_name = "COMMAND")]
@@ -26,9 +28,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let root = load(&self.snapshot, env!("CARGO_PKG_VERSION"), "unknown").map_err(|e| {
-            let hint = "--snapshot expects a .log or .checkpoint file from __cluster_metadata-0 in metadata.log.dir";
-            CliError::failed(format!("cannot read {}: {e}", self.snapshot.display())).with_hint(hint)
+        let root = read_tree(&self.snapshot, env!("CARGO_PKG_VERSION"), "unknown").map_err(|e| {
+            let hint =
+                "--snapshot expects __cluster_metadata-0 in metadata.log.dir, or a .log or .checkpoint file in it";
+            CliError::failed(e.to_string()).with_hint(hint)
         })?;
         match self.output.format {
             Format::Json | Format::Yaml => return self.document(&root),
@@ -44,6 +47,10 @@ impl Args {
             let out = std::io::stdout();
             run_shell(&mut shell, prompt, &mut EscapingWriter::new(out.lock(), out.is_terminal()))?;
             return Ok(Exit::Done);
+        }
+        if let Some(failure) = shell.failure_of(&self.command) {
+            return Err(CliError::failed(failure)
+                .with_hint("the commands are ls, cat, find and tree; `find /` lists all paths"));
         }
         match shell.run(&self.command) {
             Reply::Text(text) => print_out(&text)?,
@@ -61,12 +68,11 @@ impl Args {
         };
         let mut found = Map::new();
         for path in &paths {
-            for (at, node) in root.glob(&components(&[], path)) {
-                found.insert(format!("/{}", at.join("/")), value(node));
+            let nodes = root.glob(&components(&[], path));
+            if nodes.is_empty() {
+                return Err(CliError::failed(format!("no such path: {path}")).with_hint("`find /` lists all paths"));
             }
-        }
-        if found.is_empty() {
-            return Err(CliError::failed(format!("no such path: {}", paths.join(", "))));
+            found.extend(nodes.into_iter().map(|(at, node)| (format!("/{}", at.join("/")), value(node))));
         }
         self.output.document("metadata", &Value::Object(found))?;
         Ok(Exit::Done)

@@ -9,14 +9,14 @@ use super::failure::Failure;
 use super::find::Segment;
 use super::staging::{Staged, index_url};
 use super::{RemoteDump, ShowError};
+use crate::commands::dump_log::rebuild;
 use crate::commands::dump_log::summary::{self, Summary};
-use crate::commands::dump_log::{rebuild, segments};
 use crate::error::CliError;
 use crate::output::Format;
-use crate::style::Style;
+use logbus_log::check::{SegmentFile, read_segment};
 use logbus_log::files::parse_leader_epochs;
-use logbus_model::SortRows as _;
-use logbus_offline::dump::{Activity, Filter, SegmentSummary, read_producer_snapshot};
+use logbus_model::{Offset, SortRows as _};
+use logbus_offline::dump::{Activity, Filter, read_producer_snapshot};
 use logbus_offline::reindex::{Index, reindex};
 use logbus_record_io::dump_log as lines;
 use logbus_record_io::dump_log::progress::Progress;
@@ -121,7 +121,10 @@ impl RemoteDump<'_> {
             staged.naming_urls(self.err).write_all(&findings)?;
         }
         match done {
-            Ok(()) => Ok(!findings.is_empty()),
+            Ok(check) => match check.problems.first() {
+                Some(problem) => Err(Failure::Dump(staged.with_urls(&problem.to_string()))),
+                None => Ok(!findings.is_empty() && file.extension().is_none_or(|extension| extension != "log")),
+            },
             Err(error @ (ShowError::Cli(_) | ShowError::Io(_))) => Err(error.into()),
             Err(error) => Err(Failure::Dump(format!("{url}: {}", staged.with_urls(&error.to_string())))),
         }
@@ -192,12 +195,13 @@ impl RemoteDump<'_> {
         let mut wrong = None;
         for mut row in checked {
             row.file = staged.with_urls(&row.file.display().to_string()).into();
-            if row.state == "wrong" && row.index == "transaction" && previous.is_none() && row.segment > 0 {
+            let differs = row.state == "ok" && row.found != row.entries;
+            if differs && row.index == "transaction" && previous.is_none() && row.segment > 0 {
                 row.state = "unknown";
                 row.reason =
                     Some("it differs from the log, but transactions may begin in an earlier segment".to_owned());
                 self.outcome.incomplete = true;
-            } else if row.state == "wrong" {
+            } else if row.state == "wrong" || (row.state == "missing" && row.index == "transaction") {
                 wrong = wrong.or(Some(row.index));
             }
             rows.push(row);
@@ -215,15 +219,11 @@ fn in_order(segments: &[Segment]) -> Vec<&Segment> {
 
 /// Verifies the checksums and offsets of a downloaded `.log` object. Returns the offset of its last record.
 fn verify_log(log: &Path, segment: &Segment, objects: &SegmentObjects) -> Result<Option<i64>, Failure> {
-    let summary = SegmentSummary::read(log, segment.name.start.0, &mut |_| ()).map_err(ShowError::Dump)?;
-    if summary.fault.is_some() {
-        return Err(Failure::damaged(objects.log_url(), segments::state(&summary, Style::Human)));
-    }
-    match summary.last_offset {
-        Some(last) if !segment.offsets().contains(&last) => Err(Failure::damaged(
-            objects.log_url(),
-            format!("its last record has offset {last}, which is outside the range in its manifest"),
-        )),
-        last => Ok(last),
+    let file =
+        SegmentFile { next_base: Some(Offset(segment.offsets().end)), ..SegmentFile::alone(log, segment.name.start) };
+    let check = read_segment(&file, false, &mut |_| Ok(())).map_err(|error| ShowError::Dump(error.into()))?;
+    match check.problems.first() {
+        Some(problem) => Err(Failure::damaged(objects.log_url(), problem.describe())),
+        None => Ok(check.last_offset.map(|last| last.0)),
     }
 }

@@ -1,0 +1,184 @@
+//! `--compare`: finds the longest intact replica of a partition, and where the others differ from it.
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use super::Run;
+use super::error::ShowError;
+use super::paths::bytes_of;
+use super::segments::signed;
+use crate::display::or_empty;
+use crate::error::{CliError, Exit};
+use crate::style::Style;
+use crate::table::Table;
+use logbus_cli_common::terminal::line_for_err;
+use logbus_comparison::Comparison;
+use logbus_log::check::{LogDir, Replica, Unverified};
+use logbus_log::files::{parse_dir_name, read_partition_metadata};
+use logbus_model::{Offset, plural};
+use logbus_offline::dump::DumpError;
+use logbus_record_io::dump_log::problem_json;
+
+#[derive(Serialize)]
+struct Row {
+    replica: PathBuf,
+    first_offset: i64,
+    last_offset: Option<i64>,
+    leader_epoch: Option<i32>,
+    records: u64,
+    /// `longest`, `same`, `behind`, `diverged` or `damaged`; or `intact` if no replica is the longest.
+    state: &'static str,
+    damaged_at: Option<i64>,
+    /// The first offset with other records than the longest replica has, or than any other if there is none.
+    diverges_at: Option<i64>,
+    /// The offset from which it has records that the longest replica lacks.
+    only_here_from: Option<i64>,
+    problems: Vec<serde_json::Value>,
+}
+
+impl Run<'_> {
+    /// Returns the exit code for replicas that have no damage.
+    pub(super) fn compare(&mut self, dirs: &[PathBuf]) -> Result<Exit, ShowError> {
+        let replicas = open(dirs)?;
+        let progress = parking_lot::Mutex::new((self.progress.file(replicas.iter().map(bytes_of).sum()), 0));
+        let comparison = Comparison::of(&replicas, &|bytes| {
+            let (bar, read) = &mut *progress.lock();
+            *read += bytes;
+            bar.set_position(*read);
+        });
+        let longest = comparison.longest_intact();
+        let rows: Vec<Row> =
+            replicas.iter().enumerate().map(|(i, replica)| row(&comparison, replica, i, longest)).collect();
+        let names = || longest.map(|i| dirs[i].display().to_string()).into_iter().collect();
+        let text = self.args.output.render("replicas", &rows, names, |_, style| table(&rows, style))?;
+        self.out.write_all(text.as_bytes())?;
+        for contents in &comparison.replicas {
+            self.damage.report(&contents.report.problems, false, self.out, self.err)?;
+            // The other replicas show whether one starts late or ends early.
+            let is_open = |what: &Unverified| !matches!(what, Unverified::Start | Unverified::End);
+            self.damage.add_unverified(contents.report.unverified.iter().copied().filter(is_open));
+        }
+        self.out.flush()?;
+        self.damage.print_limits(rows.len(), true, self.err)?;
+        for line in verdict(&rows, longest) {
+            writeln!(self.err, "{}", line_for_err(&line))?;
+        }
+        let are_same = rows.iter().all(|row| matches!(row.state, "longest" | "same"));
+        if !are_same && self.damage.exit() == Exit::Done {
+            writeln!(
+                self.err,
+                "error: the replicas differ\nhint: docs/runbooks/corrupt-partition.md has the next steps"
+            )?;
+        }
+        Ok(if are_same { Exit::Done } else { Exit::ConditionFails })
+    }
+}
+
+fn open(dirs: &[PathBuf]) -> Result<Vec<Replica>, ShowError> {
+    const HINT: &str = "pass the directory of one partition from each broker, such as node-1/orders-0 node-2/orders-0";
+    if dirs.len() < 2 {
+        return Err(CliError::usage("--compare needs at least two directories").with_hint(HINT).into());
+    }
+    let (mut replicas, mut seen, mut partitions, mut topic_ids) =
+        (Vec::new(), HashSet::new(), HashSet::new(), HashSet::new());
+    for dir in dirs {
+        let refuse = |what: &str| CliError::failed(format!("{} {what}", dir.display())).with_hint(HINT);
+        let replica =
+            Replica::open(dir).map_err(|error| CliError::failed(DumpError::from(error).to_string()).with_hint(HINT))?;
+        let partition = parse_dir_name(&replica.name).map(|(partition, _)| partition);
+        if replica.segments.is_empty() && partition.is_none() {
+            return Err(refuse("has no log segments").into());
+        }
+        if !seen.insert(dir.canonicalize()?) {
+            return Err(refuse("is given twice").into());
+        }
+        // A copy may have any name, but not that of another topic's or partition's replica.
+        topic_ids.extend(read_partition_metadata(dir).ok().flatten());
+        partitions.extend(partition.filter(|_| LogDir::path_of(dir).join("meta.properties").exists()));
+        if topic_ids.len() > 1 {
+            return Err(refuse("has another topic ID in partition.metadata than the directories before it").into());
+        }
+        if partitions.len() > 1 {
+            return Err(refuse("is a replica of another partition than the directories before it").into());
+        }
+        replicas.push(replica);
+    }
+    Ok(replicas)
+}
+
+fn row(comparison: &Comparison, replica: &Replica, i: usize, longest: Option<usize>) -> Row {
+    let contents = &comparison.replicas[i];
+    let others = longest.map_or(0..comparison.replicas.len(), |longest| longest..longest + 1);
+    let diverges_at = others.filter_map(|other| comparison.diverge_at(i, other)).min();
+    let state = match longest.map(|longest| (longest, &comparison.replicas[longest])) {
+        _ if contents.damaged_at().is_some() => "damaged",
+        _ if diverges_at.is_some() => "diverged",
+        None => "intact",
+        Some((longest, _)) if longest == i => "longest",
+        Some((_, longest)) if contents.end < longest.end => "behind",
+        Some(_) => "same",
+    };
+    let number = |offset: Option<Offset>| offset.map(|offset| offset.0);
+    Row {
+        replica: replica.dir.clone(),
+        first_offset: contents.start.0,
+        last_offset: (contents.start < contents.end).then(|| contents.end.0 - 1),
+        leader_epoch: Some(contents.epoch.0).filter(|epoch| *epoch >= 0),
+        records: contents.report.segments.iter().map(|segment| segment.records).sum(),
+        state,
+        damaged_at: number(contents.damaged_at()),
+        diverges_at: number(diverges_at),
+        only_here_from: number(longest.and_then(|longest| comparison.exceeds_from(i, longest))),
+        problems: contents.report.problems.iter().map(|problem| problem_json(&replica.name, problem)).collect(),
+    }
+}
+
+fn table(rows: &[Row], style: Style) -> Table {
+    let mut table = Table::new(&["REPLICA", ">FIRST", ">LAST", ">EPOCH", ">RECORDS", "STATE"]);
+    for row in rows {
+        let at = if row.state == "damaged" { row.damaged_at } else { row.diverges_at };
+        table.row([
+            row.replica.display().to_string(),
+            style.grouped(row.first_offset),
+            or_empty(row.last_offset, |offset| style.grouped(offset)),
+            or_empty(row.leader_epoch, |epoch| epoch.to_string()),
+            style.grouped(signed(row.records)),
+            at.map_or(row.state.to_owned(), |at| format!("{} at {}", row.state, style.grouped(at))),
+        ]);
+    }
+    table
+}
+
+/// Names the longest replica, and what a copy of it would lose.
+fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
+    let Some(longest) = longest.map(|i| &rows[i]) else {
+        let cause = if rows.iter().all(|row| row.damaged_at.is_some()) {
+            "all are damaged"
+        } else {
+            "they differ at the same epoch"
+        };
+        return vec![format!("No replica is the longest intact one: {cause}. Keep all of them.")];
+    };
+    let name = longest.replica.display();
+    let mut lines = vec![format!("The longest intact replica is {name}.")];
+    if !longest.problems.is_empty() {
+        lines.push(format!("warning: it has {} too; see above", plural(longest.problems.len(), "problem")));
+    }
+    for row in rows {
+        let other = row.replica.display();
+        if let Some(from) = row.only_here_from {
+            lines.push(format!(
+                "warning: {other} has records from offset {from} on that {name} lacks; keep a copy of it"
+            ));
+        }
+        if row.first_offset < longest.first_offset && row.last_offset.is_some() {
+            lines.push(format!(
+                "warning: {other} has records below offset {}, where {name} starts",
+                longest.first_offset
+            ));
+        }
+    }
+    lines
+}

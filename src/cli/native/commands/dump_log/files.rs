@@ -1,0 +1,351 @@
+//! Prints the contents of files: the batches and records of segments, and the entries of indexes and snapshots.
+
+use std::io::Write;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use super::error::{ShowError, exception_message, print_error};
+use super::paths::{NO_SUCH_FILE, Segments, Target, bytes_to_read};
+use super::{Decode, DumpLog, Run};
+use crate::error::CliError;
+use crate::output::Format;
+use crate::table::Table;
+use logbus_kafka_common::grammar::jopt::{self, Options};
+use logbus_kafka_common::grammar::usage::{Stop, Streams};
+use logbus_kafka_records::dump_log::{BatchPrinter, OPTIONS, dump_files};
+use logbus_log::check::{Halt, Item, Problem, ProblemKind, Replica, SegmentCheck, ValidBatch, Visitor, read_segment};
+use logbus_log::files::{FileKind, parse_file_name};
+use logbus_model::plural;
+use logbus_offline::dump::{Decoder, DumpError, Filter, Plain, cores, in_order, segment_of};
+use logbus_record_io::dump_log::chunks::{Chunk, in_chunks};
+use logbus_record_io::dump_log::progress::FileProgress;
+use logbus_record_io::dump_log::transactions::Outcomes;
+use logbus_record_io::dump_log::{self as lines, SegmentWriter};
+
+/// One file to print.
+enum Job<'a> {
+    /// A segment, and the outcomes of the transactions in all that are selected with it.
+    Segment(&'a Segments, usize, &'a OnceLock<Outcomes>),
+    /// Another file, and the replica that it belongs to.
+    File(&'a Path, Option<Arc<Replica>>),
+    /// A directory in which no segment is left.
+    Empty(&'a Segments),
+}
+
+enum Piece {
+    Output(Chunk),
+    Done(Result<SegmentCheck, ShowError>),
+}
+
+impl Job<'_> {
+    fn path(&self) -> &Path {
+        match self {
+            Job::Segment(segments, index, _) => &segments.replica.segments[*index].path,
+            Job::File(path, _) => path,
+            Job::Empty(segments) => &segments.replica.dir,
+        }
+    }
+}
+
+impl Run<'_> {
+    /// Dumps files in parallel and prints their output in the original order.
+    pub(super) fn dump_files(&mut self, targets: &[Target]) -> Result<(), ShowError> {
+        let (args, filter, progress) = (self.args, self.filter, self.progress);
+        args.output.check_stream()?;
+        self.out.write_all(args.header()?.as_bytes())?;
+        let outcomes: Vec<_> = targets.iter().map(|_| OnceLock::new()).collect();
+        let mut jobs = Vec::new();
+        for (target, outcomes) in targets.iter().zip(&outcomes) {
+            match target {
+                Target::Directory(all) if all.range.is_empty() => jobs.push(Job::Empty(all)),
+                Target::Directory(all) | Target::Segments(all) => {
+                    jobs.extend(all.range.clone().map(|index| Job::Segment(all, index, outcomes)));
+                }
+                Target::File(path) => jobs.push(Job::File(path, self.resolver.replica_of(path))),
+            }
+        }
+        let (mut result, mut checks) = (Ok(()), Vec::new());
+        in_order(
+            &jobs,
+            cores(),
+            |job, emit| {
+                let (mut file_progress, mut done) = (progress.file(bytes_to_read(job.path())), None);
+                let is_read = in_chunks(&mut |chunk| emit(Piece::Output(chunk)), &mut |out, err| {
+                    done = Some(args.run_job(job, filter, &mut file_progress, out, err));
+                });
+                done.filter(|_| is_read).map(|done| emit(Piece::Done(done)));
+            },
+            |job, piece| {
+                result = self.write_piece(job, piece, &mut checks);
+                result.is_ok()
+            },
+        );
+        result
+    }
+
+    /// `checks` collects the results of the current replica's segments.
+    fn write_piece(&mut self, job: &Job<'_>, piece: Piece, checks: &mut Vec<SegmentCheck>) -> Result<(), ShowError> {
+        if matches!((job, &piece), (Job::Segment(all, index, _), Piece::Done(_)) if *index == all.range.start) {
+            checks.clear();
+        }
+        let check = match piece {
+            Piece::Output(Chunk::Stdout(bytes)) => return Ok(self.out.write_all(&bytes)?),
+            Piece::Output(Chunk::Stderr(bytes)) => {
+                return Ok(self.out.flush().and_then(|()| self.err.write_all(&bytes))?);
+            }
+            Piece::Done(Err(ShowError::Cli(error))) => return Err(ShowError::Cli(error)),
+            Piece::Done(Err(failure)) => {
+                self.out.flush()?;
+                print_error(job.path(), failure, &mut self.damage, self.err);
+                return Ok(());
+            }
+            Piece::Done(Ok(check)) => check,
+        };
+        let is_selected = |problem: &&Problem| is_selected(problem, self.filter);
+        self.damage.report(check.problems.iter().filter(is_selected), self.args.wants_records(), self.out, self.err)?;
+        let all = match job {
+            Job::Segment(all, ..) => {
+                checks.push(check);
+                all
+            }
+            Job::Empty(all) => {
+                checks.clear();
+                all
+            }
+            Job::File(..) => return Ok(()),
+        };
+        if !all.is_whole() || checks.len() < all.range.len() {
+            return Ok(());
+        }
+        let missing: Vec<Problem> = all.replica.find_gaps(checks).0.iter().filter(is_selected).cloned().collect();
+        for problem in missing.iter().filter(|_| matches!(self.args.output.format, Format::Json | Format::Yaml)) {
+            lines::write_value(self.args.output.format, &lines::problem_json(&all.replica.name, problem), self.out)?;
+        }
+        Ok(self.damage.report(&missing, self.args.wants_records(), self.out, self.err)?)
+    }
+}
+
+/// Returns whether a problem may concern the offsets that the filter selects.
+pub(super) fn is_selected(problem: &Problem, filter: &Filter) -> bool {
+    problem.lost.is_none_or(|lost| {
+        lost.first.0 <= *filter.offsets.end() && lost.last.is_none_or(|last| last.0 >= *filter.offsets.start())
+    })
+}
+
+impl DumpLog {
+    fn run_job(
+        &self,
+        job: &Job<'_>,
+        filter: &Filter,
+        progress: &mut FileProgress<'_>,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<SegmentCheck, ShowError> {
+        match job {
+            Job::Empty(_) => Ok(SegmentCheck::default()),
+            Job::Segment(Segments { replica, range }, index, outcomes) => {
+                let outcomes = || outcomes.get_or_init(|| Outcomes::of_replica(replica, range.clone()));
+                let source =
+                    Source { path: job.path(), outcomes: &outcomes, read: &|visit| Ok(replica.read(*index, visit)) };
+                self.dump_batches(&source, filter, progress, out, err)
+            }
+            Job::File(path, replica) => {
+                let dumped = self.dump_file(path, filter, progress, out, err);
+                let replica = replica.as_ref().filter(|_| !self.index_sanity_check);
+                match (replica.map(|replica| problems_of(path, replica)).unwrap_or_default(), dumped) {
+                    // They explain more than the error that they caused in the dump.
+                    (problems, Ok(_) | Err(ShowError::Message(_) | ShowError::Dump(_))) if !problems.is_empty() => {
+                        let mut check = SegmentCheck::default();
+                        check.problems = problems;
+                        Ok(check)
+                    }
+                    (_, dumped) => dumped,
+                }
+            }
+        }
+    }
+
+    /// Prints a file on its own. Returns the damage in its batches.
+    pub(super) fn dump_file(
+        &self,
+        path: &Path,
+        filter: &Filter,
+        progress: &mut FileProgress<'_>,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<SegmentCheck, ShowError> {
+        // Kafka's tool ignores a name with an unknown suffix without checking that the file exists.
+        if !path.try_exists()? {
+            return Err(ShowError::Message(NO_SUCH_FILE.to_owned()));
+        }
+        if !matches!(path.extension().and_then(|extension| extension.to_str()), Some("log" | "checkpoint")) {
+            return self.dump_entries(path, out, err).map(|()| SegmentCheck::default());
+        }
+        let (segment, outcomes) = (segment_of(path), OnceLock::new());
+        let outcomes = || outcomes.get_or_init(|| Outcomes::of_file(&segment));
+        let read = |visit: Visitor<'_>| read_segment(&segment, true, visit).map_err(DumpError::from);
+        self.dump_batches(&Source { path, outcomes: &outcomes, read: &read }, filter, progress, out, err)
+    }
+
+    fn dump_batches<'a>(
+        &'a self,
+        source: &Source<'a>,
+        filter: &'a Filter,
+        progress: &mut FileProgress<'_>,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<SegmentCheck, ShowError> {
+        let (path, decode) = (source.path, self.decode(source.path));
+        let schemas = self.schemas(decode);
+        if self.output.is_table() {
+            let mut printer =
+                BatchPrinter::start(&path.to_string_lossy(), &self.kafka_options(decode)?, filter, schemas, out)?;
+            return source.visit(progress, &mut |item| Ok(print_text(&mut printer, path, item, out)?));
+        }
+        self.refuse_verification()?;
+        let decoder = match decode {
+            Decode::Auto | Decode::Text => Decoder::Plain { key: Plain::Text, value: Plain::Text },
+            Decode::Offsets => Decoder::Offsets,
+            Decode::Transactions => Decoder::Transactions,
+            Decode::ShareState => Decoder::ShareGroupState,
+            Decode::RemoteLog => Decoder::RemoteLogMetadata,
+            Decode::Metadata => Decoder::ClusterMetadata,
+        };
+        let columns = self.output.chosen_columns(&Table::new(&lines::COLUMNS))?;
+        let options = lines::DumpOptions {
+            deep: self.wants_records(),
+            decoder: self.wants_contents().then_some(decoder),
+            schemas,
+            filter,
+            format: self.output.format,
+            columns: &columns,
+            outcomes: &|| (source.outcomes)(),
+        };
+        let mut writer = SegmentWriter::new(path, options);
+        let check = source.visit(progress, &mut |item| Ok(writer.write(item, out)?))?;
+        if writer.lossy_records > 0 {
+            let (count, name) = (plural(writer.lossy_records, "record"), path.display());
+            writeln!(err, "warning: {name}: CSV replaces the bytes that are not UTF-8 in {count}; -o json keeps them")?;
+        }
+        Ok(check)
+    }
+
+    fn dump_entries(&self, path: &Path, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), ShowError> {
+        let unknown = || ShowError::Message("not a log segment, index or snapshot".to_owned());
+        if self.output.is_table() {
+            let (file, options) = (path.to_string_lossy(), self.kafka_options(Decode::Text)?);
+            let streams = &mut Streams { out, err };
+            return Ok(dump_files(std::iter::once(&*file), &options, &Filter::default(), &mut |_| (), streams)?);
+        }
+        self.refuse_verification()?;
+        if !matches!(self.output.format, Format::Json | Format::Yaml) {
+            return Err(ShowError::Message(
+                "-o csv and -o name only apply to records: use -o json or -o yaml for indexes and snapshots".to_owned(),
+            ));
+        }
+        lines::entries(path, self.output.format, out)?.then_some(()).ok_or_else(unknown)
+    }
+
+    fn refuse_verification(&self) -> Result<(), CliError> {
+        if !self.only_verifies_indexes() {
+            return Ok(());
+        }
+        Err(CliError::usage("--verify-index-only and --index-sanity-check do not support -o for files")
+            .with_hint("pass the partition's directory to check its indexes in any output format"))
+    }
+
+    /// Returns the options of `kafka-dump-log` that print the same text.
+    fn kafka_options(&self, decode: Decode) -> Result<Options, ShowError> {
+        let contents = self.wants_contents();
+        let flags = [
+            (contents, "print-data-log"),
+            (self.wants_records(), "deep-iteration"),
+            (contents && decode == Decode::Offsets, "offsets-decoder"),
+            (contents && decode == Decode::Transactions, "transaction-log-decoder"),
+            (contents && decode == Decode::ShareState, "share-group-state-decoder"),
+            (contents && decode == Decode::RemoteLog, "remote-log-metadata-decoder"),
+            (contents && decode == Decode::Metadata, "cluster-metadata-decoder"),
+            (self.verify_index_only, "verify-index-only"),
+            (self.index_sanity_check, "index-sanity-check"),
+        ];
+        let args: Vec<String> = flags.iter().filter(|(is_on, _)| *is_on).map(|(_, name)| format!("--{name}")).collect();
+        jopt::parse(OPTIONS, &args).map_err(|error| ShowError::Message(error.to_string()))
+    }
+}
+
+/// A file of batches.
+struct Source<'a> {
+    path: &'a Path,
+    read: &'a dyn Fn(Visitor<'_>) -> Result<SegmentCheck, DumpError>,
+    outcomes: &'a dyn Fn() -> &'a Outcomes,
+}
+
+impl Source<'_> {
+    /// Prints each part of the file. A batch that `print` cannot decode counts as damage.
+    fn visit(
+        &self,
+        progress: &mut FileProgress<'_>,
+        print: &mut dyn FnMut(Item<'_>) -> Result<(), ShowError>,
+    ) -> Result<SegmentCheck, ShowError> {
+        let mut failure = None;
+        let check = (self.read)(&mut |item| {
+            if let Item::Batch(batch, _) = item {
+                progress.set_position(batch.entry.position);
+            }
+            print(item).map_err(|error| match error {
+                ShowError::Message(reason) => Halt::BadRecords(reason),
+                error => {
+                    failure = Some(error);
+                    Halt::Stop
+                }
+            })
+        })?;
+        failure.map_or(Ok(check), Err)
+    }
+}
+
+fn print_text(printer: &mut BatchPrinter<'_>, path: &Path, item: Item<'_>, out: &mut dyn Write) -> Result<(), Stop> {
+    let (problem, bytes) = match item {
+        Item::Batch(batch, bytes) => return printer.print(batch.entry.position, bytes, out),
+        Item::Damage(problem, bytes) => (problem, bytes),
+    };
+    let range = problem.bytes.clone().unwrap_or_default();
+    bytes.map_or(Ok(()), |bytes| printer.print_header(range.start, bytes, out))?;
+    let (count, name) = (range.end - range.start, path.file_name().unwrap_or_default().display());
+    match problem.kind {
+        ProblemKind::TornTail => writeln!(out, "Found {count} invalid bytes at the end of {name}")?,
+        _ if problem.lost.is_some() => {
+            writeln!(out, "Skipped {count} invalid bytes at position {} of {name}", range.start)?
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Compares an index or a producer snapshot with the segment that it describes.
+fn problems_of(path: &Path, replica: &Replica) -> Vec<Problem> {
+    let Some((offset, kind, "")) = path.file_name().and_then(|name| parse_file_name(name.to_str()?)) else {
+        return Vec::new();
+    };
+    let index = match kind {
+        FileKind::Log => None,
+        FileKind::Snapshot => replica.segments.iter().rposition(|segment| segment.base < offset).or(Some(0)),
+        _ => replica.segments.iter().position(|segment| segment.base == offset),
+    };
+    let Some(index) = index.filter(|index| *index < replica.segments.len()) else { return Vec::new() };
+    let mut problems = replica.check_segments(index..index + 1, &mut |_, _: &ValidBatch| {}).problems;
+    problems.retain(|problem| {
+        problem.file.file_name() == path.file_name() || (problem.is_in_log() && kind != FileKind::Snapshot)
+    });
+    problems
+}
+
+impl From<Stop> for ShowError {
+    fn from(stop: Stop) -> ShowError {
+        match stop {
+            Stop::Io(error) => ShowError::Io(error),
+            Stop::Usage(text) | Stop::Failure(text) => ShowError::Message(exception_message(&text)),
+            Stop::Exit(_) => ShowError::Message("the dump ended unexpectedly".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Reads the transactions of a log that may be damaged.
+
+use std::ops::Range;
+
+use super::progress::Progress;
+use logbus_log::check::{Item, Problem, Replica, SegmentCheck, SegmentFile, ValidBatch, read_segment};
+use logbus_model::{Offset, SortRows as _};
+use logbus_offline::dump::{Activity, Filter, TransactionActivity};
+
+/// The outcome of a transaction whose marker may be among lost records.
+pub const UNKNOWN: &str = "unknown";
+
+/// Reads the producers and transactions of these segments of a replica, and the markers of those that end later. Also
+/// returns the damage that it met.
+pub fn read(
+    replica: &Replica,
+    segments: Range<usize>,
+    filter: &Filter,
+    progress: &Progress,
+) -> (Activity, Vec<Problem>) {
+    let is_whole = segments.len() == replica.segments.len();
+    // Only the whole log shows whether compaction explains a gap.
+    let (mut activity, checks) = read_once(replica, segments.clone(), filter, progress, &|_| !is_whole);
+    let missing = if is_whole { replica.find_gaps(&checks).0 } else { Vec::new() };
+    if !missing.is_empty() {
+        let is_lost = |gap: Range<Offset>| missing.iter().any(|problem| gap.contains(&problem.offset));
+        activity = read_once(replica, segments, filter, &Progress::none(), &is_lost).0;
+    }
+    (activity, checks.into_iter().flat_map(|check| check.problems).chain(missing).collect())
+}
+
+fn read_once(
+    replica: &Replica,
+    segments: Range<usize>,
+    filter: &Filter,
+    progress: &Progress,
+    is_lost: &dyn Fn(Range<Offset>) -> bool,
+) -> (Activity, Vec<SegmentCheck>) {
+    let (mut activity, mut checks) = (Activity::default(), Vec::new());
+    let end = replica.segments.get(segments.end).map_or(i64::MAX, |next| next.base.0 - 1);
+    let filter = Filter { offsets: *filter.offsets.start()..=end.min(*filter.offsets.end()), ..filter.clone() };
+    for (index, segment) in replica.segments.iter().enumerate().skip(segments.start) {
+        if index >= segments.end && activity.open_since().is_none() {
+            break;
+        }
+        let mut file_progress = progress.file(segment.path.metadata().map_or(0, |file| file.len()));
+        let check = replica.read(index, &mut |item| {
+            if let Item::Batch(batch, _) = item {
+                file_progress.set_position(batch.entry.position);
+            }
+            activity.on_item(item, &filter)
+        });
+        let gap = check.last_offset.map_or(segment.base, Offset::next)..segment.next_base.unwrap_or(Offset(i64::MAX));
+        let is_unread = check.problems.last().is_some_and(|problem| problem.bytes.is_none());
+        let is_end_of_part = segment.next_base.is_none() && segments.len() < replica.segments.len();
+        if is_unread || (!gap.is_empty() && !is_end_of_part && is_lost(gap)) {
+            activity.interrupt();
+        }
+        checks.push(check);
+    }
+    (activity, checks)
+}
+
+/// The outcome of each transaction in a part of a log.
+#[derive(Debug, Default)]
+pub struct Outcomes {
+    /// The producer, the first and last offset, and the outcome, in order.
+    transactions: Vec<(i64, i64, i64, &'static str)>,
+}
+
+impl Outcomes {
+    /// Reads the transactions that have records in these segments of a replica.
+    pub fn of_replica(replica: &Replica, segments: Range<usize>) -> Outcomes {
+        Outcomes::new(read(replica, segments, &Filter::default(), &Progress::none()).0)
+    }
+
+    /// Reads the transactions that end in one file. Later segments may have the markers of the others.
+    pub fn of_file(file: &SegmentFile) -> Outcomes {
+        let (mut activity, filter) = (Activity::default(), Filter::default());
+        // The dump itself reports a failed read.
+        let _ = read_segment(file, false, &mut |item| activity.on_item(item, &filter));
+        activity.interrupt();
+        Outcomes::new(activity)
+    }
+
+    fn new(activity: Activity) -> Outcomes {
+        let row =
+            |txn: TransactionActivity| Some((txn.producer_id, txn.first_offset?, txn.last_offset, txn.state.name()));
+        let mut transactions: Vec<_> = activity.transactions().into_iter().filter_map(row).collect();
+        transactions.sort_rows();
+        Outcomes { transactions }
+    }
+
+    /// Returns the outcome of a transactional batch: `committed`, `aborted`, `open` or `unknown`.
+    pub fn of(&self, batch: &ValidBatch) -> &'static str {
+        let Some(header) = batch.entry.header.filter(|_| batch.is_placed) else { return UNKNOWN };
+        let (producer, offset) = (header.producer_id.0, header.base_offset.0);
+        let after = self.transactions.partition_point(|txn| (txn.0, txn.1) <= (producer, offset));
+        match self.transactions[..after].last() {
+            Some(&(id, _, last, outcome)) if id == producer && offset <= last => outcome,
+            _ => UNKNOWN,
+        }
+    }
+}
