@@ -3,6 +3,7 @@
 mod compaction;
 mod corrupt_replicas;
 mod crash;
+mod damaged_logs;
 mod disk;
 mod failed_io;
 mod flipped_bits;

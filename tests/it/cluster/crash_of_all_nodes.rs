@@ -35,19 +35,19 @@ fn crash(short: &[(&str, &[usize])]) -> NodeCluster {
     cluster
 }
 
-/// Returns the leader epoch and the last offset of a replica's last batch.
-fn last_batch(dir: &Path) -> (i64, i64) {
+fn last_offset(dir: &Path) -> i64 {
     let dump = command_result(logbus(["dump-log"]).arg(dir.join("*.log")).output().unwrap());
     let line = dump.out.lines().rfind(|line| line.starts_with("baseOffset")).unwrap_or_else(|| panic!("{dump:?}"));
-    let field = |name: &str| line.split(' ').skip_while(|word| *word != name).nth(1).unwrap().parse().unwrap();
-    (field("partitionLeaderEpoch:"), field("lastOffset:"))
+    line.split(' ').skip_while(|word| *word != "lastOffset:").nth(1).unwrap().parse().unwrap()
 }
 
 fn copy_the_most_complete_replica(cluster: &NodeCluster, topic: &str) {
     let replica = |id: usize| cluster.nodes[id].path(&format!("data/{topic}-0"));
-    let ends = [0, 1, 2].map(|id| last_batch(&replica(id)));
-    let best = (0..3).max_by_key(|id| ends[*id]).unwrap();
-    for id in (0..3).filter(|id| ends[*id] < ends[best]) {
+    let compared = logbus(["dump-log", "--compare", "-o", "json"]).args([0, 1, 2].map(replica)).output().unwrap();
+    let rows: serde_json::Value = serde_json::from_slice(&compared.stdout).unwrap();
+    let state = |id: &usize| rows["data"][id]["state"].as_str().unwrap();
+    let best = (0..3).find(|id| state(id) == "longest").unwrap();
+    for id in (0..3).filter(|id| !matches!(state(id), "longest" | "same")) {
         fs::rename(replica(id), cluster.nodes[id].path(topic)).unwrap();
         assert!(Command::new("cp").arg("-pR").args([replica(best), replica(id)]).status().unwrap().success());
         CHECKPOINTS.iter().for_each(|name| drop(fs::remove_file(cluster.nodes[id].path("data").join(name))));
@@ -63,7 +63,7 @@ fn start_and_check(cluster: &mut NodeCluster, topics: &[&str]) {
     for topic in topics {
         cluster.wait_for_isr(topic, &[0, 1, 2]);
         for node in &cluster.nodes {
-            let end = || last_batch(&node.path(&format!("data/{topic}-0"))).1;
+            let end = || last_offset(&node.path(&format!("data/{topic}-0")));
             assert!(wait_until(|| end() == RECORDS as i64 - 1), "{topic} ends at offset {}", end());
         }
         assert_eq!(cluster.client(0).read(topic, 0, RECORDS), values(), "{topic}");

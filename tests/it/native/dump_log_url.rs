@@ -151,7 +151,8 @@ fn indexes_and_manifests_are_printed() {
 fn a_bad_checksum_fails_every_dump_that_reads_it() {
     let objects = Objects::of("plain");
     objects.flip("log", 1000);
-    let message = format!("{} is damaged: bad checksum: batch at offset 100", objects.object("log"));
+    let message =
+        format!("{} is damaged: a batch does not match its checksum; lost offsets 100 to 110", objects.object("log"));
     for options in ["-p", "-p -o json", "--summary producers", "--verify-index-only", "--rebuild-indexes --dry-run"] {
         ends_with(1, &message, &objects.root(), options);
     }
@@ -205,7 +206,7 @@ fn a_gap_or_a_lost_manifest_makes_the_result_partial() {
     ends_with(4, "no segment of my-orders-3 has the offsets 144 to 199", &objects.root(), "");
     // The filter excludes the gap, and the later segment is not downloaded.
     assert!(!succeeds(&objects.root(), "-p --to-offset 143").contains(OTHER_ID));
-    ends_with(1, "outside the range in its manifest", &objects.root(), "-p");
+    ends_with(1, "found offsets 100 to 143 where offset 200 was expected", &objects.root(), "-p");
     fs::remove_file(attempt.with_extension("rsm-manifest")).unwrap();
     assert!(ends_with(4, "which has no manifest", &objects.root(), "").contains("no manifest"));
 }

@@ -1,0 +1,149 @@
+//! Runs the commands of `docs/runbooks/corrupt-partition.md`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus::wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+
+use super::cases::flip;
+use super::truth::Truth;
+use crate::support::harness::{CommandResult, command_result, logbus_bin, repository, wait_until};
+use crate::support::node_cluster::NodeCluster;
+use crate::support::test_client::{TestClient, code};
+
+const SEGMENT: &str = "00000000000000000000.log";
+
+struct Operator {
+    cluster: NodeCluster,
+    home: tempfile::TempDir,
+}
+
+impl Operator {
+    /// Starts a cluster whose topic has ten records: the second is aborted, and the fourth committed.
+    fn start(nodes: usize, assignment: &str) -> Operator {
+        let cluster = NodeCluster::start(nodes, "transaction.partition.verification.enable=false\n");
+        cluster.tool(&format!("topics create orders --assignment {assignment}"));
+        let client = cluster.client(0);
+        (0..10).for_each(|n| produce(&client, n));
+        let home = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink(logbus_bin(), home.path().join("logbus")).unwrap();
+        Operator { cluster, home }
+    }
+
+    fn replica(&self, node: usize) -> PathBuf {
+        self.cluster.nodes[node].path("data/orders-0")
+    }
+
+    /// Flips a bit in the record with this key.
+    fn damage(&self, key: u8) {
+        let truth = Truth::read(&self.replica(0));
+        let batch = truth.batches.iter().find(|batch| batch.records[0].1.0 == Some(vec![0xff, key])).unwrap();
+        flip(&self.replica(0).join(SEGMENT), batch.position.end - 3);
+    }
+
+    /// Runs one of a section's `sh` blocks.
+    fn run(&self, section: &str, block: usize, flags: &str) -> CommandResult {
+        let page = fs::read_to_string(repository().join("docs/runbooks/corrupt-partition.md")).unwrap();
+        let text = page.split("\n## ").find(|text| text.starts_with(section)).unwrap();
+        let script = text.split("```sh\n").nth(1 + block).unwrap().split("```").next().unwrap();
+        let (mut shell, last) = (Command::new("sh"), self.cluster.nodes.len() - 1);
+        shell
+            .args([flags, script])
+            .env("PATH", format!("{}:{}", self.home.path().display(), std::env::var("PATH").unwrap()));
+        shell.env("TOPIC", "orders").env("REPLICA", self.replica(0)).env("OTHER", self.replica(last));
+        shell.env("KEEP", self.home.path()).env("LOGBUS_BOOTSTRAP_SERVER", self.cluster.address(last));
+        command_result(shell.env("XDG_CONFIG_HOME", "/dev/null/config").output().unwrap())
+    }
+
+    fn succeed(&self, section: &str, block: usize) -> CommandResult {
+        let result = self.run(section, block, "-ec");
+        assert_eq!(result.code, 0, "{section}: {result:?}");
+        result
+    }
+
+    fn restart(&mut self) {
+        self.cluster.nodes[0].restart();
+        self.cluster.nodes[0].wait_for_status("ready");
+    }
+}
+
+fn produce(client: &TestClient, n: u8) {
+    let producer = [1, 3].contains(&n).then_some(i64::from(n));
+    let mut batch = BatchBuilder::new(BuilderOptions {
+        producer_id: producer.map_or(ProducerId::NONE, ProducerId),
+        producer_epoch: producer.map_or(ProducerEpoch::NONE, |_| ProducerEpoch(0)),
+        base_sequence: producer.map_or(Sequence::NONE, |_| Sequence(0)),
+        transactional: producer.is_some(),
+        ..BuilderOptions::default()
+    });
+    let (key, headers) = ([0xff, n], [(&b"\xfe"[..], Some(&b"\x80"[..])), (b"none", None)]);
+    batch.append(&RecordToWrite {
+        timestamp: TimestampMs::now(),
+        key: Some(&key),
+        value: (n != 5).then_some(&key),
+        headers: &headers,
+    });
+    let partition_data = vec![PartitionProduceData { index: 0, records: Some(batch.build().unwrap().into()) }];
+    let topic_data = vec![TopicProduceData { name: "orders".to_owned(), partition_data, ..Default::default() }];
+    let request =
+        ProduceRequest { transactional_id: producer.map(|_| "x".to_owned()), acks: -1, timeout_ms: 30_000, topic_data };
+    assert!(wait_until(
+        || code(&client.send_version(&request, 11).responses[0].partition_responses[0]) == ErrorCode::None
+    ));
+    if let Some(producer_id) = producer {
+        let topics = vec![WritableTxnMarkerTopic { name: "orders".to_owned(), partition_indexes: vec![0] }];
+        let markers = vec![WritableTxnMarker { producer_id, transaction_result: n == 3, topics, ..Default::default() }];
+        assert_eq!(
+            client.send_version(&WriteTxnMarkersRequest { markers }, 1).markers[0].topics[0].partitions[0].error_code,
+            0
+        );
+    }
+}
+
+/// Returns the offset and content of each record that is not a marker.
+fn records(dir: &Path) -> Vec<(i64, super::truth::Content)> {
+    let batches = Truth::read(dir).batches.into_iter().filter(|batch| !batch.is_control);
+    batches.flat_map(|batch| batch.records).collect()
+}
+
+#[test]
+fn wrong_indexes_are_rebuilt_and_a_damaged_replica_is_copied_from_a_healthy_one() {
+    let mut operator = Operator::start(3, "0:1:2");
+    operator.cluster.wait_for_isr("orders", &[0, 1, 2]);
+    operator.cluster.nodes[0].stop();
+    fs::write(operator.replica(0).join("00000000000000000000.txnindex"), "").unwrap();
+    assert!(operator.run("Find the damage", 0, "-c").out.contains("wrong index"));
+    operator.succeed("Rebuild the indexes", 0);
+    operator.succeed("Find the damage", 0);
+
+    operator.damage(6);
+    assert_eq!(operator.run("Find the damage", 0, "-c").code, 4);
+    let compared = operator.run("Compare the replicas", 0, "-c");
+    let verdict = format!("The longest intact replica is {}.", operator.replica(2).display());
+    assert!(compared.err.contains(&verdict) && !compared.err.contains("warning"), "{compared:?}");
+    operator.succeed("With a healthy replica", 0);
+    operator.restart();
+    operator.succeed("With a healthy replica", 1);
+    assert_eq!(records(&operator.replica(0)), records(&operator.replica(2)));
+}
+
+#[test]
+fn the_intact_committed_records_of_the_only_replica_are_written_back() {
+    let mut operator = Operator::start(1, "0");
+    operator.cluster.nodes[0].stop();
+    let mut expected = records(&operator.replica(0));
+    operator.damage(6);
+    assert!(operator.succeed("Without a healthy replica", 0).err.contains("lost offset 8 "));
+    operator.restart();
+    let replay = operator.succeed("Without a healthy replica", 1);
+    assert!(replay.err.contains("left out 1 record of aborted") && replay.err.contains("in 1 place"), "{replay:?}");
+    assert_eq!(operator.succeed("Without a healthy replica", 2).out, "");
+    expected.retain(|(_, (key, ..))| !matches!(key.as_deref(), Some([_, 1 | 6])));
+    let expected: Vec<_> = (12..).zip(expected.into_iter().map(|(_, content)| content)).collect();
+    assert_eq!(records(&operator.replica(0)), expected);
+    operator.succeed("Find the damage", 0);
+}
