@@ -17,6 +17,7 @@ BENCHMARKS = {
     "compaction": ("scenarios.compaction", "The log cleaner, beside Apache Kafka's"),
     "copy": ("scenarios.copy_rate", "`logbus copy` beside MirrorMaker 2, and an idle standby"),
     "drills": ("scenarios.drills", "What clients see of a failover, a rolling restart or a reassignment"),
+    "dump-log": ("scenarios.dump_log", "The check of a log, beside `kafka-dump-log --deep-iteration`"),
     "groups": ("scenarios.groups", "Consumer groups and share groups"),
     "growth": ("scenarios.growth", "The effect of ten times the partitions, groups, connections or bytes"),
     "large-cluster": ("scenarios.large_cluster", "`health` and `brokers rebalance` with 1,000 mock brokers"),
