@@ -282,8 +282,8 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-/// Parses a valid `logbus broker` command line without defining the other commands, whose code would stay in the
-/// broker's resident memory.
+/// Parses a valid `logbus broker` command line without defining the other commands, which would stay in the
+/// broker's memory.
 fn parse_broker(args: &[OsString]) -> Option<broker::Broker> {
     let args = args.get(1..).filter(|args| args.first().is_some_and(|word| word == "broker"))?;
     let matches = broker::Broker::augment_args(clap::Command::new("broker")).try_get_matches_from(args).ok()?;

@@ -13,7 +13,7 @@ use self::transactions::Outcomes;
 use crate::format::Format;
 use crate::yaml;
 use logbus_cli_common::dump_json::{add_decoded, add_exact_bytes, batch_json, partition_of, record_json};
-use logbus_log::check::{Item, Problem, ProblemKind, ValidBatch};
+use logbus_log::check::{Item, Problem, ProblemKind, Replica, ValidBatch};
 use logbus_offline::dump::{
     Batch, DECOMPRESSED_LIMIT, Decoder, DumpError, Filter, OffsetIndexFile, RecordView, TimeIndexFile, control_record,
     read_producer_snapshot, read_transaction_index,
@@ -36,6 +36,8 @@ pub struct DumpOptions<'a> {
     pub format: Format,
     /// The indexes of the CSV columns to print, or none for all.
     pub columns: &'a [usize],
+    /// The replica that the segment is in, if that is known.
+    pub replica: Option<&'a Replica>,
     /// Returns the outcomes of the log's transactions. It is called only if they are needed.
     pub outcomes: &'a dyn Fn() -> &'a Outcomes,
 }
@@ -121,7 +123,7 @@ impl<'a> SegmentWriter<'a> {
     }
 
     fn write_batch(&mut self, valid: &ValidBatch, bytes: &[u8], out: &mut dyn Write) -> Result<(), EntryError> {
-        let DumpOptions { deep, decoder, schemas, filter, format, columns, outcomes } = self.options;
+        let DumpOptions { deep, decoder, schemas, filter, format, columns, replica, outcomes } = self.options;
         let (partition, position) = (&self.partition, valid.entry.position);
         let for_batches = matches!(format, Format::Json | Format::Yaml);
         let batch_error = |source: logbus_wire::batch::BatchError| EntryError::Message(source.to_string());
@@ -162,6 +164,11 @@ impl<'a> SegmentWriter<'a> {
             }
             if is_in_transaction && decoder.is_some() {
                 json["transaction"] = outcomes().of(valid).into();
+            }
+            match replica.filter(|_| valid.is_placed).map(|replica| replica.is_deleted(&valid.entry, record.offset)) {
+                Some(Some(true)) => json["deleted"] = "yes".into(),
+                Some(None) => json["deleted"] = "probably".into(),
+                Some(Some(false)) | None => {}
             }
             write_value(format, &json, out)
         });

@@ -4,6 +4,7 @@ mod dump_line;
 mod encoders;
 mod json_line;
 
+use std::collections::HashSet;
 use std::fmt::Arguments;
 use std::path::Path;
 
@@ -58,13 +59,15 @@ pub struct Totals {
     pub truncated: u64,
     /// Number of records whose key or value differs from the one that was consumed.
     pub changed: u64,
-    /// Number of a dump's records that were aborted, which are not sent.
-    pub aborted: u64,
-    /// Number of a dump's records whose transaction has no known outcome, which are not sent.
+    /// Number of a dump's records that were aborted or deleted, which are not sent.
+    pub hidden: u64,
+    /// Number of a dump's records that may have been, which are not sent.
     pub undecided: u64,
     /// Number of places at which a dump lacks records.
     pub losses: u64,
-    /// Size of their lines.
+    /// The directories whose dumps were sent.
+    dumps: HashSet<String>,
+    /// Size of the lines that were sent.
     pub bytes: u64,
 }
 
@@ -72,29 +75,6 @@ fn invalid(why: String) -> ActionError {
     ActionError::failed(why).with_hint(
         "a line must be a record as `logbus consume -f json` writes it; omit --input-format for plain values",
     )
-}
-
-/// Parses a line of `consume` or of `dump-log`. Returns `None` for a line of a dump that is not sent, and counts it.
-fn read_json<'a>(
-    line: &'a [u8],
-    converted: &'a mut Vec<u8>,
-    sent: &mut Totals,
-) -> Result<Option<JsonLine<'a>>, String> {
-    let why = match JsonLine::parse(line) {
-        Ok(record) => return Ok(Some(record)),
-        Err(why) => why,
-    };
-    match dump_line::parse(line).ok_or(why)?? {
-        DumpLine::Record(record) => {
-            *converted = record;
-            return JsonLine::parse(converted).map(Some);
-        }
-        DumpLine::Other => {}
-        DumpLine::Aborted => sent.aborted += 1,
-        DumpLine::Undecided => sent.undecided += 1,
-        DumpLine::Loss => sent.losses += 1,
-    }
-    Ok(None)
 }
 
 impl Sender<'_> {
@@ -163,10 +143,10 @@ impl Sender<'_> {
                 }
                 let result = if self.is_json {
                     let mut converted = Vec::new();
-                    match read_json(line, &mut converted, sent) {
+                    match self.read_json(line, &mut converted, sent) {
                         Ok(Some(record)) => self.send_json(&record, &headers, producer, encoders).await,
                         Ok(None) => continue,
-                        Err(why) => Err(invalid(why)),
+                        Err(error) => Err(error),
                     }
                 } else {
                     self.send_text(self.split(line, line_number)?, &headers, producer, encoders).await
@@ -204,6 +184,38 @@ impl Sender<'_> {
             ProducerRecord { topic: self.topic, partition: self.partition, timestamp: None, key, value, headers };
         producer.send(&record).await?;
         Ok(())
+    }
+
+    /// Parses a line of `consume` or of `dump-log`. Returns `None` for a line of a dump that is not sent, and counts it.
+    fn read_json<'a>(
+        &self,
+        line: &'a [u8],
+        converted: &'a mut Vec<u8>,
+        sent: &mut Totals,
+    ) -> Result<Option<JsonLine<'a>>, ActionError> {
+        let why = match JsonLine::parse(line) {
+            Ok(record) => return Ok(Some(record)),
+            Err(why) => why,
+        };
+        match dump_line::parse(line).ok_or(why).flatten().map_err(invalid)? {
+            DumpLine::Record(mut record, dir) => {
+                if self.partition.is_none() && !self.repartition {
+                    let unknown = |why| ActionError::failed(why).with_hint("pass --partition N, or --repartition");
+                    let partition = dump_line::partition_of(&dir, self.topic).map_err(unknown)?;
+                    if sent.dumps.insert(dir.clone()) && !self.quiet {
+                        (self.note)(format_args!("note: the records of {dir} go to partition {partition}"));
+                    }
+                    record["partition"] = partition.into();
+                }
+                *converted = record.to_string().into_bytes();
+                return JsonLine::parse(converted).map(Some).map_err(invalid);
+            }
+            DumpLine::Other => {}
+            DumpLine::Hidden => sent.hidden += 1,
+            DumpLine::Undecided => sent.undecided += 1,
+            DumpLine::Loss => sent.losses += 1,
+        }
+        Ok(None)
     }
 
     async fn send_json(

@@ -10,18 +10,21 @@ pub(crate) struct Fingerprint {
     last: Offset,
     epoch: LeaderEpoch,
     magic: i8,
-    /// `None` if compaction has changed the batch.
+    has_records: bool,
+    /// `None` if compaction has changed the batch, or if each voter of the metadata quorum writes its own.
     crc: Option<u32>,
 }
 
 impl Fingerprint {
     pub(crate) fn of(batch: &ValidBatch) -> Fingerprint {
+        let is_local = batch.entry.header.is_some_and(|header| header.is_control() && !header.is_transactional());
         Fingerprint {
             first: batch.first_offset,
             last: batch.entry.last_offset,
             epoch: batch.entry.header.map_or(LeaderEpoch::NONE, |header| header.leader_epoch),
             magic: batch.entry.magic,
-            crc: (!batch.is_compacted()).then_some(batch.crc),
+            has_records: batch.records > 0,
+            crc: (!batch.is_compacted() && !is_local).then_some(batch.crc),
         }
     }
 
@@ -39,30 +42,46 @@ impl Fingerprint {
     }
 }
 
-/// The first offset with different records, for each pair of replicas.
+/// Where each replica differs from each other one.
 #[derive(Debug)]
-pub(crate) struct Divergences(Vec<Vec<Option<Offset>>>);
+pub(crate) struct Divergences(Vec<Vec<Difference>>);
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Difference {
+    /// The first offset with different records.
+    conflict: Option<Offset>,
+    /// The first offset at which only this replica has a batch, and the other a gap.
+    gap: Option<Offset>,
+}
 
 impl Divergences {
-    /// Merges the replicas' batches in the order of their offsets.
-    pub(crate) fn find(mut replicas: Vec<impl Iterator<Item = Fingerprint>>) -> Divergences {
-        let mut found = vec![vec![None; replicas.len()]; replicas.len()];
+    /// Merges the replicas' batches in the order of their offsets. `starts` are the offsets at which the replicas start.
+    pub(crate) fn find(mut replicas: Vec<impl Iterator<Item = Fingerprint>>, starts: &[Offset]) -> Divergences {
+        let mut found = vec![vec![Difference::default(); replicas.len()]; replicas.len()];
         let mut heads: Vec<_> = replicas.iter_mut().map(Iterator::next).collect();
+        // The offset after each replica's previous batch.
+        let mut reached = starts.to_vec();
         let earliest = |heads: &[Option<Fingerprint>]| {
             heads.iter().enumerate().filter_map(|(i, head)| Some((i, (*head)?))).min_by_key(|(_, head)| head.last)
         };
         while let Some((one, batch)) = earliest(&heads) {
-            for (other, head) in heads.iter().enumerate() {
-                if let Some(head) = head.filter(|head| batch.conflicts_with(head)) {
-                    found[one.min(other)][one.max(other)].get_or_insert(batch.first.max(head.first));
+            for (other, head) in heads.iter().enumerate().filter_map(|(other, head)| Some((other, (*head)?))) {
+                if batch.conflicts_with(&head) {
+                    found[one.min(other)][one.max(other)].conflict.get_or_insert(batch.first.max(head.first));
+                } else if batch.has_records && reached[other] <= batch.first && batch.last < head.first {
+                    found[one][other].gap.get_or_insert(batch.first);
                 }
             }
-            heads[one] = replicas[one].next();
+            (heads[one], reached[one]) = (replicas[one].next(), reached[one].max(batch.last.next()));
         }
         Divergences(found)
     }
 
     pub(crate) fn between(&self, one: usize, other: usize) -> Option<Offset> {
-        self.0[one.min(other)][one.max(other)]
+        self.0[one.min(other)][one.max(other)].conflict
+    }
+
+    pub(crate) fn in_gap(&self, one: usize, other: usize) -> Option<Offset> {
+        self.0[one][other].gap
     }
 }

@@ -60,7 +60,7 @@ impl Comparison {
                 )
             };
             let (threads, batches): (Vec<_>, Vec<_>) = replicas.iter().map(start).unzip();
-            let divergences = Divergences::find(batches);
+            let divergences = Divergences::find(batches, &replicas.iter().map(start_of).collect::<Vec<_>>());
             let joined = threads
                 .into_iter()
                 .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
@@ -71,6 +71,11 @@ impl Comparison {
     /// Returns the first offset at which two replicas have different records.
     pub fn diverge_at(&self, one: usize, other: usize) -> Option<Offset> {
         self.divergences.between(one, other)
+    }
+
+    /// Returns the first offset at which `one` has a batch and `other` has a gap, from compaction or from a loss.
+    pub fn fills_gap_at(&self, one: usize, other: usize) -> Option<Offset> {
+        self.divergences.in_gap(one, other)
     }
 
     /// Returns the longest replica without damage between its records. Of two that diverge, the one with the later leader
@@ -84,7 +89,8 @@ impl Comparison {
             })
         };
         let rank = |&i: &usize| {
-            (self.replicas[i].start, self.replicas[i].report.problems.len(), Reverse(self.replicas[i].epoch))
+            let fuller = intact.iter().filter(|&&other| self.fills_gap_at(other, i).is_some()).count();
+            (fuller, self.replicas[i].start, self.replicas[i].report.problems.len(), Reverse(self.replicas[i].epoch))
         };
         intact.iter().copied().filter(is_longest).min_by_key(rank)
     }
@@ -95,11 +101,15 @@ impl Comparison {
         self.diverge_at(one, other).map_or(Ordering::Equal, |_| a.epoch.cmp(&b.epoch)).then(a.end.cmp(&b.end))
     }
 
-    /// Returns the offset from which `one` has records that `other` lacks, apart from those before its start.
+    /// Returns the offset from which `one` has records that `other` lacks, apart from those before its start or in its gaps.
     pub fn exceeds_from(&self, one: usize, other: usize) -> Option<Offset> {
         let (a, b) = (&self.replicas[one], &self.replicas[other]);
         self.diverge_at(one, other).or((a.end > b.end && a.start < a.end).then_some(b.end.max(a.start)))
     }
+}
+
+fn start_of(replica: &Replica) -> Offset {
+    replica.segments.first().map_or(Offset::ZERO, |first| first.base).max(replica.log_start())
 }
 
 fn read(replica: &Replica, on_read: &(dyn Fn(u64) + Sync), send: &dyn Fn(Vec<Fingerprint>)) -> Contents {
@@ -118,5 +128,5 @@ fn read(replica: &Replica, on_read: &(dyn Fn(u64) + Sync), send: &dyn Fn(Vec<Fin
     let base = replica.segments.first().map_or(Offset::ZERO, |first| first.base);
     let end = last.map_or(base, |last| last.entry.last_offset.next());
     let epoch = last.and_then(|last| last.entry.header).map_or(LeaderEpoch::NONE, |header| header.leader_epoch);
-    Contents { report, start: base.max(replica.log_start()), end, epoch }
+    Contents { report, start: start_of(replica), end, epoch }
 }

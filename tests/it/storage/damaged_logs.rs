@@ -105,7 +105,9 @@ impl Case<'_> {
         // An index of another segment can be the same as that of a segment that lost its end.
         let suggests_loss =
             self.verdict.text.contains("index refers to") || self.verdict.text.contains("indexes refer to");
-        let suggests_loss = suggests_loss || self.verdict.text.contains("an index includes");
+        let suggests_loss = suggests_loss
+            || self.verdict.text.contains("an index includes")
+            || self.verdict.text.contains("index shows");
         assert!(result.code == 0 || !only_indexes || suggests_loss, "no repair: {result:?}");
         if files == files_before {
             count(if result.code == 0 { "repair: not needed" } else { "repair: refused" });
@@ -116,6 +118,8 @@ impl Case<'_> {
         let after = View::of(self.source, self.dir, self.truth);
         let new: Vec<_> = after.records().filter(|record| !before.has(record) && !damaged.has(record)).collect();
         assert!(new.is_empty(), "the repair exposed {new:?}: {result:?}");
+        let hidden: Vec<_> = damaged.records().filter(|record| before.has(record) && !after.has(record)).collect();
+        assert!(hidden.is_empty(), "the repair hid {hidden:?}: {result:?}");
         if result.code == 0 {
             let verdict = check(self.dir);
             assert!(!verdict.is_damaged, "still damaged after {result:?}: {}", verdict.text);
@@ -134,8 +138,13 @@ impl Case<'_> {
         let last = self.truth.batches.len() - 1;
         if self.damaged.is_intact.iter().all(|intact| *intact) {
             assert!(matches!(states, ["longest", "same"] | ["same" | "damaged", "longest"]), "{result:?}");
-        } else if (0..=last).any(|i| lacks(i) && !self.is_declared(i)) {
-            assert!(states[0] != "longest" && result.code != 0, "{result:?}");
+        } else if (0..=last).any(|i| {
+            lacks(i) && !self.truth.batches[i].records.is_empty() && self.truth.batches[i].last >= self.source.log_start
+        }) {
+            assert!(
+                states[0] != "longest" && (result.code != 0 || self.verdict.not_examined.contains("start")),
+                "{result:?}"
+            );
         }
     }
 }

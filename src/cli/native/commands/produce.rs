@@ -76,15 +76,12 @@ enum InputFormat {
 
 /// Reports the records of a dump that were not sent.
 fn report_left_out(sent: &Totals, is_quiet: bool) {
-    if sent.aborted > 0 && !is_quiet {
-        note!("note: left out {} of aborted transactions", plural(sent.aborted, "record"));
+    if sent.hidden > 0 && !is_quiet {
+        note!("note: left out {} that consumers did not get: aborted or deleted", plural(sent.hidden, "record"));
     }
     if sent.undecided > 0 {
-        note!(
-            "error: left out {} of transactions that are open, or whose marker is lost",
-            plural(sent.undecided, "record")
-        );
-        note!("hint: to send those that you know were committed, remove their field `transaction`");
+        note!("error: left out {} that may have been aborted or deleted", plural(sent.undecided, "record"));
+        note!("hint: to send those that you know were not, remove their fields `transaction` and `deleted`");
     }
     if sent.losses > 0 {
         note!("error: the dump lacks records in {}", plural(sent.losses, "place"));

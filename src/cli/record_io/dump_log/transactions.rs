@@ -19,22 +19,38 @@ pub fn read(
     progress: &Progress,
 ) -> (Activity, Vec<Problem>) {
     let is_whole = segments.len() == replica.segments.len();
-    // Only the whole log shows whether compaction explains a gap.
-    let (mut activity, checks) = read_once(replica, segments.clone(), filter, progress, &|_| !is_whole);
-    let missing = if is_whole { replica.find_gaps(&checks).0 } else { Vec::new() };
-    if !missing.is_empty() {
-        let is_lost = |gap: Range<Offset>| missing.iter().any(|problem| gap.contains(&problem.offset));
-        activity = read_once(replica, segments, filter, &Progress::none(), &is_lost).0;
+    let (mut activity, checks) = read_once(replica, segments.clone(), filter, progress, &[]);
+    let (missing, mut losses) = match is_whole {
+        true => replica.find_missing(&checks),
+        // Only the whole log shows whether compaction explains a gap.
+        false => (Vec::new(), gaps_after(&replica.segments[segments.start..], &checks)),
+    };
+    losses.extend(missing.iter().map(|problem| problem.offset));
+    // A marker is missing somewhere in these offsets.
+    let in_loss = |gap: &Offset| missing.iter().filter_map(|problem| problem.lost).any(|lost| lost.contains(*gap));
+    losses.extend(gaps_after(&replica.segments[segments.start..], &checks).into_iter().filter(in_loss));
+    if !losses.is_empty() {
+        losses.sort_unstable();
+        activity = read_once(replica, segments, filter, &Progress::none(), &losses).0;
     }
     (activity, checks.into_iter().flat_map(|check| check.problems).chain(missing).collect())
 }
 
+/// Returns the start of each gap between two segments.
+fn gaps_after(segments: &[SegmentFile], checks: &[SegmentCheck]) -> Vec<Offset> {
+    let gap = |(segment, check): (&SegmentFile, &SegmentCheck)| {
+        Some(check.last_offset.map_or(segment.base, Offset::next)).filter(|end| Some(*end) < segment.next_base)
+    };
+    segments.iter().zip(checks).filter_map(gap).collect()
+}
+
+/// `losses` are the offsets, in order, at which a marker may be missing.
 fn read_once(
     replica: &Replica,
     segments: Range<usize>,
     filter: &Filter,
     progress: &Progress,
-    is_lost: &dyn Fn(Range<Offset>) -> bool,
+    mut losses: &[Offset],
 ) -> (Activity, Vec<SegmentCheck>) {
     let (mut activity, mut checks) = (Activity::default(), Vec::new());
     let end = replica.segments.get(segments.end).map_or(i64::MAX, |next| next.base.0 - 1);
@@ -47,13 +63,17 @@ fn read_once(
         let check = replica.read(index, &mut |item| {
             if let Item::Batch(batch, _) = item {
                 file_progress.set_position(batch.entry.position);
+                let passed =
+                    if batch.is_placed { losses.partition_point(|loss| *loss < batch.first_offset) } else { 0 };
+                if passed > 0 {
+                    activity.interrupt();
+                    losses = &losses[passed..];
+                }
             }
             activity.on_item(item, &filter)
         });
-        let gap = check.last_offset.map_or(segment.base, Offset::next)..segment.next_base.unwrap_or(Offset(i64::MAX));
         let is_unread = check.problems.last().is_some_and(|problem| problem.bytes.is_none());
-        let is_end_of_part = segment.next_base.is_none() && segments.len() < replica.segments.len();
-        if is_unread || (!gap.is_empty() && !is_end_of_part && is_lost(gap)) {
+        if is_unread || (segment.next_base.is_none() && !losses.is_empty()) {
             activity.interrupt();
         }
         checks.push(check);

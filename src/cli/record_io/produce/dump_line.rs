@@ -6,13 +6,13 @@ use serde_json::{Map, Value, json};
 /// What to do with a line of a dump.
 #[derive(Debug, PartialEq, Eq)]
 pub enum DumpLine {
-    /// Send this record, which is in the form of `consume -f json`.
-    Record(Vec<u8>),
+    /// A record in the form of `consume -f json`, without a partition, and the name of the directory that it was in.
+    Record(Value, String),
     /// It describes a batch or a marker, or damage that cost no record.
     Other,
-    /// It is a record of an aborted transaction.
-    Aborted,
-    /// It is a record of a transaction that is open, or whose marker is lost.
+    /// It is a record that was aborted or deleted.
+    Hidden,
+    /// It is a record that may have been aborted or deleted.
     Undecided,
     /// It stands for records that the dump could not read.
     Loss,
@@ -31,20 +31,32 @@ enum Kind {
 pub fn parse(line: &[u8]) -> Option<Result<DumpLine, String>> {
     let fields: Map<String, Value> = serde_json::from_slice(line).ok()?;
     let kind = Kind::deserialize(fields.get("kind")?).ok()?;
-    let partition = fields.get("partition")?.as_str()?;
-    Some(match (kind, fields.get("transaction").and_then(Value::as_str)) {
-        (Kind::Damage, _) if fields.get("first_lost_offset").is_some_and(Value::is_i64) => Ok(DumpLine::Loss),
-        (Kind::Batch | Kind::Damage | Kind::TornTail, _) => Ok(DumpLine::Other),
-        (Kind::Record, _) if fields.contains_key("control") => Ok(DumpLine::Other),
-        (Kind::Record, None | Some("committed")) => record(&fields, partition).map(DumpLine::Record),
-        (Kind::Record, Some("aborted")) => Ok(DumpLine::Aborted),
-        (Kind::Record, Some(_)) => Ok(DumpLine::Undecided),
+    let dir = fields.get("partition")?.as_str()?;
+    let text = |name: &str| fields.get(name).and_then(Value::as_str);
+    Some(match (kind, text("transaction"), text("deleted")) {
+        (Kind::Damage, ..) if fields.get("first_lost_offset").is_some_and(Value::is_i64) => Ok(DumpLine::Loss),
+        (Kind::Batch | Kind::Damage | Kind::TornTail, ..) => Ok(DumpLine::Other),
+        (Kind::Record, ..) if fields.contains_key("control") => Ok(DumpLine::Other),
+        (Kind::Record, None | Some("committed"), None) => {
+            record(&fields).map(|record| DumpLine::Record(record, dir.to_owned()))
+        }
+        (Kind::Record, Some("aborted"), _) | (Kind::Record, _, Some("yes")) => Ok(DumpLine::Hidden),
+        (Kind::Record, ..) => Ok(DumpLine::Undecided),
     })
 }
 
-fn record(fields: &Map<String, Value>, partition: &str) -> Result<Vec<u8>, String> {
-    let partition = logbus_log::files::parse_dir_name(partition).map(|(name, _)| name.partition);
-    let mut record = json!({"partition": partition, "timestamp": fields.get("timestamp"), "headers": []});
+/// Returns the partition that a replica's directory is named after. A name such as `orders-1-copy-0` is ambiguous.
+pub fn partition_of(dir: &str, topic: &str) -> Result<i32, String> {
+    let is_plain = |name: &str| name == topic || !name.strip_prefix(topic).is_some_and(|rest| rest.starts_with('-'));
+    let partition =
+        logbus_log::files::parse_dir_name(dir).map(|(name, _)| name).filter(|name| is_plain(name.topic.as_str()));
+    partition
+        .map(|name| name.partition)
+        .ok_or(format!("the directory name {dir} in the dump does not identify a partition"))
+}
+
+fn record(fields: &Map<String, Value>) -> Result<Value, String> {
+    let mut record = json!({"timestamp": fields.get("timestamp")});
     copy(fields, "key", &mut record, "key")?;
     copy(fields, "value", &mut record, "value")?;
     let headers = fields.get("headers").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_object);
@@ -54,7 +66,7 @@ fn record(fields: &Map<String, Value>, partition: &str) -> Result<Vec<u8>, Strin
         Ok(header)
     });
     record["headers"] = headers.collect::<Result<Value, String>>()?;
-    Ok(record.to_string().into_bytes())
+    Ok(record)
 }
 
 /// Copies a key or value in its exact form.

@@ -13,7 +13,7 @@ use logbus_model::Offset;
 
 impl Replica {
     /// Returns the missing offsets, and what remains unknown. `checks` has one result for each segment.
-    pub fn find_gaps(&self, checks: &[SegmentCheck]) -> (Vec<Problem>, Vec<Unverified>) {
+    pub(super) fn find_gaps(&self, checks: &[SegmentCheck]) -> (Vec<Problem>, Vec<Unverified>) {
         let compacted_at = checks.iter().filter_map(|check| check.compacted_at).max();
         let mut gaps = Gaps { replica: self, checks, compacted_at, problems: Vec::new(), unverified: Vec::new() };
         gaps.unverified.extend(compacted_at.map(|_| Unverified::Gaps));

@@ -72,6 +72,11 @@ pub struct LostOffsets {
 }
 
 impl LostOffsets {
+    /// Returns whether `offset` is one of them.
+    pub fn contains(self, offset: Offset) -> bool {
+        self.first <= offset && self.last.is_none_or(|last| offset <= last)
+    }
+
     /// Returns the offsets from `first` up to `end`, unless there are none.
     pub(super) fn between(first: Offset, end: Option<Offset>) -> Option<LostOffsets> {
         end.is_none_or(|end| first < end).then(|| LostOffsets { first, last: end.map(|end| end + -1) })

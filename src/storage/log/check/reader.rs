@@ -93,6 +93,7 @@ pub struct SegmentCheck {
     pub(super) compacted_at: Option<Offset>,
     /// A gap before the last batch. No later batch confirms that batch's offset.
     pub(super) trailing_gap: Option<Range<Offset>>,
+    pub(super) has_transactions: bool,
     /// Whether damage hides where the records end.
     pub(super) ends_in_damage: bool,
     /// An offset after the last batch that the indexes show to have existed.
@@ -110,6 +111,7 @@ impl SegmentCheck {
     fn add(&mut self, batch: &ValidBatch) {
         let known = |timestamp: TimestampMs| (timestamp.0 >= 0).then_some(timestamp);
         self.batches += 1;
+        self.has_transactions |= batch.entry.header.is_some_and(|header| header.is_transactional());
         self.records += batch.records;
         self.first_timestamp = self.first_timestamp.or(known(batch.first_timestamp));
         self.max_timestamp = self.max_timestamp.max(known(batch.entry.max_timestamp));

@@ -10,6 +10,7 @@ use crate::error::LogError;
 use crate::files::{FileKind, LEADER_EPOCH_FILE, parse_file_name, read_leader_epochs};
 use crate::markers::{Marker, Markers};
 use crate::open::list_file_names;
+use crate::scan::LogEntry;
 use logbus_model::{LeaderEpoch, Offset};
 
 /// A file of batches, and its place in the log.
@@ -113,6 +114,15 @@ impl Replica {
     /// Returns the offset below which records were deleted by order, although a segment may still have them.
     pub fn log_start(&self) -> Offset {
         self.checkpoints.log_start.max(self.markers.get(Marker::StartsAt)).unwrap_or_default()
+    }
+
+    /// Returns whether the record at `offset` of a batch was deleted by order, or `None` if only the leader epochs suggest it.
+    /// They start at the log start offset too, but also where a migration has reset them.
+    pub fn is_deleted(&self, batch: &LogEntry, offset: Offset) -> Option<bool> {
+        let epochs_start = self.epochs.as_ref().ok().and_then(|epochs| epochs.first()).map(|(_, start)| *start);
+        let has_epoch = batch.header.is_some_and(|header| header.leader_epoch != LeaderEpoch::NONE);
+        let is_deleted = offset < self.log_start();
+        (is_deleted || !has_epoch || epochs_start.is_none_or(|start| start <= offset)).then_some(is_deleted)
     }
 
     /// Returns whether records below the first segment may be in remote storage. Kafka's only sign of that is a log start

@@ -8,11 +8,11 @@ use super::indexes::{IndexCheck, IndexFile};
 use super::problem::{LostOffsets, Problem, ProblemKind, Unverified};
 use super::reader::{Halt, Item, SegmentCheck, ValidBatch, Visitor, read_segment};
 use super::replica::{Replica, SegmentFile};
-use super::state_files::{EpochCheck, check_metadata_snapshot, read_snapshot};
+use super::state_files::{EpochCheck, check_metadata_snapshot, ended_in, read_snapshot};
 use super::transactions::TxnIndexCheck;
 use crate::abort_check::OpenTransactions;
 use crate::append::read_marker;
-use crate::files::{FileKind, PARTITION_METADATA_FILE, read_partition_metadata};
+use crate::files::{FileKind, PARTITION_METADATA_FILE, read_partition_metadata, segment_file_name};
 use crate::txn_index::AbortedTxn;
 use crate::validity::Bounds;
 use logbus_model::{Offset, ProducerId, Uuid};
@@ -26,6 +26,8 @@ pub struct Report {
     pub problems: Vec<Problem>,
     /// What could not be verified.
     pub unverified: BTreeSet<Unverified>,
+    /// The gaps between segments across which a transaction is open, and no snapshot confirms that.
+    pub doubtful_gaps: Vec<Offset>,
     /// The topic ID in `partition.metadata`.
     pub topic_id: Option<Uuid>,
     /// Whether the transactions that were open at the first segment are known.
@@ -51,7 +53,7 @@ impl<F: FnMut(usize, &ValidBatch)> Observer for F {
 }
 
 impl Replica {
-    /// Passes every batch of a segment to `visit`. The results of all segments are the input of [`Replica::find_gaps`].
+    /// Passes every batch of a segment to `visit`. The results of all segments are the input of [`Replica::find_missing`].
     pub fn read(&self, index: usize, visit: Visitor<'_>) -> SegmentCheck {
         let segment = &self.segments[index];
         let mut indexes = IndexCheck::open(segment);
@@ -63,6 +65,18 @@ impl Replica {
         });
         let check = read.unwrap_or_else(|error| SegmentCheck::unreadable(segment, &error));
         SegmentCheck { indexed_beyond: indexes.indexed_beyond(&offsets_after(segment, &check)), ..check }
+    }
+
+    /// Returns the missing offsets, given the results of [`Replica::read`] for all segments, and the starts of the gaps that
+    /// may hide a transaction's marker. For a compacted log with transactions, that takes another pass.
+    pub fn find_missing(&self, checks: &[SegmentCheck]) -> (Vec<Problem>, Vec<Offset>) {
+        let (missing, unverified) = self.find_gaps(checks);
+        if !unverified.contains(&Unverified::Gaps) || !checks.iter().any(|check| check.has_transactions) {
+            return (missing, Vec::new());
+        }
+        let mut report = self.check_segments(0..self.segments.len(), &mut |_, _: &ValidBatch| {});
+        report.problems.retain(|problem| problem.kind == ProblemKind::MissingOffsets);
+        (report.problems, report.doubtful_gaps)
     }
 
     /// Checks every file.
@@ -89,6 +103,7 @@ impl Replica {
             observer,
             open: OpenTransactions::default(),
             inherited: Vec::new(),
+            gaps: Vec::new(),
             next: first.unwrap_or_default(),
             has_indexes: self.derived.iter().any(|(_, kind)| *kind != FileKind::Snapshot),
             snapshots: self.snapshot_offsets().filter(in_range).collect::<Vec<_>>().into_iter().peekable(),
@@ -111,6 +126,8 @@ struct Pass<'a> {
     /// The producers whose transaction is open only according to the first snapshot.
     inherited: Vec<ProducerId>,
     next: Offset,
+    /// The gaps between segments since the oldest open transaction began.
+    gaps: Vec<Range<Offset>>,
     has_indexes: bool,
     snapshots: Peekable<std::vec::IntoIter<Offset>>,
     epochs: EpochCheck<'a>,
@@ -122,8 +139,9 @@ impl Pass<'_> {
     /// Opens the transactions that began before the first segment.
     fn inherit_transactions(&mut self) {
         let Some(offset) = self.snapshots.next_if_eq(&self.next) else { return };
-        match read_snapshot(&self.replica.dir, offset, &self.open) {
-            Ok(entries) => {
+        match read_snapshot(&self.replica.dir.join(segment_file_name(offset, FileKind::Snapshot)), offset) {
+            Ok(None) => {}
+            Ok(Some(entries)) => {
                 self.report.knows_first_transactions = true;
                 for entry in entries.iter().filter(|entry| entry.txn_first_offset >= Offset::ZERO) {
                     self.open.begin(entry.producer_id, entry.txn_first_offset);
@@ -136,8 +154,45 @@ impl Pass<'_> {
 
     fn check_snapshots_to(&mut self, offset: Offset) {
         while let Some(offset) = self.snapshots.next_if(|snapshot| *snapshot <= offset) {
-            self.report.problems.extend(read_snapshot(&self.replica.dir, offset, &self.open).err());
+            let name = segment_file_name(offset, FileKind::Snapshot);
+            let path = self.replica.dir.join(&name);
+            let read = read_snapshot(&path, offset).unwrap_or_else(|problem| {
+                self.report.problems.push(problem);
+                None
+            });
+            let Some(entries) = read else { continue };
+            let Some(first) = ended_in(&entries, &self.open) else {
+                let oldest_open = self.open.iter().next().map(|(first, _)| first);
+                self.report.doubtful_gaps.retain(|gap| oldest_open.is_none_or(|first| *gap <= first) || *gap > offset);
+                continue;
+            };
+            match self.gaps.iter().find(|gap| first < gap.start && gap.start < offset).cloned() {
+                Some(gap) => self.report_lost_marker(gap, first, &name),
+                None => {
+                    let detail = format!("it lacks the transaction at offset {first}");
+                    self.report.problems.push(Problem::new(ProblemKind::WrongSnapshot, &path, offset, detail));
+                }
+            }
         }
+    }
+
+    /// Reports a gap in which `witness` shows a transaction to have ended. Compaction never removes only its marker.
+    fn report_lost_marker(&mut self, gap: Range<Offset>, first: Offset, witness: &str) {
+        let detail = format!(
+            "the marker of the transaction at offset {first} is missing, although {witness} shows that it ended"
+        );
+        let problem = Problem::new(ProblemKind::MissingOffsets, &self.replica.dir, gap.start, detail);
+        let end = self.gaps.last().map_or(gap.end, |last| last.end);
+        self.report.problems.push(Problem { lost: LostOffsets::between(gap.start, Some(end)), ..problem });
+        self.open = OpenTransactions::default();
+    }
+
+    /// Notes a gap before the first batch of a segment.
+    fn on_gap(&mut self, gap: Range<Offset>) {
+        let Some((oldest_open, _)) = self.open.iter().next() else { return self.gaps.clear() };
+        self.gaps.retain(|gap| gap.start > oldest_open);
+        self.report.doubtful_gaps.push(gap.start);
+        self.gaps.push(gap);
     }
 
     fn check_segment(&mut self, index: usize) {
@@ -153,6 +208,9 @@ impl Pass<'_> {
                 let gap = self.next.max(segment.base)..batch.first_offset;
                 if aborts.marker_in(&gap).is_some() {
                     lost_marker.get_or_insert(gap);
+                }
+                if self.next < segment.base {
+                    self.on_gap(self.next..batch.first_offset);
                 }
                 indexes.on_batch(batch);
                 self.on_batch(batch, bytes, &mut aborts)
@@ -209,6 +267,16 @@ impl Pass<'_> {
         let ended = self.open.on_marker(header);
         if !marker.committed {
             let oldest_open = self.open.iter().next().map(|(first, _)| first);
+            let is_unconfirmed = |gap: &Range<Offset>| {
+                ended.first.is_some_and(|first| first < gap.start) && self.report.doubtful_gaps.contains(&gap.start)
+            };
+            let is_contradicted = |gap: &&Range<Offset>| {
+                aborts.begins_after(&ended, gap) || (is_unconfirmed(gap) && !aborts.has_entry(&ended))
+            };
+            let gap = self.gaps.iter().find(is_contradicted).cloned();
+            if let Some((gap, first)) = gap.zip(ended.first) {
+                self.report_lost_marker(gap, first, "a transaction index");
+            }
             aborts.on_abort(&ended, oldest_open);
             if let Some(first_offset) = ended.first {
                 let (producer_id, last_offset) = (ended.producer, ended.marker);
@@ -256,9 +324,18 @@ impl Pass<'_> {
         let Pass { replica, mut report, mut index_problems, epochs, .. } = self;
         if is_whole {
             let (missing, unverified) = replica.find_gaps(&report.segments);
+            // A loss that is found twice is reported once.
+            let is_covered = |offset| missing.iter().filter_map(|gap| gap.lost).any(|lost| lost.contains(offset));
+            let is_repeated = |found: &Problem| found.kind == ProblemKind::MissingOffsets && is_covered(found.offset);
+            report.problems.retain(|found| !is_repeated(found));
             report.problems.extend(missing);
             report.unverified.extend(unverified);
         }
+        // The cleaner removes aborted records, so those that it has left were committed.
+        let checks = segments.iter().zip(&report.segments);
+        let shown =
+            checks.filter(|(_, check)| check.compacted_at.is_some()).filter_map(|(segment, _)| segment.next_base).max();
+        report.doubtful_gaps.retain(|gap| Some(*gap) > replica.checkpoints.cleaned_to.or(shown));
         // After missing offsets, a transaction's marker may be among them, and then an intact file looks wrong.
         let missing = report.problems.iter().filter(|problem| problem.kind == ProblemKind::MissingOffsets);
         let first_base = segments.first().map(|first| first.base);

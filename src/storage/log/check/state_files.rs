@@ -1,5 +1,6 @@
 //! Verifies producer snapshots, leader epochs and snapshots of the metadata log.
 
+use std::collections::HashMap;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
@@ -9,7 +10,7 @@ use super::reader::{Item, SegmentCheck, read_segment};
 use super::replica::{Replica, SegmentFile};
 use crate::abort_check::OpenTransactions;
 use crate::error::{IoContext as _, LogError};
-use crate::files::{FileKind, LEADER_EPOCH_FILE, segment_file_name};
+use crate::files::LEADER_EPOCH_FILE;
 use crate::producers::{SnapshotEntry, parse_snapshot};
 use logbus_model::{LeaderEpoch, Offset};
 use logbus_wire::batch::BatchHeader;
@@ -17,33 +18,30 @@ use logbus_wire::batch::BatchHeader;
 /// The size of a snapshot of more than five million producers.
 const MAX_SNAPSHOT_BYTES: u64 = 256 << 20;
 
-/// Reads the producer snapshot for `offset`, and compares it with the transactions that are `open` there.
-pub(super) fn read_snapshot(
-    dir: &Path,
-    offset: Offset,
-    open: &OpenTransactions,
-) -> Result<Vec<SnapshotEntry>, Problem> {
-    let path = dir.join(segment_file_name(offset, FileKind::Snapshot));
+/// Reads the producer snapshot for `offset`. Returns `None` if a running broker has replaced it.
+pub(super) fn read_snapshot(path: &Path, offset: Offset) -> Result<Option<Vec<SnapshotEntry>>, Problem> {
     let read = || {
         let mut bytes = Vec::new();
-        File::open(&path).at("open", &path)?.take(MAX_SNAPSHOT_BYTES).read_to_end(&mut bytes).at("read", &path)?;
-        let entries = parse_snapshot(&bytes).map_err(|error| LogError::corrupt(&path, error.to_string()))?;
-        if let Some(later) = entries.iter().find(|entry| entry.last_offset.max(entry.txn_first_offset) >= offset) {
-            return Err(LogError::corrupt(&path, format!("it has a later batch of producer {}", later.producer_id)));
-        }
-        let starts: std::collections::HashMap<_, _> =
-            entries.iter().map(|entry| (entry.producer_id, entry.txn_first_offset)).collect();
-        let has = |first, producer| starts.get(&producer).is_some_and(|start| (Offset::ZERO..=first).contains(start));
-        match open.iter().find(|&(first, producer)| !has(first, producer)) {
-            Some((first, _)) => Err(LogError::corrupt(&path, format!("it lacks the transaction at offset {first}"))),
-            None => Ok(entries),
+        File::open(path).at("open", path)?.take(MAX_SNAPSHOT_BYTES).read_to_end(&mut bytes).at("read", path)?;
+        let entries = parse_snapshot(&bytes).map_err(|error| LogError::corrupt(path, error.to_string()))?;
+        match entries.iter().find(|entry| entry.last_offset.max(entry.txn_first_offset) >= offset) {
+            Some(later) => {
+                Err(LogError::corrupt(path, format!("it has a later batch of producer {}", later.producer_id)))
+            }
+            None => Ok(Some(entries)),
         }
     };
     match read() {
-        // A running broker replaces its latest snapshot.
-        Err(error) if error.is_not_found() => Ok(Vec::new()),
-        read => read.map_err(|error| Problem::from_error(ProblemKind::WrongSnapshot, &path, offset, &error)),
+        Err(error) if error.is_not_found() => Ok(None),
+        read => read.map_err(|error| Problem::from_error(ProblemKind::WrongSnapshot, path, offset, &error)),
     }
+}
+
+/// Returns the first offset of an open transaction that a snapshot does not have as open.
+pub(super) fn ended_in(snapshot: &[SnapshotEntry], open: &OpenTransactions) -> Option<Offset> {
+    let starts: HashMap<_, _> = snapshot.iter().map(|entry| (entry.producer_id, entry.txn_first_offset)).collect();
+    let has = |first, producer| starts.get(&producer).is_some_and(|start| (Offset::ZERO..=first).contains(start));
+    open.iter().find(|&(first, producer)| !has(first, producer)).map(|(first, _)| first)
 }
 
 /// Verifies a snapshot of the metadata log, which must end with its footer.

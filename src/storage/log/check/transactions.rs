@@ -48,6 +48,21 @@ impl TxnIndexCheck {
         self.pending.map(|entry| entry.last_offset).filter(|marker| gap.contains(marker) && self.file.problem.is_none())
     }
 
+    /// Returns whether the entry of an abort says that its transaction began after `gap`, although the producer has an
+    /// open one before it.
+    pub(super) fn begins_after(&self, ended: &EndedTransaction, gap: &Range<Offset>) -> bool {
+        let is_own = |entry: &AbortedTxn| (entry.producer_id, entry.last_offset) == (ended.producer, ended.marker);
+        let began = self.pending.filter(is_own).map(|entry| entry.first_offset);
+        ended
+            .first
+            .zip(began)
+            .is_some_and(|(first, began)| first < gap.start && (gap.start..=ended.marker).contains(&began))
+    }
+
+    pub(super) fn has_entry(&self, ended: &EndedTransaction) -> bool {
+        self.pending.is_some_and(|entry| entry.last_offset == ended.marker)
+    }
+
     pub(super) fn on_begin(&mut self, first: Offset) {
         self.unconfirmed.remove(&first);
     }

@@ -43,12 +43,6 @@ impl Case<'_> {
         }
     }
 
-    /// Returns whether a marker may be missing although no file shows that.
-    fn may_hide_a_marker(&self) -> bool {
-        let is_hidden = |i: usize| !self.damaged.is_intact[i] && (self.is_declared(i) || self.source.is_compacted);
-        (0..self.truth.batches.len()).any(|i| self.truth.batches[i].is_control && is_hidden(i))
-    }
-
     fn outcome_at(&self, offset: i64) -> Option<&str> {
         let batch = self.truth.batches.iter().find(|batch| (batch.first..=batch.last).contains(&offset))?;
         batch.transaction.map(|(_, outcome)| outcome)
@@ -78,13 +72,23 @@ pub fn check_json(case: &Case<'_>) {
             .filter(|(i, batch)| batch.records.iter().any(|record| is_record(*i, record)))
             .peekable();
         assert!(origins.peek().is_some(), "a record that was never written: {record}");
-        let outcome = record["transaction"].as_str();
-        let is_vague = matches!(outcome, Some("open" | "unknown")) && case.damaged.is_intact.contains(&false);
-        let is_right = origins.any(|(_, batch)| batch.transaction.map(|(_, outcome)| outcome) == outcome);
+        let is_in_place = case.damaged.is_intact.iter().all(|intact| *intact);
+        let has_start =
+            case.source.recovery.log_start_offset.0 > 0 || !case.damaged.changed.contains("leader-epoch-checkpoint");
         assert!(
-            is_right || is_vague || result.code == 4 && outcome == Some("unknown") || case.may_hide_a_marker(),
-            "a wrong outcome: {record}"
+            offset >= case.source.log_start || record["deleted"].is_string() || !is_in_place || !has_start,
+            "{record}"
         );
+        assert!(
+            offset < case.source.log_start
+                || record["deleted"].is_null()
+                || case.damaged.changed.contains("leader-epoch-checkpoint"),
+            "{record}"
+        );
+        let outcome = record["transaction"].as_str();
+        let is_vague = matches!(outcome, Some("open" | "unknown")) && !case.damaged.changed.is_empty();
+        let is_right = origins.any(|(_, batch)| batch.transaction.map(|(_, outcome)| outcome) == outcome);
+        assert!(is_right || is_vague || result.code == 4 && outcome == Some("unknown"), "a wrong outcome: {record}");
     }
     let is_named = |offset: i64| {
         let has_it = |line: &Value| {
@@ -142,8 +146,7 @@ fn check_summary(case: &Case<'_>, result: &CommandResult) {
     let rows = document["data"].as_array().unwrap();
     for row in rows.iter().filter(|row| matches!(row["state"].as_str(), Some("committed" | "aborted"))) {
         let expected = row["first_offset"].as_i64().and_then(|first| case.outcome_at(first));
-        let may_differ =
-            case.may_hide_a_marker() || (case.source.is_compacted && case.damaged.is_intact.contains(&false));
+        let may_differ = case.damaged.kinds.iter().any(|kind| kind == "flip .log") && case.has_declared_loss();
         assert!(expected.is_none() || expected == row["state"].as_str() || may_differ, "a wrong outcome: {row}");
     }
     let counted: usize = rows.iter().map(|row| row["records"].as_u64().unwrap() as usize).sum();

@@ -25,7 +25,9 @@ struct Operator {
 impl Operator {
     /// Starts a cluster whose topic has ten records: the second is aborted, and the fourth committed.
     fn start(nodes: usize, assignment: &str) -> Operator {
-        let cluster = NodeCluster::start(nodes, "transaction.partition.verification.enable=false\n");
+        let offsets = "offsets.topic.replication.factor=1\noffsets.topic.num.partitions=1";
+        let cluster =
+            NodeCluster::start(nodes, &format!("transaction.partition.verification.enable=false\n{offsets}\n"));
         cluster.tool(&format!("topics create orders --assignment {assignment}"));
         let client = cluster.client(0);
         (0..10).for_each(|n| produce(&client, n));
@@ -54,6 +56,7 @@ impl Operator {
         shell
             .args([flags, script])
             .env("PATH", format!("{}:{}", self.home.path().display(), std::env::var("PATH").unwrap()));
+        shell.env("PARTITION", "0").env("GROUP", "billing").env("LOGBUS_UNDO_DIR", self.home.path());
         shell.env("TOPIC", "orders").env("REPLICA", self.replica(0)).env("OTHER", self.replica(last));
         shell.env("KEEP", self.home.path()).env("LOGBUS_BOOTSTRAP_SERVER", self.cluster.address(last));
         command_result(shell.env("XDG_CONFIG_HOME", "/dev/null/config").output().unwrap())
@@ -120,6 +123,9 @@ fn wrong_indexes_are_rebuilt_and_a_damaged_replica_is_copied_from_a_healthy_one(
     operator.succeed("Rebuild the indexes", 0);
     operator.succeed("Find the damage", 0);
 
+    let metadata = |node: usize| operator.cluster.nodes[node].path("data/__cluster_metadata-0");
+    assert!(!super::dump_log(&metadata(0), &format!("--compare {}", metadata(1).display())).out.contains("diverged"));
+
     operator.damage(6);
     assert_eq!(operator.run("Find the damage", 0, "-c").code, 4);
     let compared = operator.run("Compare the replicas", 0, "-c");
@@ -134,15 +140,20 @@ fn wrong_indexes_are_rebuilt_and_a_damaged_replica_is_copied_from_a_healthy_one(
 #[test]
 fn the_intact_committed_records_of_the_only_replica_are_written_back() {
     let mut operator = Operator::start(1, "0");
+    operator.cluster.tool("topics trim orders --offset 1 --yes");
     operator.cluster.nodes[0].stop();
     let mut expected = records(&operator.replica(0));
     operator.damage(6);
     assert!(operator.succeed("Without a healthy replica", 0).err.contains("lost offset 8 "));
     operator.restart();
     let replay = operator.succeed("Without a healthy replica", 1);
-    assert!(replay.err.contains("left out 1 record of aborted") && replay.err.contains("in 1 place"), "{replay:?}");
+    assert!(
+        replay.err.contains("left out 2 records that consumers") && replay.err.contains("in 1 place"),
+        "{replay:?}"
+    );
     assert_eq!(operator.succeed("Without a healthy replica", 2).out, "");
-    expected.retain(|(_, (key, ..))| !matches!(key.as_deref(), Some([_, 1 | 6])));
+    assert!(operator.succeed("Without a healthy replica", 3).out.contains("12"));
+    expected.retain(|(_, (key, ..))| !matches!(key.as_deref(), Some([_, 0 | 1 | 6])));
     let expected: Vec<_> = (12..).zip(expected.into_iter().map(|(_, content)| content)).collect();
     assert_eq!(records(&operator.replica(0)), expected);
     operator.succeed("Find the damage", 0);

@@ -117,6 +117,8 @@ struct Writer<'a> {
     sequences: [i32; 3],
     is_open: [bool; 3],
     written: i64,
+    /// The number of distinct keys, which decides how much compaction leaves.
+    keys: usize,
 }
 
 impl Writer<'_> {
@@ -139,7 +141,7 @@ impl Writer<'_> {
         for _ in 0..count {
             self.written += 1;
             let (key, mut value) =
-                ([0, 0xc0 + self.rng.next_below(20) as u8], format!("value {}", self.written).into_bytes());
+                ([0xff, self.rng.next_below(self.keys) as u8], format!("value {}", self.written).into_bytes());
             match self.rng.next_below(12) {
                 0 => value.resize(600, 0),
                 1 => value.extend((0..200).map(|_| self.rng.next_below(256) as u8)),
@@ -215,7 +217,8 @@ pub fn generate(rng: &mut SeededRng, log_dir: &Path) -> Source {
         traits.push("old formats");
     }
     let log = Log::open(&dir, config(), RecoverySpec::default(), NOW).unwrap().0;
-    let mut writer = Writer { rng, log, epoch: 1, sequences: [0; 3], is_open: [false; 3], written: 0 };
+    let keys = [20, 250][rng.next_below(2)];
+    let mut writer = Writer { rng, log, epoch: 1, sequences: [0; 3], is_open: [false; 3], written: 0, keys };
     let mut cleaned_to = Offset::ZERO;
     writer.write(40);
     match writer.rng.next_below(5) {

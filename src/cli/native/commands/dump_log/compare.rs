@@ -28,13 +28,15 @@ struct Row {
     last_offset: Option<i64>,
     leader_epoch: Option<i32>,
     records: u64,
-    /// `longest`, `same`, `behind`, `diverged` or `damaged`; or `intact` if no replica is the longest.
+    /// `longest`, `same`, `behind`, `sparser`, `diverged` or `damaged`; or `intact` if no replica is the longest.
     state: &'static str,
     damaged_at: Option<i64>,
     /// The first offset with other records than the longest replica has, or than any other if there is none.
     diverges_at: Option<i64>,
     /// The offset from which it has records that the longest replica lacks.
     only_here_from: Option<i64>,
+    /// The first offset at which it has a batch, and the longest replica a gap.
+    fills_gap_at: Option<i64>,
     problems: Vec<serde_json::Value>,
 }
 
@@ -64,6 +66,13 @@ impl Run<'_> {
         self.damage.print_limits(rows.len(), true, self.err)?;
         for line in verdict(&rows, longest) {
             writeln!(self.err, "{}", line_for_err(&line))?;
+        }
+        for replica in replicas.iter().filter(|replica| replica.is_outdated()) {
+            let dir = line_for_err(&replica.dir.display().to_string()).to_string();
+            writeln!(
+                self.err,
+                "warning: {dir} changed while it was read, so this result may be wrong; stop its broker"
+            )?;
         }
         let are_same = rows.iter().all(|row| matches!(row.state, "longest" | "same"));
         if !are_same && self.damage.exit() == Exit::Done {
@@ -112,12 +121,14 @@ fn row(comparison: &Comparison, replica: &Replica, i: usize, longest: Option<usi
     let contents = &comparison.replicas[i];
     let others = longest.map_or(0..comparison.replicas.len(), |longest| longest..longest + 1);
     let diverges_at = others.filter_map(|other| comparison.diverge_at(i, other)).min();
+    let fills_gap_at = longest.and_then(|longest| comparison.fills_gap_at(i, longest));
     let state = match longest.map(|longest| (longest, &comparison.replicas[longest])) {
         _ if contents.damaged_at().is_some() => "damaged",
         _ if diverges_at.is_some() => "diverged",
         None => "intact",
         Some((longest, _)) if longest == i => "longest",
         Some((_, longest)) if contents.end < longest.end => "behind",
+        Some((longest, _)) if comparison.fills_gap_at(longest, i).or(fills_gap_at).is_some() => "sparser",
         Some(_) => "same",
     };
     let number = |offset: Option<Offset>| offset.map(|offset| offset.0);
@@ -131,6 +142,7 @@ fn row(comparison: &Comparison, replica: &Replica, i: usize, longest: Option<usi
         damaged_at: number(contents.damaged_at()),
         diverges_at: number(diverges_at),
         only_here_from: number(longest.and_then(|longest| comparison.exceeds_from(i, longest))),
+        fills_gap_at: number(fills_gap_at),
         problems: contents.report.problems.iter().map(|problem| problem_json(&replica.name, problem)).collect(),
     }
 }
@@ -171,6 +183,11 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
         if let Some(from) = row.only_here_from {
             lines.push(format!(
                 "warning: {other} has records from offset {from} on that {name} lacks; keep a copy of it"
+            ));
+        }
+        if let Some(at) = row.fills_gap_at {
+            lines.push(format!(
+                "warning: {other} has records at offset {at}, where {name} has a gap from compaction or from a loss; keep a copy of it"
             ));
         }
         if row.first_offset < longest.first_offset && row.last_offset.is_some() {

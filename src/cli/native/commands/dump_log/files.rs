@@ -117,7 +117,7 @@ impl Run<'_> {
         if !all.is_whole() || checks.len() < all.range.len() {
             return Ok(());
         }
-        let missing: Vec<Problem> = all.replica.find_gaps(checks).0.iter().filter(is_selected).cloned().collect();
+        let missing: Vec<Problem> = all.replica.find_missing(checks).0.iter().filter(is_selected).cloned().collect();
         for problem in missing.iter().filter(|_| matches!(self.args.output.format, Format::Json | Format::Yaml)) {
             lines::write_value(self.args.output.format, &lines::problem_json(&all.replica.name, problem), self.out)?;
         }
@@ -145,8 +145,12 @@ impl DumpLog {
             Job::Empty(_) => Ok(SegmentCheck::default()),
             Job::Segment(Segments { replica, range }, index, outcomes) => {
                 let outcomes = || outcomes.get_or_init(|| Outcomes::of_replica(replica, range.clone()));
-                let source =
-                    Source { path: job.path(), outcomes: &outcomes, read: &|visit| Ok(replica.read(*index, visit)) };
+                let source = Source {
+                    path: job.path(),
+                    replica: Some(replica),
+                    outcomes: &outcomes,
+                    read: &|visit| Ok(replica.read(*index, visit)),
+                };
                 self.dump_batches(&source, filter, progress, out, err)
             }
             Job::File(path, replica) => {
@@ -184,7 +188,7 @@ impl DumpLog {
         let (segment, outcomes) = (segment_of(path), OnceLock::new());
         let outcomes = || outcomes.get_or_init(|| Outcomes::of_file(&segment));
         let read = |visit: Visitor<'_>| read_segment(&segment, true, visit).map_err(DumpError::from);
-        self.dump_batches(&Source { path, outcomes: &outcomes, read: &read }, filter, progress, out, err)
+        self.dump_batches(&Source { path, replica: None, outcomes: &outcomes, read: &read }, filter, progress, out, err)
     }
 
     fn dump_batches<'a>(
@@ -219,6 +223,7 @@ impl DumpLog {
             filter,
             format: self.output.format,
             columns: &columns,
+            replica: source.replica,
             outcomes: &|| (source.outcomes)(),
         };
         let mut writer = SegmentWriter::new(path, options);
@@ -276,6 +281,7 @@ impl DumpLog {
 /// A file of batches.
 struct Source<'a> {
     path: &'a Path,
+    replica: Option<&'a Replica>,
     read: &'a dyn Fn(Visitor<'_>) -> Result<SegmentCheck, DumpError>,
     outcomes: &'a dyn Fn() -> &'a Outcomes,
 }

@@ -95,7 +95,7 @@ impl Resolver {
             Err(error) => vec![Err(error.into())],
             Ok(dirs) if dirs.is_empty() => {
                 // A replica's other files may show that it has lost all of its segments.
-                let emptied = self.open(path).ok().filter(|replica| !replica.find_gaps(&[]).0.is_empty());
+                let emptied = self.open(path).ok().filter(|replica| !replica.find_missing(&[]).0.is_empty());
                 vec![emptied.ok_or_else(|| ShowError::Message("no log segments in this directory".to_owned()))]
             }
             Ok(dirs) => {
