@@ -57,8 +57,20 @@ pub enum EntryError {
 }
 
 /// The columns of CSV output.
-pub const COLUMNS: [&str; 10] =
-    ["PARTITION", "OFFSET", "TIMESTAMP", "PRODUCER", "EPOCH", "SEQUENCE", "CONTROL", "HEADERS", "KEY", "VALUE"];
+pub const COLUMNS: [&str; 12] = [
+    "PARTITION",
+    "OFFSET",
+    "TIMESTAMP",
+    "PRODUCER",
+    "EPOCH",
+    "SEQUENCE",
+    "CONTROL",
+    "HEADERS",
+    "KEY",
+    "VALUE",
+    "TRANSACTION",
+    "DELETED",
+];
 
 /// Writes one JSON line or YAML document.
 pub fn write_value(format: Format, value: &Value, out: &mut dyn Write) -> Result<(), EntryError> {
@@ -157,11 +169,6 @@ impl<'a> SegmentWriter<'a> {
             let mut json = record_json(partition, &batch, &record, control, decoder).map_err(EntryError::Message)?;
             schemas.iter().for_each(|schemas| add_decoded(&mut json, schemas, partition, &record));
             let is_lossy = matches!(decoder, Some(Decoder::Plain { .. })) && add_exact_bytes(&mut json, &record);
-            if !for_batches {
-                self.lossy_records += u64::from(is_lossy);
-                rows.row(cells(partition, &batch, &record, &json));
-                return Ok(());
-            }
             if is_in_transaction && decoder.is_some() {
                 json["transaction"] = outcomes().of(valid).into();
             }
@@ -169,6 +176,11 @@ impl<'a> SegmentWriter<'a> {
                 Some(Some(true)) => json["deleted"] = "yes".into(),
                 Some(None) => json["deleted"] = "probably".into(),
                 Some(Some(false)) | None => {}
+            }
+            if !for_batches {
+                self.lossy_records += u64::from(is_lossy);
+                rows.row(cells(partition, &batch, &record, &json));
+                return Ok(());
             }
             write_value(format, &json, out)
         });
@@ -180,7 +192,7 @@ impl<'a> SegmentWriter<'a> {
     }
 }
 
-fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Value) -> [String; 10] {
+fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Value) -> [String; 12] {
     let text = |value: &Value| match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
@@ -206,6 +218,8 @@ fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Val
         headers,
         text(&json["key"]),
         text(&json["value"]),
+        text(&json["transaction"]),
+        text(&json["deleted"]),
     ]
 }
 

@@ -4,11 +4,11 @@ mod dump_line;
 mod encoders;
 mod json_line;
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::fmt::Arguments;
 use std::path::Path;
 
-use self::dump_line::DumpLine;
+use self::dump_line::{DumpLine, SentOffsets};
 pub use self::encoders::{Chosen, Encoders, no_registry};
 use self::json_line::JsonLine;
 use logbus_actions::ActionError;
@@ -65,8 +65,8 @@ pub struct Totals {
     pub undecided: u64,
     /// Number of places at which a dump lacks records.
     pub losses: u64,
-    /// The directories whose dumps were sent.
-    dumps: HashSet<String>,
+    /// What was sent of each directory in a dump.
+    dumps: HashMap<String, SentOffsets>,
     /// Size of the lines that were sent.
     pub bytes: u64,
 }
@@ -198,11 +198,18 @@ impl Sender<'_> {
             Err(why) => why,
         };
         match dump_line::parse(line).ok_or(why).flatten().map_err(invalid)? {
-            DumpLine::Record(mut record, dir) => {
+            DumpLine::Record(mut record, dir, offset) => {
+                let is_first = !sent.dumps.contains_key(&dir);
+                let offsets = sent.dumps.entry(dir.clone()).or_default();
+                if let Some(offset) = offset.filter(|offset| !offsets.insert(*offset)) {
+                    return Err(ActionError::failed(format!("the dump repeats the offsets of {dir} at {offset}")).with_hint(
+                        "the earlier lines were sent; dump only one replica, or remove the field `offset` to send a line anyway",
+                    ));
+                }
                 if self.partition.is_none() && !self.repartition {
                     let unknown = |why| ActionError::failed(why).with_hint("pass --partition N, or --repartition");
                     let partition = dump_line::partition_of(&dir, self.topic).map_err(unknown)?;
-                    if sent.dumps.insert(dir.clone()) && !self.quiet {
+                    if is_first && !self.quiet {
                         (self.note)(format_args!("note: the records of {dir} go to partition {partition}"));
                     }
                     record["partition"] = partition.into();

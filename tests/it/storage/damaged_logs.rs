@@ -180,6 +180,10 @@ fn run(seed: u64, fixtures: &[Source]) -> Vec<String> {
     exports::check_json(&case);
     counted.push(exports::check_another_format(&case, &mut rng).to_owned());
     if rng.next_below(3) == 0 {
+        exports::check_some_segments(&case, &mut rng);
+        counted.push("some segments".to_owned());
+    }
+    if rng.next_below(3) == 0 {
         case.check_comparison(&source.dir);
         counted.push("compared".to_owned());
     }

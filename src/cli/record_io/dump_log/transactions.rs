@@ -18,13 +18,8 @@ pub fn read(
     filter: &Filter,
     progress: &Progress,
 ) -> (Activity, Vec<Problem>) {
-    let is_whole = segments.len() == replica.segments.len();
     let (mut activity, checks) = read_once(replica, segments.clone(), filter, progress, &[]);
-    let (missing, mut losses) = match is_whole {
-        true => replica.find_missing(&checks),
-        // Only the whole log shows whether compaction explains a gap.
-        false => (Vec::new(), gaps_after(&replica.segments[segments.start..], &checks)),
-    };
+    let (missing, mut losses) = replica.find_missing(segments.start, &checks);
     losses.extend(missing.iter().map(|problem| problem.offset));
     // A marker is missing somewhere in these offsets.
     let in_loss = |gap: &Offset| missing.iter().filter_map(|problem| problem.lost).any(|lost| lost.contains(*gap));

@@ -1,13 +1,15 @@
 //! Reads a line that `dump-log -p -o json` wrote.
 
+use std::ops::RangeInclusive;
+
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 /// What to do with a line of a dump.
 #[derive(Debug, PartialEq, Eq)]
 pub enum DumpLine {
-    /// A record in the form of `consume -f json`, without a partition, and the name of the directory that it was in.
-    Record(Value, String),
+    /// A record in the form of `consume -f json`, without a partition, the name of the directory that it was in, and its offset.
+    Record(Value, String, Option<i64>),
     /// It describes a batch or a marker, or damage that cost no record.
     Other,
     /// It is a record that was aborted or deleted.
@@ -37,12 +39,29 @@ pub fn parse(line: &[u8]) -> Option<Result<DumpLine, String>> {
         (Kind::Damage, ..) if fields.get("first_lost_offset").is_some_and(Value::is_i64) => Ok(DumpLine::Loss),
         (Kind::Batch | Kind::Damage | Kind::TornTail, ..) => Ok(DumpLine::Other),
         (Kind::Record, ..) if fields.contains_key("control") => Ok(DumpLine::Other),
-        (Kind::Record, None | Some("committed"), None) => {
-            record(&fields).map(|record| DumpLine::Record(record, dir.to_owned()))
-        }
+        (Kind::Record, None | Some("committed"), None) => record(&fields)
+            .map(|record| DumpLine::Record(record, dir.to_owned(), fields.get("offset").and_then(Value::as_i64))),
         (Kind::Record, Some("aborted"), _) | (Kind::Record, _, Some("yes")) => Ok(DumpLine::Hidden),
         (Kind::Record, ..) => Ok(DumpLine::Undecided),
     })
+}
+
+/// The offsets that were sent from one directory, as ascending runs.
+#[derive(Debug, Default)]
+pub struct SentOffsets(Vec<RangeInclusive<i64>>);
+
+impl SentOffsets {
+    /// Adds an offset. Returns `false` if it is within those that were sent, as in a dump of two replicas.
+    pub fn insert(&mut self, offset: i64) -> bool {
+        if self.0.iter().any(|run| run.contains(&offset)) {
+            return false;
+        }
+        match self.0.last_mut().filter(|run| *run.end() < offset) {
+            Some(run) => *run = *run.start()..=offset,
+            None => self.0.push(offset..=offset),
+        }
+        true
+    }
 }
 
 /// Returns the partition that a replica's directory is named after. A name such as `orders-1-copy-0` is ambiguous.

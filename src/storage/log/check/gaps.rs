@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::problem::{LostOffsets, Problem, ProblemKind, Unverified};
 use super::reader::SegmentCheck;
-use super::replica::Replica;
+use super::replica::{Replica, SegmentFile};
 use crate::files::{
     FileKind, LEADER_EPOCH_FILE, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, segment_file_name,
 };
@@ -12,14 +12,27 @@ use crate::markers::Marker;
 use logbus_model::Offset;
 
 impl Replica {
-    /// Returns the missing offsets, and what remains unknown. `checks` has one result for each segment.
-    pub(super) fn find_gaps(&self, checks: &[SegmentCheck]) -> (Vec<Problem>, Vec<Unverified>) {
+    /// Returns the missing offsets, and what remains unknown. `checks` are the results for the segments from `first` on.
+    pub(super) fn find_gaps(&self, first: usize, checks: &[SegmentCheck]) -> (Vec<Problem>, Vec<Unverified>) {
         let compacted_at = checks.iter().filter_map(|check| check.compacted_at).max();
-        let mut gaps = Gaps { replica: self, checks, compacted_at, problems: Vec::new(), unverified: Vec::new() };
+        let segments = &self.segments[first..first + checks.len()];
+        let mut gaps =
+            Gaps { replica: self, segments, checks, compacted_at, problems: Vec::new(), unverified: Vec::new() };
         gaps.unverified.extend(compacted_at.map(|_| Unverified::Gaps));
-        gaps.check_start();
+        gaps.problems.extend(self.swaps.iter().map(|(base, path)| {
+            let detail = "a compaction was interrupted, and the records in this file were not read";
+            Problem {
+                lost: LostOffsets::between(*base, None),
+                ..Problem::new(ProblemKind::UnfinishedCompaction, path, *base, detail)
+            }
+        }));
+        if first == 0 {
+            gaps.check_start();
+        }
         (0..checks.len()).for_each(|i| gaps.check_segment(i));
-        gaps.check_end();
+        if first + checks.len() == self.segments.len() {
+            gaps.check_end();
+        }
         gaps.unverified.sort_unstable();
         gaps.unverified.dedup();
         (gaps.problems, gaps.unverified)
@@ -28,6 +41,7 @@ impl Replica {
 
 struct Gaps<'a> {
     replica: &'a Replica,
+    segments: &'a [SegmentFile],
     checks: &'a [SegmentCheck],
     /// The last offset at which any batch shows a compaction.
     compacted_at: Option<Offset>,
@@ -37,7 +51,7 @@ struct Gaps<'a> {
 
 impl Gaps<'_> {
     fn end_of(&self, i: usize) -> Offset {
-        self.checks[i].last_offset.map_or(self.replica.segments[i].base, Offset::next)
+        self.checks[i].last_offset.map_or(self.segments[i].base, Offset::next)
     }
 
     /// Reports a gap, except for the part that was deleted by order.
@@ -78,7 +92,7 @@ impl Gaps<'_> {
         if let Some(gap) = check.trailing_gap.clone().filter(|_| !check.ends_in_damage) {
             self.check_gap(gap, ", or the base offset of the batch after them is wrong");
         }
-        let Some(next_base) = self.replica.segments[i].next_base.filter(|_| !check.ends_in_damage) else { return };
+        let Some(next_base) = self.segments[i].next_base.filter(|_| !check.ends_in_damage) else { return };
         let gap = self.end_of(i)..next_base;
         if gap.is_empty() {
             return;
@@ -87,7 +101,7 @@ impl Gaps<'_> {
             Some((_, name)) => self.report(gap, &format!(", although {name} exists")),
             None if check.indexed_beyond.is_some() => self.report(gap, ", which the indexes refer to"),
             // A segment cannot reach the next one if the offsets between them exceed its indexes.
-            None if next_base - self.replica.segments[i].base > i64::from(i32::MAX) => {
+            None if next_base - self.segments[i].base > i64::from(i32::MAX) => {
                 self.unverified.push(Unverified::Gaps);
             }
             None => self.check_gap(gap, ", and nothing shows that compaction removed them"),

@@ -26,6 +26,8 @@ pub enum ProblemKind {
     BadRecords,
     /// No segment has some offsets that the log should have.
     MissingOffsets,
+    /// A cleaned segment has not taken the place of the old ones yet.
+    UnfinishedCompaction,
     /// A log directory lacks the directory of a replica.
     MissingReplica,
     /// An index does not exist.
@@ -52,6 +54,7 @@ impl ProblemKind {
             ProblemKind::BadOffset => "bad_offset",
             ProblemKind::BadRecords => "bad_records",
             ProblemKind::MissingOffsets => "missing_offsets",
+            ProblemKind::UnfinishedCompaction => "unfinished_compaction",
             ProblemKind::MissingReplica => "missing_replica",
             ProblemKind::MissingIndex => "missing_index",
             ProblemKind::WrongIndex => "wrong_index",
@@ -138,7 +141,8 @@ impl Problem {
 
     /// Returns whether the records are affected, rather than a file that is derived from them.
     pub fn is_in_log(&self) -> bool {
-        self.kind == ProblemKind::MissingOffsets || self.file.extension().is_some_and(|extension| extension == "log")
+        matches!(self.kind, ProblemKind::MissingOffsets | ProblemKind::UnfinishedCompaction)
+            || self.file.extension().is_some_and(|extension| extension == "log")
     }
 }
 

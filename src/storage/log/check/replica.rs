@@ -54,6 +54,8 @@ pub struct Replica {
     pub(super) markers: Markers,
     /// Whether a compaction was replacing segments.
     pub(super) has_swap: bool,
+    /// The cleaned segments that have not taken their place yet.
+    pub(super) swaps: Vec<(Offset, PathBuf)>,
     /// Whether segments wait for their removal.
     pub(super) has_retired: bool,
     listed_at: Option<SystemTime>,
@@ -100,6 +102,9 @@ impl Replica {
             checkpoints: log_dir.checkpoints_of(&name),
             markers: Markers::among(&names),
             has_swap: with_suffix(".swap").next().is_some(),
+            swaps: with_suffix(".log.swap")
+                .filter_map(|name| Some((parse_file_name(name)?.0, dir.join(name))))
+                .collect(),
             has_retired: with_suffix(".log.deleted").next().is_some(),
             name,
             listed_at,

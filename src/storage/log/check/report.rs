@@ -53,7 +53,7 @@ impl<F: FnMut(usize, &ValidBatch)> Observer for F {
 }
 
 impl Replica {
-    /// Passes every batch of a segment to `visit`. The results of all segments are the input of [`Replica::find_missing`].
+    /// Passes every batch of a segment to `visit`. The results are the input of [`Replica::find_missing`].
     pub fn read(&self, index: usize, visit: Visitor<'_>) -> SegmentCheck {
         let segment = &self.segments[index];
         let mut indexes = IndexCheck::open(segment);
@@ -67,15 +67,27 @@ impl Replica {
         SegmentCheck { indexed_beyond: indexes.indexed_beyond(&offsets_after(segment, &check)), ..check }
     }
 
-    /// Returns the missing offsets, given the results of [`Replica::read`] for all segments, and the starts of the gaps that
-    /// may hide a transaction's marker. For a compacted log with transactions, that takes another pass.
-    pub fn find_missing(&self, checks: &[SegmentCheck]) -> (Vec<Problem>, Vec<Offset>) {
-        let (missing, unverified) = self.find_gaps(checks);
-        if !unverified.contains(&Unverified::Gaps) || !checks.iter().any(|check| check.has_transactions) {
+    /// Returns the missing offsets, and the starts of the gaps that may hide a transaction's marker. `checks` are the
+    /// results of [`Replica::read`] for the segments from `first` on. If they leave a doubt, it checks the whole log.
+    pub fn find_missing(&self, first: usize, checks: &[SegmentCheck]) -> (Vec<Problem>, Vec<Offset>) {
+        let (missing, unverified) = self.find_gaps(first, checks);
+        let may_lack_marker =
+            unverified.contains(&Unverified::Gaps) && checks.iter().any(|check| check.has_transactions);
+        // Other segments may show that the log is compacted.
+        let needs_others = checks.len() < self.segments.len() && !missing.is_empty();
+        if !may_lack_marker && !needs_others {
             return (missing, Vec::new());
         }
         let mut report = self.check_segments(0..self.segments.len(), &mut |_, _: &ValidBatch| {});
-        report.problems.retain(|problem| problem.kind == ProblemKind::MissingOffsets);
+        let start = self.segments.get(first).filter(|_| first > 0).map(|segment| segment.base);
+        let end = self.segments.get(first + checks.len()).map(|segment| segment.base);
+        let is_selected = |lost: LostOffsets| {
+            lost.last.is_none_or(|last| Some(last) >= start) && end.is_none_or(|end| lost.first < end)
+        };
+        report
+            .problems
+            .retain(|problem| matches!(problem.kind, ProblemKind::MissingOffsets | ProblemKind::UnfinishedCompaction));
+        report.problems.retain(|problem| problem.lost.is_some_and(is_selected));
         (report.problems, report.doubtful_gaps)
     }
 
@@ -323,7 +335,7 @@ impl Pass<'_> {
     fn finish(self, segments: &[SegmentFile], is_whole: bool) -> Report {
         let Pass { replica, mut report, mut index_problems, epochs, .. } = self;
         if is_whole {
-            let (missing, unverified) = replica.find_gaps(&report.segments);
+            let (missing, unverified) = replica.find_gaps(0, &report.segments);
             // A loss that is found twice is reported once.
             let is_covered = |offset| missing.iter().filter_map(|gap| gap.lost).any(|lost| lost.contains(offset));
             let is_repeated = |found: &Problem| found.kind == ProblemKind::MissingOffsets && is_covered(found.offset);

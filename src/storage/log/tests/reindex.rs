@@ -14,7 +14,7 @@ fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
         let entry = entry.unwrap();
         (entry.file_name().into_string().unwrap(), fs::read(entry.path()).unwrap())
     };
-    fs::read_dir(dir).unwrap().map(read).collect()
+    fs::read_dir(dir).unwrap().filter(|entry| entry.as_ref().unwrap().path().is_file()).map(read).collect()
 }
 
 /// Writes more than three segments, with transactions that span them.

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::sources::copy_tree;
 use super::{damage, dump_log};
-use crate::support::harness::{Broker, command_result, logbus, repository};
+use crate::support::harness::{Broker, command_result, logbus, repository, run_with_stdin};
 use crate::support::test_client::TestClient;
 
 const FIRST: &str = "00000000000000000000.log";
@@ -138,6 +138,31 @@ fn a_comparison_prefers_the_later_epoch_and_warns_of_the_records_that_it_lacks()
         result.code == 5 && result.out.is_empty() && result.err.contains("No replica is the longest"),
         "{result:?}"
     );
+}
+
+#[test]
+fn a_replay_refuses_a_second_replica_and_a_directory_without_a_partition() {
+    let (root, broker) = (tempfile::tempdir().unwrap(), Broker::start());
+    TestClient::connect(&broker.bootstrap()).create("t", 2, &[]);
+    let [one, two] = ["a", "b"].map(|name| log_of(root.path(), name, (0..3).map(|offset| batch(offset, 0, b"v"))));
+    let replay = |dump: String| {
+        run_with_stdin(&mut logbus(["produce", "t", "--input-format", "json", "-b", &broker.bootstrap()]), &dump)
+    };
+    let twice = replay(dump_log(&one, &format!("{} -p -o json", two.display())).out);
+    assert!(twice.code == 1 && twice.err.contains("repeats the offsets of t-0 at 0"), "{twice:?}");
+    let renamed = one.with_file_name("t-1-copy-0");
+    fs::rename(&one, &renamed).unwrap();
+    assert!(replay(dump_log(&renamed, "-p -o json").out).err.contains("does not identify a partition"));
+}
+
+#[test]
+fn a_segment_of_a_renamed_copy_shows_its_deleted_records() {
+    let root = tempfile::tempdir().unwrap();
+    let copy = root.path().join("saved");
+    fs::rename(log_of(root.path(), "a", (0..3).map(|offset| batch(offset, 0, b"v"))), &copy).unwrap();
+    fs::write(copy.join("leader-epoch-checkpoint"), "0\n1\n0 2\n").unwrap();
+    let result = dump_log(&copy.join(FIRST), "-p -o csv --columns offset,deleted");
+    assert_eq!(result.out, "OFFSET,DELETED\n0,probably\n1,probably\n2,\n");
 }
 
 #[test]

@@ -46,7 +46,7 @@ pub fn plant(rng: &mut SeededRng, dir: &Path, truth: &Truth) -> Damaged {
         kinds.push(format!("{step} {}", extension(name)));
     }
     let changed: BTreeSet<String> =
-        before.keys().filter(|name| before.get(*name) != after.get(*name)).cloned().collect();
+        before.keys().chain(after.keys()).filter(|name| before.get(*name) != after.get(*name)).cloned().collect();
     for name in &changed {
         after
             .get(name)
@@ -78,7 +78,7 @@ fn apply(
     // Little of a preallocated file is used.
     let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 40).min(bytes.len());
     let (anywhere, start) = (rng.next_below(used), starts.get(rng.next_below(starts.len())).copied().unwrap_or(0));
-    match rng.next_below(12) {
+    match rng.next_below(13) {
         step @ 0..=4 => {
             // No checksum covers the first 17 bytes of a batch.
             let (at, bit) =
@@ -111,6 +111,16 @@ fn apply(
         10 if name.ends_with(".log") => {
             files.retain(|other, _| !other.starts_with(name.trim_end_matches("log")));
             ("remove", "with its other files".to_owned())
+        }
+        11 if name.ends_with(".log") => {
+            // As a kill leaves a cleaned segment, after the old ones are gone.
+            let own: Vec<_> = files
+                .extract_if(.., |other, _| {
+                    other.starts_with(name.trim_end_matches("log")) && !other.ends_with("snapshot")
+                })
+                .collect();
+            files.extend(own.into_iter().map(|(name, bytes)| (format!("{name}.swap"), bytes)));
+            ("rename", "for a swap".to_owned())
         }
         _ => {
             let others: Vec<String> =

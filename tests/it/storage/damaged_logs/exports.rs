@@ -49,6 +49,22 @@ impl Case<'_> {
     }
 }
 
+/// Dumps some of the segment files. What they lack must be reported as it is for the directory.
+pub fn check_some_segments(case: &Case<'_>, rng: &mut SeededRng) {
+    let names: Vec<String> = super::damage::files(case.dir).into_keys().filter(|name| name.ends_with(".log")).collect();
+    let from = rng.next_below(names.len());
+    let names = &names[from..=from + rng.next_below(names.len() - from)];
+    let others = names[1..].iter().map(|name| case.dir.join(name).display().to_string()).collect::<Vec<_>>();
+    let result = dump_log(&case.dir.join(&names[0]), &format!("{} --deep-iteration -o name", others.join(" ")));
+    assert!(result.code == 0 || (result.code == 4 && case.verdict.is_damaged), "{names:?}: {}", result.err);
+    for (i, batch) in case.truth.batches.iter().enumerate().filter(|(_, batch)| names.contains(&batch.file)) {
+        let is_printed = batch.records.iter().all(|(offset, _)| result.out.contains(&format!(":{offset}\n")));
+        let is_reported =
+            result.code == 4 || case.is_declared(i) || (case.source.is_compacted && case.verdict.is_damaged);
+        assert!(is_printed || is_reported, "{names:?} lack offset {} without an error", batch.first);
+    }
+}
+
 pub fn check_json(case: &Case<'_>) {
     let result = dump_log(case.dir, "-p -o json");
     let lines: Vec<Value> = result.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

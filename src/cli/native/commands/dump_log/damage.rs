@@ -76,6 +76,7 @@ enum Remedy {
     CompareEpochs,
     ReplaceFile,
     FindReplica,
+    FinishCompaction,
 }
 
 fn remedy(problem: &Problem) -> Remedy {
@@ -85,6 +86,7 @@ fn remedy(problem: &Problem) -> Remedy {
         ProblemKind::WrongSnapshot => Remedy::RemoveSnapshot,
         ProblemKind::WrongEpoch => Remedy::CompareEpochs,
         ProblemKind::MissingReplica => Remedy::FindReplica,
+        ProblemKind::UnfinishedCompaction => Remedy::FinishCompaction,
         _ if problem.is_in_log() => Remedy::ReplaceRecords,
         _ => Remedy::ReplaceFile,
     }
@@ -116,6 +118,7 @@ fn hint(problem: &Problem, has_records: bool) -> String {
         Remedy::FindReplica => {
             "put the directory back before the broker starts, or let it copy another replica".to_owned()
         }
+        Remedy::FinishCompaction => "start the broker and stop it again, which finishes the compaction".to_owned(),
         Remedy::ReplaceFile => format!("{RUNBOOK} says how to replace the file"),
     }
 }

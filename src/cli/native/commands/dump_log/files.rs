@@ -14,7 +14,7 @@ use logbus_kafka_common::grammar::jopt::{self, Options};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_records::dump_log::{BatchPrinter, OPTIONS, dump_files};
 use logbus_log::check::{Halt, Item, Problem, ProblemKind, Replica, SegmentCheck, ValidBatch, Visitor, read_segment};
-use logbus_log::files::{FileKind, parse_file_name};
+use logbus_log::files::{FileKind, LOG_START_OFFSET_CHECKPOINT, parse_file_name};
 use logbus_model::plural;
 use logbus_offline::dump::{Decoder, DumpError, Filter, Plain, cores, in_order, segment_of};
 use logbus_record_io::dump_log::chunks::{Chunk, in_chunks};
@@ -64,6 +64,11 @@ impl Run<'_> {
                 Target::File(path) => jobs.push(Job::File(path, self.resolver.replica_of(path))),
             }
         }
+        // Without that file, deleted records look like others.
+        let of_log_dirs = self.resolver.log_dirs.iter().flat_map(|log_dir| &log_dir.problems);
+        let log_starts =
+            of_log_dirs.filter(|problem| args.wants_contents() && problem.file.ends_with(LOG_START_OFFSET_CHECKPOINT));
+        self.damage.report(log_starts, true, self.out, self.err)?;
         let (mut result, mut checks) = (Ok(()), Vec::new());
         in_order(
             &jobs,
@@ -114,10 +119,11 @@ impl Run<'_> {
             }
             Job::File(..) => return Ok(()),
         };
-        if !all.is_whole() || checks.len() < all.range.len() {
+        if checks.len() < all.range.len() {
             return Ok(());
         }
-        let missing: Vec<Problem> = all.replica.find_missing(checks).0.iter().filter(is_selected).cloned().collect();
+        let missing: Vec<Problem> =
+            all.replica.find_missing(all.range.start, checks).0.iter().filter(is_selected).cloned().collect();
         for problem in missing.iter().filter(|_| matches!(self.args.output.format, Format::Json | Format::Yaml)) {
             lines::write_value(self.args.output.format, &lines::problem_json(&all.replica.name, problem), self.out)?;
         }
@@ -151,7 +157,12 @@ impl DumpLog {
                     outcomes: &outcomes,
                     read: &|visit| Ok(replica.read(*index, visit)),
                 };
-                self.dump_batches(&source, filter, progress, out, err)
+                let mut check = self.dump_batches(&source, filter, progress, out, err)?;
+                if self.only_verifies_indexes() {
+                    let report = replica.check_segments(*index..index + 1, &mut |_, _: &ValidBatch| {});
+                    check.problems.extend(report.problems.into_iter().filter(|problem| !problem.is_in_log()));
+                }
+                Ok(check)
             }
             Job::File(path, replica) => {
                 let dumped = self.dump_file(path, filter, progress, out, err);

@@ -10,7 +10,7 @@ use super::damage::Damage;
 use super::error::{ShowError, print_error};
 use logbus_cli_common::dump_json::partition_of;
 use logbus_log::check::{LogDir, Replica};
-use logbus_log::files::parse_dir_name;
+use logbus_log::files::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, parse_dir_name};
 use logbus_offline::dump::{DumpError, partitions};
 
 /// Consecutive segments of a replica.
@@ -18,12 +18,6 @@ use logbus_offline::dump::{DumpError, partitions};
 pub(super) struct Segments {
     pub(super) replica: Arc<Replica>,
     pub(super) range: Range<usize>,
-}
-
-impl Segments {
-    pub(super) fn is_whole(&self) -> bool {
-        self.range.len() == self.replica.segments.len()
-    }
 }
 
 /// What the paths of a command line name. Consecutive segments are one item.
@@ -75,7 +69,9 @@ impl Resolver {
                 }
                 continue;
             }
-            let is_joined = joins_any || parse_dir_name(&partition_of(path)).is_some();
+            let is_joined = joins_any
+                || parse_dir_name(&partition_of(path)).is_some()
+                || [LEADER_EPOCH_FILE, PARTITION_METADATA_FILE].iter().any(|name| path.with_file_name(name).exists());
             match (is_joined.then(|| self.segment(path)).flatten(), targets.last_mut()) {
                 (Some(next), Some(Target::Segments(run)))
                     if Arc::ptr_eq(&run.replica, &next.replica) && run.range.end == next.range.start =>
@@ -95,7 +91,7 @@ impl Resolver {
             Err(error) => vec![Err(error.into())],
             Ok(dirs) if dirs.is_empty() => {
                 // A replica's other files may show that it has lost all of its segments.
-                let emptied = self.open(path).ok().filter(|replica| !replica.find_missing(&[]).0.is_empty());
+                let emptied = self.open(path).ok().filter(|replica| !replica.find_missing(0, &[]).0.is_empty());
                 vec![emptied.ok_or_else(|| ShowError::Message("no log segments in this directory".to_owned()))]
             }
             Ok(dirs) => {

@@ -116,6 +116,10 @@ fn merges_directories_into_one_table_and_summarizes_transactions() {
     assert!(document["data"].as_array().unwrap().iter().any(|t| t["state"] == "committed"), "{out}");
 }
 
+fn end_of(segment: &str) -> i64 {
+    logbus_offline::dump::SegmentSummary::read(Path::new(segment), 0, &mut |_| ()).unwrap().last_offset.unwrap() + 1
+}
+
 #[test]
 fn rebuilds_indexes_unless_a_broker_has_locked_the_directory() {
     let data = tempfile::tempdir().unwrap();
@@ -125,6 +129,8 @@ fn rebuilds_indexes_unless_a_broker_has_locked_the_directory() {
     for file in ["00000000000000000000.log", "00000000000000000000.index", "00000000000000000000.timeindex"] {
         std::fs::copy(Path::new("../../../tests/data/golden/dump-log/txn-0").join(file), partition.join(file)).unwrap();
     }
+    // A later segment seals the first, which then needs its indexes.
+    std::fs::write(partition.join(format!("{:020}.log", end_of(TXN))), "").unwrap();
     let times = partition.join("00000000000000000000.timeindex");
     let before = std::fs::read(&times).unwrap();
     std::fs::remove_file(&times).unwrap();
