@@ -199,7 +199,6 @@ impl Sender<'_> {
         };
         match dump_line::parse(line).ok_or(why).flatten().map_err(invalid)? {
             DumpLine::Record(mut record, dir, offset) => {
-                let is_first = !sent.dumps.contains_key(&dir);
                 let offsets = sent.dumps.entry(dir.clone()).or_default();
                 if let Some(offset) = offset.filter(|offset| !offsets.insert(*offset)) {
                     return Err(ActionError::failed(format!("the dump repeats the offsets of {dir} at {offset}")).with_hint(
@@ -208,11 +207,7 @@ impl Sender<'_> {
                 }
                 if self.partition.is_none() && !self.repartition {
                     let unknown = |why| ActionError::failed(why).with_hint("pass --partition N, or --repartition");
-                    let partition = dump_line::partition_of(&dir, self.topic).map_err(unknown)?;
-                    if is_first && !self.quiet {
-                        (self.note)(format_args!("note: the records of {dir} go to partition {partition}"));
-                    }
-                    record["partition"] = partition.into();
+                    record["partition"] = dump_line::partition_of(&dir, self.topic).map_err(unknown)?.into();
                 }
                 *converted = record.to_string().into_bytes();
                 return JsonLine::parse(converted).map(Some).map_err(invalid);

@@ -57,7 +57,7 @@ impl IndexReport {
     /// Sets the file aside, and replaces it with the index rebuilt from the batches.
     ///
     /// # Errors
-    /// [`LogError::Corrupt`] if this segment or an earlier one is damaged, or [`LogError::Io`].
+    /// [`LogError::Corrupt`] if the log is damaged, or [`LogError::Io`].
     pub fn write(&self) -> Result<(), LogError> {
         replace_indexes(&[self]).map(drop)
     }
@@ -120,9 +120,8 @@ pub fn plan_indexes(
     let damage = report.problems.iter().find(|problem| problem.is_in_log());
     let mut segments = Vec::new();
     for ((segment, check), built) in replica.segments.iter().zip(&report.segments).zip(rebuilder.built) {
-        let reaches = |problem: &&Problem| segment.next_base.is_none_or(|next| problem.offset < next);
-        let obstacle = match damage.filter(reaches) {
-            _ if !check.problems.is_empty() => Some("the segment is damaged".to_owned()),
+        // Even an earlier index may matter: it can hide the records that a damaged segment aborts.
+        let obstacle = match damage {
             Some(problem) => Some(format!("the log is damaged at offset {}", problem.offset)),
             None if replica.is_interrupted() => {
                 Some("a broker must first finish a change: start and stop it".to_owned())

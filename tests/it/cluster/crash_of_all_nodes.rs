@@ -83,3 +83,22 @@ fn the_documented_procedure_loses_nothing_whichever_replicas_are_short() {
 fn a_short_follower_that_starts_last_is_not_taken_for_the_last_leader() {
     start_and_check(&mut crash(&[("late", &[2])]), &["late"]);
 }
+
+#[test]
+fn a_copy_that_gets_the_log_start_offset_hides_the_deleted_records() {
+    let mut cluster = NodeCluster::start(1, "");
+    cluster.tool("topics create t --assignment 0");
+    values()[..10].iter().for_each(|value| cluster.produce(0, "t", value));
+    cluster.tool("topics trim t --offset 5 --yes");
+    cluster.nodes[0].kill();
+    let (replica, copy) = (cluster.nodes[0].path("data/t-0"), cluster.nodes[0].path("t-0"));
+    assert!(Command::new("cp").arg("-pR").args([&replica, &copy]).status().unwrap().success());
+    let compared = command_result(logbus(["dump-log", "--compare"]).args([&replica, &copy]).output().unwrap());
+    assert!(compared.err.contains("the records below offset 5 were deleted"), "{compared:?}");
+    fs::write(replica.join("logbus-starts-at-5"), "").unwrap();
+    fs::remove_file(replica.with_file_name("log-start-offset-checkpoint")).unwrap();
+    cluster.nodes[0].restart();
+    cluster.nodes[0].wait_for_status("ready");
+    cluster.produce(0, "t", b"new");
+    assert_eq!(cluster.client(0).fetch("t", 0, 5).log_start_offset, 5);
+}

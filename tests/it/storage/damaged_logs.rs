@@ -58,6 +58,7 @@ struct Case<'a> {
     damaged: &'a Damaged,
     dir: &'a Path,
     verdict: Verdict,
+    undamaged: View,
 }
 
 impl Case<'_> {
@@ -70,6 +71,10 @@ impl Case<'_> {
             || (declares("gaps") && self.source.is_compacted)
             || (declares("start") && before.iter().all(is_gone))
             || (declares("end") && after.iter().all(is_gone))
+    }
+
+    fn view(&self) -> View {
+        View::of(self.source, self.dir, self.truth).without_exposed(&self.undamaged, self.truth)
     }
 
     fn has_declared_loss(&self) -> bool {
@@ -115,7 +120,7 @@ impl Case<'_> {
             return;
         }
         count("repair: rebuilt");
-        let after = View::of(self.source, self.dir, self.truth);
+        let after = self.view();
         let new: Vec<_> = after.records().filter(|record| !before.has(record) && !damaged.has(record)).collect();
         assert!(new.is_empty(), "the repair exposed {new:?}: {result:?}");
         let hidden: Vec<_> = damaged.records().filter(|record| before.has(record) && !after.has(record)).collect();
@@ -172,10 +177,17 @@ fn run(seed: u64, fixtures: &[Source]) -> Vec<String> {
         assert_ne!(dump_log(&dir, "").code, 0);
         return vec!["no segment left".to_owned()];
     }
-    let case = Case { source, truth: &truth, damaged: &damaged, dir: &dir, verdict: check(&dir) };
+    let case = Case {
+        source,
+        truth: &truth,
+        damaged: &damaged,
+        dir: &dir,
+        verdict: check(&dir),
+        undamaged: View::of(source, &source.dir, &truth),
+    };
     let _verdict = OnFailure(case.verdict.text.clone());
     assert!(!damaged.changed.is_empty() || !case.verdict.is_damaged, "a complaint about an undamaged log");
-    let (before, after) = (View::of(source, &source.dir, &truth), View::of(source, &dir, &truth));
+    let (before, after) = (case.undamaged.clone().without_exposed(&case.undamaged, &truth), case.view());
     case.check_verdict(&before, &after);
     exports::check_json(&case);
     counted.push(exports::check_another_format(&case, &mut rng).to_owned());

@@ -316,6 +316,15 @@ impl Run<'_> {
                 None => self.rebuild(&all),
             };
         }
+        // A glob may include other files, which are ignored.
+        let is_unknown =
+            |target: &Target| matches!(target, Target::File(path) if path.exists() && !files::can_dump(path));
+        if let [Target::File(path), ..] = targets.as_slice()
+            && targets.iter().all(is_unknown)
+        {
+            let error = CliError::failed(format!("{}: not a log segment, index or snapshot", path.display()));
+            return Err(error.with_hint("a file needs its original extension, such as .log").into());
+        }
         let is_checked = |target: &Target| is_directory(target) && !args.wants_records();
         for run in targets.chunk_by(|a, b| is_checked(a) == is_checked(b)) {
             let directories = run.iter().filter(|target| is_checked(target)).filter_map(Target::segments);

@@ -64,14 +64,11 @@ impl SentOffsets {
     }
 }
 
-/// Returns the partition that a replica's directory is named after. A name such as `orders-1-copy-0` is ambiguous.
+/// Returns the partition of `topic` that a replica's directory is named after. A copy may have any name, such as `node-1`.
 pub fn partition_of(dir: &str, topic: &str) -> Result<i32, String> {
-    let is_plain = |name: &str| name == topic || !name.strip_prefix(topic).is_some_and(|rest| rest.starts_with('-'));
-    let partition =
-        logbus_log::files::parse_dir_name(dir).map(|(name, _)| name).filter(|name| is_plain(name.topic.as_str()));
-    partition
-        .map(|name| name.partition)
-        .ok_or(format!("the directory name {dir} in the dump does not identify a partition"))
+    let name = logbus_log::files::parse_dir_name(dir).map(|(name, _)| name).filter(|name| name.topic.as_str() == topic);
+    name.map(|name| name.partition)
+        .ok_or(format!("the dump's directory, {dir}, does not identify a partition of {topic}"))
 }
 
 fn record(fields: &Map<String, Value>) -> Result<Value, String> {

@@ -1,6 +1,6 @@
 //! What the checkpoint files of a log directory say about its replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::problem::{LostOffsets, Problem, ProblemKind};
@@ -70,13 +70,20 @@ impl LogDir {
         LogDir { path: path.to_owned(), problems, offsets, was_shut_down: has(CLEAN_SHUTDOWN_FILE), is_logbus }
     }
 
-    /// Returns the replicas that had records at a clean shutdown, and now have no directory.
-    pub fn missing_replicas(&self) -> Vec<Problem> {
+    /// Returns the replicas that had records at a clean shutdown, and have none of the directories `found`. The
+    /// checkpoints also list a replica that is being moved here.
+    pub fn missing_replicas(&self, found: &[PathBuf]) -> Vec<Problem> {
+        let names = found.iter().filter_map(|dir| parse_dir_name(dir.file_name()?.to_str()?));
+        let present: BTreeSet<_> = names
+            .filter(|(_, kind)| matches!(kind, DirKind::Current | DirKind::Future))
+            .map(|(name, _)| name)
+            .collect();
         let [log_starts, recovery_points, ..] = &self.offsets;
         let missing = |(partition, end): (&TopicPartition, &Offset)| {
             let (dir, start) =
                 (self.path.join(partition.to_string()), log_starts.get(partition).copied().unwrap_or_default());
-            let lost = LostOffsets::between(start, Some(*end)).filter(|_| self.was_shut_down && !dir.exists())?;
+            let lost = LostOffsets::between(start, Some(*end))
+                .filter(|_| self.was_shut_down && !present.contains(partition))?;
             let detail =
                 format!("the directory is missing, although {RECOVERY_POINT_CHECKPOINT} has its end offset {end}");
             Some(Problem { lost: Some(lost), ..Problem::new(ProblemKind::MissingReplica, &dir, start, detail) })

@@ -284,7 +284,14 @@ impl Reader<'_> {
             Step::Entry(after) => Some(self.describe(after, None)?).filter(|after| after.is_placed),
             Step::End | Step::Torn(_) => None,
         };
-        let lost_end = resumed_at.map(|after| after.first_offset).or(self.segment.next_base);
+        let mut lost_end = resumed_at.map(|after| after.first_offset).or(self.segment.next_base);
+        // The damage may end inside the next batch's base offset, which then looks as if no offset were lost.
+        if let Some(after) = resumed_at.filter(|after| after.first_offset == self.bounds.next)
+            && let Some(later) = self.scanner.entry_after(&after.entry)?.filter(|later| later.header.is_some())
+            && later.base_offset > after.entry.last_offset.next()
+        {
+            (self.misplaced_until, lost_end) = (after.entry.end(), Some(later.base_offset));
+        }
         let (kind, detail) = match entry {
             _ if self.search.gave_up() => (ProblemKind::InvalidBytes, format!("{reason}, and too much damage follows")),
             Some(_) => (ProblemKind::BadChecksum, reason.to_owned()),

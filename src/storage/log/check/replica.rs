@@ -121,13 +121,17 @@ impl Replica {
         self.checkpoints.log_start.max(self.markers.get(Marker::StartsAt)).unwrap_or_default()
     }
 
+    /// Returns the offset at which the leader epochs start. A copy has no other sign of its log start offset.
+    pub fn epochs_start(&self) -> Option<Offset> {
+        self.epochs.as_ref().ok()?.first().map(|(_, start)| *start)
+    }
+
     /// Returns whether the record at `offset` of a batch was deleted by order, or `None` if only the leader epochs suggest it.
     /// They start at the log start offset too, but also where a migration has reset them.
     pub fn is_deleted(&self, batch: &LogEntry, offset: Offset) -> Option<bool> {
-        let epochs_start = self.epochs.as_ref().ok().and_then(|epochs| epochs.first()).map(|(_, start)| *start);
         let has_epoch = batch.header.is_some_and(|header| header.leader_epoch != LeaderEpoch::NONE);
         let is_deleted = offset < self.log_start();
-        (is_deleted || !has_epoch || epochs_start.is_none_or(|start| start <= offset)).then_some(is_deleted)
+        (is_deleted || !has_epoch || self.epochs_start().is_none_or(|start| start <= offset)).then_some(is_deleted)
     }
 
     /// Returns whether records below the first segment may be in remote storage. Kafka's only sign of that is a log start

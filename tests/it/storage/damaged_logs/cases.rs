@@ -44,17 +44,15 @@ fn log_of(root: &Path, name: &str, batches: impl IntoIterator<Item = Vec<u8>>) -
 }
 
 #[test]
-fn a_bad_batch_stops_the_repair_of_its_segment_and_of_later_ones() {
+fn a_bad_batch_stops_the_repair_of_its_log() {
     let root = tempfile::tempdir().unwrap();
     let dir = kafka_log(root.path(), "a");
     flip(&dir.join("00000000000000000054.log"), 70);
     ["00000000000000000000.index", "00000000000000000103.txnindex"].iter().for_each(|name| flip(&dir.join(name), 7));
     let before = damage::files(&dir);
     let result = dump_log(&dir, "--rebuild-indexes");
-    assert!(result.code == 1 && result.err.contains("rebuilt 1 index\n"), "{result:?}");
-    let changed: Vec<_> =
-        damage::files(&dir).into_iter().filter(|(name, bytes)| before[name] != *bytes).map(|(name, _)| name).collect();
-    assert_eq!(changed, ["00000000000000000000.index"]);
+    assert!(result.code == 1 && result.err.contains("the log is damaged at offset 54"), "{result:?}");
+    assert_eq!(damage::files(&dir), before);
     assert!(dump_log(&dir, "").err.contains("00054.log --print-data-log --from-offset 44`"));
 }
 
@@ -176,7 +174,11 @@ fn the_files_of_a_running_and_of_a_stopped_broker_get_no_complaint() {
     assert_eq!(dump_log(&broker.data(), "").code, 0);
     assert!(dump_log(&broker.data(), "--rebuild-indexes").err.contains("nothing to rebuild"));
 
-    fs::rename(broker.data().join("orders-0"), broker.data().join("moved")).unwrap();
+    let future = broker.data().join(format!("orders-0.{}-future", "a".repeat(32)));
+    fs::rename(broker.data().join("orders-0"), &future).unwrap();
+    assert_eq!(dump_log(&broker.data(), "").code, 0);
+    fs::rename(future, broker.data().join("moved")).unwrap();
+    assert_eq!(dump_log(&broker.data().join("meta.properties"), "-p").code, 1);
     assert!(dump_log(&broker.data(), "").err.contains("orders-0: the directory is missing"));
 
     let shell = |words: &str| {

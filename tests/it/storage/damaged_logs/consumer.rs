@@ -12,7 +12,7 @@ use super::sources::{NOW, Source, config, copy_tree, scratch};
 use super::truth::{Content, Truth, decode, frames};
 
 /// The records that `read_committed` consumers get, by fetch size and first offset, and the results of lookups by time.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct View {
     reads: BTreeMap<(usize, i64), BTreeSet<(i64, Content)>>,
     lookups: Vec<Option<i64>>,
@@ -37,6 +37,17 @@ impl View {
                 .map(|batch| lookup(batch.timestamp))
                 .collect(),
         }
+    }
+
+    /// Leaves out the aborted records that consumers get from the undamaged log. A Kafka follower that appends many batches
+    /// at once can write too high a last stable offset into its index.
+    pub fn without_exposed(mut self, undamaged: &View, truth: &Truth) -> View {
+        let aborted =
+            truth.batches.iter().filter(|batch| batch.transaction.is_some_and(|(_, outcome)| outcome == "aborted"));
+        for record in aborted.flat_map(|batch| &batch.records).filter(|record| undamaged.has(record)) {
+            self.reads.values_mut().for_each(|read| _ = read.remove(record));
+        }
+        self
     }
 
     pub fn records(&self) -> impl Iterator<Item = &(i64, Content)> {

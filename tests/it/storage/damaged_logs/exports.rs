@@ -74,11 +74,19 @@ pub fn check_json(case: &Case<'_>) {
     assert_eq!(of_kind("damage").count() > 0, result.code == 4, "{}", result.err);
     let has_wrong_offsets =
         of_kind("damage").any(|line| line["problem"] == "bad_offset") || result.err.contains("base offset");
+    let is_named = |offset: i64| {
+        let has_it = |line: &Value| {
+            line["first_lost_offset"].as_i64().is_some_and(|first| first <= offset)
+                && line["last_lost_offset"].as_i64().is_none_or(|last| offset <= last)
+        };
+        of_kind("damage").any(has_it)
+    };
     for record in of_kind("record").filter(|record| record["control"].is_null()) {
         let (offset, found) = (record["offset"].as_i64().unwrap(), content(record));
         let is_record = |i: usize, (at, expected): &(i64, Content)| {
             *expected == found
-                && (*at == offset || (!case.damaged.is_intact[i] && (has_wrong_offsets || case.is_declared(i))))
+                && (*at == offset
+                    || (!case.damaged.is_intact[i] && (has_wrong_offsets || is_named(*at) || case.is_declared(i))))
         };
         let mut origins = case
             .truth
@@ -89,8 +97,10 @@ pub fn check_json(case: &Case<'_>) {
             .peekable();
         assert!(origins.peek().is_some(), "a record that was never written: {record}");
         let is_in_place = case.damaged.is_intact.iter().all(|intact| *intact);
-        let has_start =
-            case.source.recovery.log_start_offset.0 > 0 || !case.damaged.changed.contains("leader-epoch-checkpoint");
+        // In a copy only the leader epochs show the log start offset, and old formats have none.
+        let has_epochs = !case.damaged.changed.contains("leader-epoch-checkpoint")
+            && !case.source.traits.iter().any(|name| name == "old formats");
+        let has_start = case.source.recovery.log_start_offset.0 > 0 || has_epochs;
         assert!(
             offset >= case.source.log_start || record["deleted"].is_string() || !is_in_place || !has_start,
             "{record}"
@@ -98,6 +108,7 @@ pub fn check_json(case: &Case<'_>) {
         assert!(
             offset < case.source.log_start
                 || record["deleted"].is_null()
+                || (record["deleted"] == "probably" && !is_in_place)
                 || case.damaged.changed.contains("leader-epoch-checkpoint"),
             "{record}"
         );
@@ -106,13 +117,6 @@ pub fn check_json(case: &Case<'_>) {
         let is_right = origins.any(|(_, batch)| batch.transaction.map(|(_, outcome)| outcome) == outcome);
         assert!(is_right || is_vague || result.code == 4 && outcome == Some("unknown"), "a wrong outcome: {record}");
     }
-    let is_named = |offset: i64| {
-        let has_it = |line: &Value| {
-            line["first_lost_offset"].as_i64().is_some_and(|first| first <= offset)
-                && line["last_lost_offset"].as_i64().is_none_or(|last| offset <= last)
-        };
-        of_kind("damage").any(has_it)
-    };
     for (i, batch) in case.truth.batches.iter().enumerate().filter(|_| !has_wrong_offsets && !case.source.is_compacted)
     {
         let unnamed = batch

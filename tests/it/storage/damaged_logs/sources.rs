@@ -143,7 +143,7 @@ impl Writer<'_> {
             let (key, mut value) =
                 ([0xff, self.rng.next_below(self.keys) as u8], format!("value {}", self.written).into_bytes());
             match self.rng.next_below(12) {
-                0 => value.resize(600, 0),
+                0 => value.resize(530, 0),
                 1 => value.extend((0..200).map(|_| self.rng.next_below(256) as u8)),
                 _ => {}
             }

@@ -64,7 +64,8 @@ impl Run<'_> {
         }
         self.out.flush()?;
         self.damage.print_limits(rows.len(), true, self.err)?;
-        for line in verdict(&rows, longest) {
+        let log_start = longest.and_then(|longest| log_start_warning(&replicas, &replicas[longest]));
+        for line in verdict(&rows, longest).into_iter().chain(log_start) {
             writeln!(self.err, "{}", line_for_err(&line))?;
         }
         for replica in replicas.iter().filter(|replica| replica.is_outdated()) {
@@ -187,7 +188,7 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
         }
         if let Some(at) = row.fills_gap_at {
             lines.push(format!(
-                "warning: {other} has records at offset {at}, where {name} has a gap from compaction or from a loss; keep a copy of it"
+                "warning: {other} has records at offset {at}, where {name} has a gap from compaction or from a loss; keep a copy, but do not replay it"
             ));
         }
         if row.first_offset < longest.first_offset && row.last_offset.is_some() {
@@ -198,4 +199,17 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
         }
     }
     lines
+}
+
+/// Warns if the longest replica has deleted records. Only a file outside its directory hides them.
+fn log_start_warning(replicas: &[Replica], longest: &Replica) -> Option<String> {
+    let known = replicas.iter().map(Replica::log_start).max()?;
+    let inside_segment = |replica: &Replica| {
+        replica.epochs_start().filter(|start| replica.segments.first().is_some_and(|first| first.base < *start))
+    };
+    let start = replicas.iter().filter_map(inside_segment).fold(known, Offset::max);
+    let certainty = if start == known { "were" } else { "were probably" };
+    longest.segments.first().filter(|first| first.base < start).map(|_| {
+        format!("warning: the records below offset {start} {certainty} deleted, and a copy of the replica serves them unless it gets that log start offset")
+    })
 }

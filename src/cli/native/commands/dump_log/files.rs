@@ -131,6 +131,11 @@ impl Run<'_> {
     }
 }
 
+pub(super) fn can_dump(path: &Path) -> bool {
+    let mut extensions = FileKind::ALL.into_iter().map(FileKind::extension).chain(["checkpoint"]);
+    extensions.any(|known| path.extension().is_some_and(|extension| extension == known))
+}
+
 /// Returns whether a problem may concern the offsets that the filter selects.
 pub(super) fn is_selected(problem: &Problem, filter: &Filter) -> bool {
     problem.lost.is_none_or(|lost| {

@@ -98,7 +98,7 @@ impl Resolver {
                 let replicas = dirs.iter().map(|dir| self.open(dir)).collect();
                 let own = LogDir::path_of(&path.join("_"));
                 for log_dir in self.log_dirs.iter_mut().filter(|log_dir| log_dir.path == own) {
-                    log_dir.problems.extend(log_dir.missing_replicas());
+                    log_dir.problems.extend(log_dir.missing_replicas(&dirs));
                 }
                 replicas
             }

@@ -59,10 +59,7 @@ impl Run<'_> {
         self.damage.report(&problems, false, self.out, self.err)?;
         let unknown = rows.iter().filter(|row| row.state == "unknown").count();
         if let Some(reason) = rows.iter().find(|row| row.state == "unknown").and_then(|row| row.reason.as_ref()) {
-            failures.push(format!(
-                "{} can be neither verified nor rebuilt; for the first, {reason}",
-                plural(unknown, "index")
-            ));
+            failures.push(format!("{} can be neither verified nor rebuilt: {reason}", plural(unknown, "index")));
         }
         let count = rows.iter().filter(|row| !matches!(row.state, "ok" | "unknown")).count();
         match (count, args.dry_run) {
@@ -83,7 +80,10 @@ impl Run<'_> {
         }
         for failure in &failures {
             writeln!(self.err, "error: {}", line_for_err(failure))?;
-            writeln!(self.err, "hint: the remaining indexes are unchanged; fix the cause, and run the command again")?;
+            writeln!(
+                self.err,
+                "hint: these indexes are unchanged; docs/runbooks/corrupt-partition.md has the next steps"
+            )?;
         }
         self.damage.has_failed |= !failures.is_empty();
         Ok(())
