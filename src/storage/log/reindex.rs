@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::check::{Observer, Problem, ProblemKind, Replica, Report, Unverified, ValidBatch};
+use super::check::{Observer, ProblemKind, Replica, Report, SegmentFile, Unverified, ValidBatch};
 use super::config::LogConfig;
 use super::error::{IoContext, LogError};
 use super::files::{FileKind, sync_dir};
@@ -131,21 +131,7 @@ pub fn plan_indexes(
         let lacks_remote_part = replica.may_be_tiered() && !report.knows_first_transactions;
         let mut indexes = INDEXES.into_iter().zip(built?).map(|((kind, entry_len), (found, content))| {
             let (path, made) = (segment.sibling(kind), content.len() / entry_len);
-            let is_txn = kind == FileKind::TxnIndex;
-            let state = match (report.problems.iter().find(|problem| problem.file == path), found) {
-                (Some(problem), Some(_)) => IndexState::Wrong(problem.detail.clone()),
-                (Some(_), None) => IndexState::Missing,
-                (None, None) if report.unverified.contains(&Unverified::NoIndexes) && (made > 0 || !is_txn) => {
-                    IndexState::Missing
-                }
-                // Only a sealed segment has all of its entries, and only the offset index has them at regular distances.
-                (None, Some(found))
-                    if kind == FileKind::OffsetIndex && segment.next_base.is_some() && found * 2 < made =>
-                {
-                    IndexState::Sparse
-                }
-                (None, _) => IndexState::Good,
-            };
+            let (state, is_txn) = (state_of(&report, segment, kind, found, made), kind == FileKind::TxnIndex);
             let remote = || "no snapshot shows the transactions that began in remote storage".to_owned();
             let obstacle = obstacle.clone().or_else(|| (is_txn && lacks_remote_part).then(remote));
             IndexReport {
@@ -169,6 +155,21 @@ pub fn plan_indexes(
         }
     }
     Ok((segments, report))
+}
+
+/// Classifies an index that has `found` entries, if it exists, where a rebuilt one has `made`.
+fn state_of(report: &Report, segment: &SegmentFile, kind: FileKind, found: Option<usize>, made: usize) -> IndexState {
+    let path = segment.sibling(kind);
+    let is_needed = report.unverified.contains(&Unverified::NoIndexes) && (made > 0 || kind != FileKind::TxnIndex);
+    // Only a sealed segment has all of its entries, and only the offset index has them at regular distances.
+    let is_regular = kind == FileKind::OffsetIndex && segment.next_base.is_some();
+    match (report.problems.iter().find(|problem| problem.file == path), found) {
+        (Some(problem), Some(_)) => IndexState::Wrong(problem.detail.clone()),
+        (Some(_), None) => IndexState::Missing,
+        (None, None) if is_needed => IndexState::Missing,
+        (None, Some(found)) if is_regular && found * 2 < made => IndexState::Sparse,
+        (None, _) => IndexState::Good,
+    }
 }
 
 /// The number of entries in each index file of a segment, if it exists, and the rebuilt index.
