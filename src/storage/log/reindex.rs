@@ -118,11 +118,14 @@ pub fn plan_indexes(
     };
     let report = replica.check(&mut rebuilder);
     let damage = report.problems.iter().find(|problem| problem.is_in_log());
+    // A broker that finds all indexes trusts the snapshots, where it would otherwise replay the log.
+    let has_wrong_snapshot = report.problems.iter().any(|problem| problem.kind == ProblemKind::WrongSnapshot);
     let mut segments = Vec::new();
     for ((segment, check), built) in replica.segments.iter().zip(&report.segments).zip(rebuilder.built) {
         // Even an earlier index may matter: it can hide the records that a damaged segment aborts.
         let obstacle = match damage {
             Some(problem) => Some(format!("the log is damaged at offset {}", problem.offset)),
+            None if has_wrong_snapshot => Some("a wrong producer snapshot must be removed first".to_owned()),
             None if replica.is_interrupted() => {
                 Some("a broker must first finish a change: start and stop it".to_owned())
             }
