@@ -77,6 +77,11 @@ impl Partition {
         inner.unopened.as_deref().map_or_else(|| inner.log.start_offset(), |unopened| unopened.spec.log_start_offset)
     }
 
+    pub(crate) fn is_open_leader(&self) -> bool {
+        let inner = self.inner.lock();
+        inner.unopened.is_none() && inner.state.is_leader()
+    }
+
     fn leads_empty_log(&self, inner: &Inner) -> bool {
         let is_usable = inner.unopened.is_none() && !self.is_offline();
         is_usable && inner.state.is_leader() && inner.log.is_tiered() && inner.log.size() == 0

@@ -65,11 +65,13 @@ impl Tiering {
     /// Restarts a leader's log after its remote part, if it is empty because its disk was lost.
     /// Producers wait until this has seen the remote segments.
     pub(super) fn resume_if_empty(&self, broker: &Broker, partition: &Partition) -> Result<(), LogError> {
+        // A follower keeps waiting, because producers can reach it as soon as it is elected, before the next call.
+        let was_leader = partition.is_open_leader();
         let is_known = self.metadata.read().log(partition.key()).is_some();
         if is_known {
             self.resume_after_remote(broker, partition)?;
         }
-        if is_known || broker.metadata.image().topic(METADATA_TOPIC).is_none() {
+        if (is_known && was_leader) || broker.metadata.image().topic(METADATA_TOPIC).is_none() {
             partition.set_awaits_remote_metadata(false);
         }
         Ok(())
