@@ -16,7 +16,7 @@ pub enum DumpLine {
     Hidden,
     /// It is a record that may have been aborted or deleted.
     Undecided,
-    /// It stands for records that the dump could not read.
+    /// It reports records that the dump could not read.
     Loss,
 }
 

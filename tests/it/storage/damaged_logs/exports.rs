@@ -26,7 +26,7 @@ fn content(record: &Value) -> Content {
 }
 
 impl Case<'_> {
-    /// Checks that every intact record is printed, and that the exit code tells of any other.
+    /// Checks that every intact record is printed, and that the exit code reports any missing one.
     fn check_offsets(&self, printed: &BTreeSet<i64>, result: &CommandResult) {
         assert!(matches!(result.code, 0 | 4) && (result.code == 0 || self.verdict.is_damaged), "{}", result.err);
         for (i, batch) in self.truth.batches.iter().enumerate() {
