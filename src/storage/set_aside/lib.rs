@@ -5,10 +5,12 @@
 //! | `entry` | Lists what is set aside |
 //! | [`rules`] | Decides what expires, and what gives way on a filling disk. No I/O |
 //! | `deletion` | Deletes it, by those rules or by order |
+//! | `derived` | Removes its indexes, so that it is recovered when it is next loaded |
 //! | `restore` | Puts it back, on a stopped node |
 
 mod batches;
 mod deletion;
+mod derived;
 mod entry;
 mod error;
 mod restore;

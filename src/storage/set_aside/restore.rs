@@ -9,12 +9,11 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use crate::deletion::LOST_END_FILE;
+use crate::derived::remove_indexes;
 use crate::entry::{logs, segments};
 use crate::error::IoContext as _;
 use crate::{Entry, Error, batches, list};
-use logbus_log::files::{
-    DirKind, DirLock, FileKind, distrust_checkpoints, parse_file_name, read_partition_metadata, stray_dir_name,
-};
+use logbus_log::files::{DirKind, DirLock, distrust_checkpoints, read_partition_metadata, stray_dir_name};
 use logbus_model::{Offset, TimestampMs};
 use logbus_removal::set_aside::{self, MANIFEST_FILE, Manifest};
 use logbus_removal::{Conclusion, Owner, remove_derived, rename, sync_dir};
@@ -93,8 +92,7 @@ impl Restore<'_> {
         }
         checkpoints::reset(log_dir, partition, log_start, &self.owner)?;
         prepare_recovery(stray, log_start, &self.owner)?;
-        // The indexes are rebuilt, which makes recovery verify every batch.
-        remove_derived_files(stray, |_, kind| matches!(kind, FileKind::OffsetIndex | FileKind::TimeIndex))?;
+        remove_indexes(stray)?;
         checkpoints::raise_high_watermark(log_dir, partition, end, &self.owner)?;
         let path = log_dir.join(partition.to_string());
         rename(stray, &path)?;
@@ -182,20 +180,6 @@ fn prepare_recovery(log: &Path, log_start: i64, owner: &Owner) -> Result<(), Err
         }
     }
     Ok(())
-}
-
-/// Removes the indexes and snapshots that `selects` returns true for.
-fn remove_derived_files(log: &Path, selects: impl Fn(i64, FileKind) -> bool) -> Result<(), Error> {
-    for file in std::fs::read_dir(log).at("list", log)? {
-        let file = file.at("list", log)?;
-        let is_selected = |(offset, kind, suffix): (Offset, FileKind, &str)| {
-            kind != FileKind::Log && suffix.is_empty() && selects(offset.0, kind)
-        };
-        if file.file_name().to_str().and_then(parse_file_name).is_some_and(is_selected) {
-            remove_derived(&file.path())?;
-        }
-    }
-    Ok(sync_dir(log)?)
 }
 
 /// Returns the segments of a live log, without those that wait for their removal.

@@ -134,6 +134,23 @@ fn what_is_set_aside_expires_and_follows_retention_and_delete_records() {
 }
 
 #[test]
+fn a_clean_shutdown_leaves_no_file_of_a_stray_replica_that_kafka_would_trust() {
+    let mut broker = stopped_with(&["orders"]);
+    let stray = set_copy_aside(&broker, "orders", manifest(Conclusion::NotAssigned));
+    fs::write(stray.join("leader-epoch-checkpoint"), [0; 9]).unwrap();
+    let names = || fs::read_dir(&stray).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+    let is_trusted = |name: String| name.ends_with("index") || name == "leader-epoch-checkpoint";
+    assert!(names().any(|name| name.ends_with(".index")));
+    broker.restart();
+    broker.terminate();
+    assert!(broker.data().join(".kafka_cleanshutdown").exists() && !names().any(is_trusted));
+
+    assert_eq!(storage(&broker, &["--restore", &id_of(&broker, "not-assigned")]).code, 0);
+    broker.restart();
+    assert_eq!(read(&broker, "orders", 3), ["a", "b", "c"]);
+}
+
+#[test]
 fn a_restored_replica_replaces_the_log_which_can_be_restored_in_turn() {
     let mut broker = stopped_with(&["orders", "recreated"]);
     set_copy_aside(&broker, "orders", manifest(Conclusion::NotAssigned));

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
 import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -118,6 +119,12 @@ def set_data_aside(run: Run) -> None:
     """Leaves stray replicas and torn tails for the hand-back. A full or wiped disk has removed earlier ones."""
     _drain_and_undo(run, run.dice.choice(run.nodes))
     torn_tail(run)
+    # A stray replica is never synced, so a power cut can leave zeros at its end.
+    for disk in (disk for node in run.nodes for disk in node.log_disks):
+        for segment in Path(disk.path, "data").glob("*-stray/*.log"):
+            with contextlib.suppress(FileNotFoundError), segment.open("r+b") as file:
+                file.seek(0, os.SEEK_END)
+                file.write(bytes(100))
 
 
 def missing_set_aside_data(nodes: list[Node]) -> list[str]:

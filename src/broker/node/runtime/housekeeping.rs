@@ -431,6 +431,7 @@ pub(super) fn close_logs(mover: &Mover, epoch: i64) {
         update_checkpoints(replicas, &partition);
     }
     close_future_logs(mover, now);
+    unclean.extend(replicas.close_stray_logs());
     write_checkpoints(replicas, CheckpointFile::RecoveryPoints);
     write_checkpoints(replicas, CheckpointFile::Written);
     write_checkpoints(replicas, CheckpointFile::HighWatermarks);

@@ -5,8 +5,9 @@ use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::ops::ControlFlow::{Break, Continue};
 use std::path::Path;
 
-use super::{Restore, Restored, checkpoints, live_segments, prepare_recovery, refuse, remove_derived_files};
+use super::{Restore, Restored, checkpoints, live_segments, prepare_recovery, refuse};
 use crate::batches::{self, Batch, Summary};
+use crate::derived::remove_derived_files;
 use crate::error::IoContext as _;
 use crate::{Entry, Error, Segment};
 use logbus_log::LogError;

@@ -72,6 +72,16 @@ impl Replicas {
         entries
     }
 
+    /// Prepares the stray logs for a clean shutdown. Returns the log directories in which that failed.
+    pub(crate) fn close_stray_logs(&self) -> Vec<Arc<Path>> {
+        let has_failed = |entry: &&Arc<Entry>| {
+            let failure = entry.force_recovery().err().filter(|_| entry.path.exists());
+            failure.inspect(|error| warn!(%error, "cannot remove the indexes of a stray log")).is_some()
+        };
+        let entries = self.online_set_aside();
+        entries.iter().filter(|entry| entry.is_replica).filter(has_failed).map(|e| e.log_dir.as_path().into()).collect()
+    }
+
     /// Deletes what has expired, and forgets what an operator has discarded.
     pub(crate) fn expire_set_aside(&self, retention_ms: i64, now: TimestampMs) {
         // In reverse, the tails of a stray log come before it.
