@@ -57,7 +57,7 @@ pub(super) fn clients(model: &mut Model) {
 fn problem_partition(model: &Model) -> Option<String> {
     let id = model.ui.group()?;
     let verdict = model.picture.group_verdict(model.picture.snapshot.groups.iter().find(|group| group.id == id)?);
-    let (topic, partition) = verdict.worst.filter(|_| verdict.condition.level() <= Level::Warn)?;
+    let (topic, partition) = verdict.worst.as_ref().filter(|_| verdict.level() <= Level::Warn)?;
     Some(format!("{topic}-{partition}"))
 }
 

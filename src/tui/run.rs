@@ -112,7 +112,7 @@ pub async fn run_view(
     options: Options,
     opens_clients: bool,
 ) -> Result<Vec<MissingData>, TopError> {
-    let model = live_model(&options, opens_clients);
+    let model = live_model(&source, &options, opens_clients);
     let source = Arc::new(source);
     if options.once {
         return once::print(&source, model, &options).await;
@@ -146,12 +146,14 @@ pub async fn poll_view(
     options: Options,
     opens_clients: bool,
 ) -> Result<(ClusterSnapshot, Vec<MissingData>), TopError> {
-    let (model, lacks) = once::poll_twice(&Arc::new(source), live_model(&options, opens_clients), &options).await?;
+    let model = live_model(&source, &options, opens_clients);
+    let (model, lacks) = once::poll_twice(&Arc::new(source), model, &options).await?;
     Ok((model.picture, lacks))
 }
 
-fn live_model(options: &Options, opens_clients: bool) -> Model {
+fn live_model(source: &impl Source, options: &Options, opens_clients: bool) -> Model {
     let mut model = initial_model(options);
+    model.picture.set_lag_policy(source.lag_policy());
     if opens_clients {
         navigation::clients(&mut model);
     }

@@ -2,6 +2,7 @@
 //!
 //! A message is saved before it is sent, and the result afterwards. Only a kill between the two can repeat it.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +14,9 @@ use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout};
 
-use crate::evidence::Evidence;
 use crate::format::{self, Origin};
 use crate::outbox::{Failure, Message};
 use crate::state::{Policy, State};
-use crate::tracker::Observation;
 use crate::{Format, Mute, Phase, Receiver, ReceiverRow, Report, report};
 use logbus_findings::Finding;
 use logbus_log::files::{FileClass, replace_file};
@@ -38,6 +37,8 @@ pub struct Config {
     pub cluster: String,
     /// The options that select the cluster in a command, such as ` -C prod`.
     pub command_options: String,
+    /// The options that select each Connect cluster in a command. The only one has an empty name.
+    pub connect_options: BTreeMap<String, String>,
     /// The console's URL, without a final slash.
     pub console_url: String,
     /// How long a finding must last before it is sent.
@@ -92,16 +93,7 @@ impl Alerter {
 
     /// Applies the daemon's findings. `checks` is empty if the health checks have no recent result.
     pub fn observe(&self, cluster: &ClusterSnapshot, findings: Vec<Finding>, checks: &[Check]) {
-        let evidence = Evidence::new(cluster, findings, checks);
-        let is_routed = |found: &&Finding| self.policy.routes.iter().any(|(_, route)| route.wants_effect(found));
-        let effects: Vec<Finding> = evidence.effects.iter().filter(is_routed).cloned().collect();
-        let seen = Observation {
-            findings: &[&evidence.current[..], &effects].concat(),
-            effects: &effects,
-            proves_absent: &|id, severity| evidence.proves_absent(id, severity),
-            is_reachable: evidence.is_reachable(),
-        };
-        let forgotten = self.state.lock().observe(&seen, &self.policy, now_ms());
+        let forgotten = self.state.lock().observe_cluster(cluster, findings, checks, &self.policy, now_ms());
         for id in forgotten {
             let (id, cluster) = (id.to_string(), &self.config.cluster);
             tracing::warn!("dropped the alert {} of {cluster}: its status was unknown for 7 days", visible_line(&id));
@@ -165,28 +157,32 @@ impl Alerter {
     /// Sends a test message once. Returns `None` if the cluster has no such receiver.
     pub async fn test(&self, name: &str) -> Option<Result<(), String>> {
         let receiver = self.config.receivers.iter().find(|receiver| receiver.name == name)?;
-        let result = self.send(receiver, &Message::Test).await;
+        let result = receiver.send(|format| format.body(&Message::Test, &self.origin(), now_ms())).await;
         self.state.lock().outbox.record_test(name, &result, now_ms());
         Some(result.map_err(|failure| failure.text))
     }
 
     fn origin(&self) -> Origin<'_> {
-        let Config { cluster, console_url, command_options, .. } = &self.config;
-        Origin { cluster, console_url, command_options }
-    }
-
-    async fn send(&self, receiver: &Arc<Receiver>, message: &Message) -> Result<(), Failure> {
-        receiver.send(|format| format.body(message, &self.origin(), now_ms())).await
+        let Config { cluster, console_url, command_options, connect_options, .. } = &self.config;
+        Origin { cluster, console_url, command_options, connect_options }
     }
 
     async fn send_until_stopped(self: Arc<Self>, receiver: Arc<Receiver>) {
         let (mut stopped, mut repeat_at, mut last_error) = (self.stopped.subscribe(), Instant::now(), None);
         while !*stopped.borrow() {
-            let due = self.state.lock().outbox.due(&receiver.name, now_ms()).cloned();
-            // This follows the lookup, so that it covers the message.
+            let due: Vec<Message> = {
+                let outbox = &self.state.lock().outbox;
+                outbox
+                    .due(&receiver.name, now_ms())
+                    .into_iter()
+                    .flat_map(|_| outbox.waiting(&receiver.name))
+                    .cloned()
+                    .collect()
+            };
+            // This follows the lookup, so that it covers the messages.
             self.save().await;
-            let result = if let Some(message) = due {
-                Some(self.deliver(&receiver, &message).await)
+            let result = if !due.is_empty() {
+                Some(self.deliver(&receiver, &due).await)
             } else if receiver.format == Format::Alertmanager && Instant::now() >= repeat_at {
                 repeat_at = Instant::now() + REPEAT_INTERVAL;
                 self.repeat(&receiver).await
@@ -208,17 +204,28 @@ impl Alerter {
         }
     }
 
-    async fn deliver(&self, receiver: &Arc<Receiver>, message: &Message) -> Result<(), Failure> {
-        let result = self.send(receiver, message).await;
-        let is_given_up = self.state.lock().complete(&receiver.name, &result, now_ms());
-        let id = message.notice().map(|notice| notice.problem.id.to_string()).unwrap_or_default();
-        let what = format!("{} {} of {}", message.status(), visible_line(&id), self.config.cluster);
-        match &result {
-            Ok(()) => tracing::info!("sent the alert {what} to receiver {}", receiver.name),
-            Err(failure) if is_given_up => {
-                tracing::error!("gave up sending the alert {what} to receiver {}: {}", receiver.name, failure.text);
+    /// Sends the first of the waiting messages, or one summary of a burst.
+    async fn deliver(&self, receiver: &Arc<Receiver>, waiting: &[Message]) -> Result<(), Failure> {
+        let mut count = 1;
+        let body = |format: Format| match format.summary(waiting, &self.origin()) {
+            Some(summary) => {
+                count = waiting.len();
+                summary
             }
-            Err(_) => {}
+            None => format.body(&waiting[0], &self.origin(), now_ms()),
+        };
+        let result = receiver.send(body).await;
+        let is_given_up = self.state.lock().complete(&receiver.name, count, &result, now_ms());
+        for message in &waiting[..count] {
+            let id = message.notice().map(|notice| notice.problem.id.to_string()).unwrap_or_default();
+            let what = format!("{} {} of {}", message.status(), visible_line(&id), self.config.cluster);
+            match &result {
+                Ok(()) => tracing::info!("sent the alert {what} to receiver {}", receiver.name),
+                Err(failure) if is_given_up => {
+                    tracing::error!("gave up sending the alert {what} to receiver {}: {}", receiver.name, failure.text);
+                }
+                Err(_) => {}
+            }
         }
         result
     }

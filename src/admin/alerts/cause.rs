@@ -12,7 +12,6 @@ pub(crate) const fn family(kind: Kind) -> Kind {
         | Kind::GroupFallingBehind
         | Kind::GroupRebalancing
         | Kind::GroupHeldBack
-        | Kind::GroupRewound
         | Kind::GroupPastEnd
         | Kind::HighLag => Kind::GroupStalled,
         Kind::ConnectorNotRunning => Kind::ConnectorFailed,
@@ -34,14 +33,19 @@ pub(crate) fn continues((alert, alert_severity): Rated<'_>, (found, found_severi
             // A broker that has returned must still catch up.
             (Kind::BrokerDown | Kind::LogDirOffline, Kind::ReplicasLagging) => true,
             (Kind::EndOffsetRewound, Kind::RecordsLost) => true,
-            (Kind::DiskFilling, Kind::DiskFull) => true,
+            // A forecast that has come true is not resolved.
+            (Kind::DiskFilling, Kind::DiskFull) | (Kind::UnreadExpiring | Kind::UnreadDeleted, Kind::UnreadDeleted) => {
+                true
+            }
             // A restarted daemon has not yet seen the backlog grow, so it only warns.
             (Kind::UploadsNotStarting, Kind::UploadsNotStarting) => true,
             (alert, found) => alert == found && found_severity <= alert_severity,
         }
 }
 
-/// Returns whether an alert makes another one for this finding redundant. A warning never does so for a failure.
+/// Returns whether an alert makes another one for this finding redundant. A warning never does so for a failure,
+/// and a forecast never for a loss.
 pub(crate) fn covers(alert: Rated<'_>, found: Rated<'_>) -> bool {
-    alert.1 <= found.1 && continues(alert, found)
+    let is_news = found.0.kind == Kind::UnreadDeleted && alert.0.kind != Kind::UnreadDeleted;
+    alert.1 <= found.1 && continues(alert, found) && !is_news
 }

@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 
 use crate::cause::family;
+use crate::problem::Problem;
 use logbus_connect::{State as ConnectorState, connector_id};
-use logbus_findings::{CheckId, Evidence as Measured, Finding, FindingId, Impact, Kind, Severity, Subject, sampled};
+use logbus_findings::connectors::health::Outage;
+use logbus_findings::{CheckId, Evidence as Measured, Finding, Impact, Kind, Severity, Subject, sampled};
+use logbus_lag::{Condition, Status};
 use logbus_model::{OFFSETS_TOPIC, partition_for_coordinator};
 use logbus_ops::health::{Check, Level};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::findings::unavailable_offsets_partitions;
 use logbus_watch::partition::{State, Trust};
 use logbus_watch::parts::Part;
-use logbus_watch::samples::{BrokerSample, BrokerStatus, GroupSample};
+use logbus_watch::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample};
 
 /// The daemon's knowledge of a cluster at one time.
 pub(crate) struct Evidence<'a> {
@@ -29,17 +32,21 @@ pub(crate) struct Evidence<'a> {
     impacts: Vec<(Subject, Impact)>,
 }
 
-/// Returns a finding if polls of Connect fail. Nobody looks at the console's "status unknown" at night.
-fn connect_outage(cluster: &ClusterSnapshot) -> Option<Finding> {
-    let (name, _) = cluster.connectors()?.by_cluster().find(|(_, state)| state.failing.is_some())?;
-    let outage = cluster.connect_outages().into_iter().find(|outage| outage.connect_cluster.as_deref() == name)?;
-    let cause = cluster.connectors_missing()?;
-    Some(Finding::new(Kind::ConnectUnreachable, Subject::Cluster, Severity::Fail, cause, outage.next()))
+/// Returns a finding for each Connect cluster whose polls fail. Nobody looks at the console's "status unknown" at night.
+fn connect_outages(cluster: &ClusterSnapshot) -> impl Iterator<Item = Finding> {
+    let states = || cluster.connectors().into_iter().flat_map(|state| state.by_cluster());
+    let is_failing = move |outage: &Outage| {
+        states().any(|(name, state)| name == outage.connect_cluster.as_deref() && state.failing.is_some())
+    };
+    cluster.connect_outages().into_iter().filter(is_failing).map(|outage| {
+        let subject = outage.connect_cluster.clone().map_or(Subject::Cluster, Subject::ConnectCluster);
+        Finding::new(Kind::ConnectUnreachable, subject, Severity::Fail, outage.text(), outage.next())
+    })
 }
 
 impl<'a> Evidence<'a> {
     pub(crate) fn new(cluster: &'a ClusterSnapshot, mut findings: Vec<Finding>, checks: &'a [Check]) -> Evidence<'a> {
-        findings.extend(connect_outage(cluster));
+        findings.extend(connect_outages(cluster));
         let impacts = findings.iter().filter_map(|found| Some((found.id.subject.clone(), impact(found)?))).collect();
         let (trust, current, withheld) = (Trust::of(cluster), Vec::new(), BTreeSet::new());
         let mut evidence = Evidence { cluster, checks, trust, current, effects: Vec::new(), withheld, impacts };
@@ -49,15 +56,21 @@ impl<'a> Evidence<'a> {
             if evidence.is_current(&finding, &unavailable) {
                 evidence.current.push(finding);
             } else {
-                evidence.withheld.insert((family(finding.id.kind), finding.id.subject.clone()));
-                if matches!(finding.id.subject, Subject::Group(_))
-                    && evidence.is_current(&finding, &Unavailable::default())
-                {
-                    evidence.effects.push(finding);
-                }
+                evidence.add_effect(finding);
             }
         }
+        if !unavailable.partitions.is_empty() || !evidence.trust.away.is_empty() {
+            cluster.group_verdicts().filter_map(|verdict| verdict.outage).for_each(|found| evidence.add_effect(found));
+        }
         evidence
+    }
+
+    fn add_effect(&mut self, finding: Finding) {
+        self.withheld.insert((family(finding.id.kind), finding.id.subject.clone()));
+        let has_owner = matches!(finding.id.subject, Subject::Group(_) | Subject::ConnectCluster(_));
+        if has_owner && self.is_current(&finding, &Unavailable::default()) {
+            self.effects.push(finding);
+        }
     }
 
     /// Returns whether the cluster responds to polls.
@@ -84,7 +97,11 @@ impl<'a> Evidence<'a> {
             (kind, _) if kind.is_from_notices() => self.cluster.has_current_notices(),
             (Kind::CoordinatorUnavailable | Kind::QuorumDegraded, _) if !has_controller => false,
             // Workers stop responding when they cannot reach their topics.
-            (Kind::ConnectUnreachable, _) => has_controller && !self.has_unavailable_partitions(),
+            (Kind::ConnectUnreachable, _) => {
+                let is_theirs = |(topic, _): &(&str, i32)| self.cluster.may_be_connect_topic(topic);
+                has_controller && !unavailable.partitions.iter().any(is_theirs)
+            }
+            (Kind::GroupsHidden, _) => self.has(Part::Groups),
             (_, Subject::Group(id)) => {
                 let is_blocked = self.group(id).is_some_and(|group| unavailable.blocks(group));
                 self.has(Part::Groups) && has_controller && !is_blocked
@@ -94,16 +111,24 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Returns whether current data shows that a problem of this severity does not exist. The caller has not found it
-    /// among the current findings.
-    pub(crate) fn proves_absent(&self, id: &FindingId, severity: Severity) -> bool {
+    /// Returns whether current data shows that a problem does not exist. The caller has not found it among the current
+    /// findings.
+    pub(crate) fn proves_absent(&self, problem: &Problem) -> bool {
+        let (id, severity) = (&problem.id, problem.severity);
         if !self.is_reachable() || self.withheld.contains(&(family(id.kind), id.subject.clone())) {
             return false;
         }
         match (id.kind, &id.subject) {
             (Kind::ClusterUnreachable | Kind::NoController, _) => true,
             (Kind::EndOffsetRewound, _) => self.trust.is_vouched && self.has(Part::Ends),
+            (_, Subject::ConnectCluster(name)) => {
+                self.cluster.connect_outages().iter().all(|outage| outage.connect_cluster.as_ref() != Some(name))
+            }
             (Kind::ConnectUnreachable, _) => self.cluster.connect_outages().is_empty(),
+            // A restarted daemon does not know which groups it used to see.
+            (Kind::GroupsHidden, _) => {
+                self.sees_everything() || self.has(Part::Groups) && !self.cluster.snapshot.groups.is_empty()
+            }
             (kind, _) if kind.is_about_tiers() => self.cluster.are_uploads_known(),
             (kind, _) if kind.is_from_notices() => self.trust.is_vouched && self.cluster.are_notices_known(),
             (kind, Subject::Broker(broker)) => self.trust.is_vouched && self.clears_broker(kind, *broker),
@@ -112,7 +137,7 @@ impl<'a> Evidence<'a> {
             (Kind::UnderMinIsr, _) => {
                 self.trust.is_vouched && self.has(Part::Settings) && !self.has_unavailable_partitions()
             }
-            (kind, Subject::Group(group)) => self.trust.is_vouched && self.clears_group(kind, group),
+            (_, Subject::Group(group)) => self.trust.is_vouched && self.clears_group(problem, group),
             (_, Subject::Connector(id)) => self.clears_connector(id),
             (_, Subject::Partition(..) | Subject::Transaction(_)) => {
                 self.was_measured(CheckId::HeldBack) && self.checks_reached_every_node()
@@ -140,7 +165,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    fn clears_group(&self, kind: Kind, id: &str) -> bool {
+    fn clears_group(&self, problem: &Problem, id: &str) -> bool {
         if !self.has(Part::Groups) {
             return false;
         }
@@ -149,16 +174,31 @@ impl<'a> Evidence<'a> {
             let is_complete = self.cluster.seen.gaps_of(Part::Groups).is_empty();
             return is_complete && self.sees_everything() && unavailable_offsets_partitions(self.cluster) == 0;
         };
-        let level = self.cluster.group_verdict(group).condition.level();
-        match kind {
-            Kind::HighLag => level == Level::Ok && self.was_measured(CheckId::Lag),
+        let partition = problem.partition.as_ref().map(|(topic, index)| (topic.as_str(), *index));
+        let condition = || self.cluster.group_verdict(group).condition;
+        match problem.id.kind {
+            Kind::GroupRewound | Kind::GroupUnknown => condition() != Condition::Unknown,
             // A longer retention ends this while the group stays stalled.
             Kind::UnreadExpiring => {
                 let has_lags = group.offsets.iter().all(|offset| offset.lag.is_some());
-                level != Level::Unknown && has_lags && self.has(Part::Waiting) && self.has(Part::Sizes)
+                condition().status() != Status::Unknown && has_lags && self.has(Part::Waiting) && self.has(Part::Sizes)
             }
-            _ => level == Level::Ok,
+            // So does moving the offsets to the log start.
+            Kind::UnreadDeleted => {
+                let is_retained = |o: &GroupOffset| {
+                    Some((&*o.topic, o.partition)) == partition && o.start.is_some() && o.committed >= o.start
+                };
+                group.untold.is_none() && group.offsets.iter().any(is_retained)
+                    || self.cluster.has_recovered(group, partition)
+            }
+            Kind::HighLag => self.cluster.has_recovered(group, None) && self.has_checked_lags(),
+            _ => self.cluster.has_recovered(group, partition),
         }
+    }
+
+    /// A check that ran covers the groups that this principal sees, even if it is unknown for the others.
+    fn has_checked_lags(&self) -> bool {
+        self.was_measured(CheckId::Lag) || self.cluster.is_partial_view() && self.check(CheckId::Lag).is_some()
     }
 
     /// Returns whether a connector's own Connect cluster has responded recently.
@@ -261,7 +301,7 @@ const fn impact(finding: &Finding) -> Option<Impact> {
 mod tests {
     use logbus_connect::{Connector, Task};
     use logbus_watch::parts::{Brokers, Gap, Groups, Node, PartData, PollResult};
-    use logbus_watch::samples::{GroupOffset, PartitionSample, TopicSample};
+    use logbus_watch::samples::{PartitionSample, TopicSample};
 
     use super::*;
 
@@ -307,7 +347,24 @@ mod tests {
     }
 
     fn is_absent(cluster: &ClusterSnapshot, kind: Kind, subject: Subject) -> bool {
-        evidence(cluster, Vec::new()).proves_absent(&FindingId { kind, subject }, Severity::Fail)
+        evidence(cluster, Vec::new()).proves_absent(&problem(kind, subject, Severity::Fail))
+    }
+
+    fn problem(kind: Kind, subject: Subject, severity: Severity) -> Problem {
+        Problem::of(&Finding::new(kind, subject, severity, String::new(), ""))
+    }
+
+    #[test]
+    fn each_connect_cluster_has_its_own_outage() {
+        let mut cluster = healthy();
+        for (name, result) in
+            [("dev", Err("refused".to_owned())), ("etl", Ok(vec![])), ("pay", Err("refused".to_owned()))]
+        {
+            cluster.take_connectors_of(Some(name), result, cluster.now);
+        }
+        assert_eq!(current(&cluster, Vec::new()), ["connect-unreachable:dev", "connect-unreachable:pay"]);
+        let is_back = |name: &str| is_absent(&cluster, Kind::ConnectUnreachable, Subject::ConnectCluster(name.into()));
+        assert_eq!(["dev", "etl"].map(is_back), [false, true]);
     }
 
     #[test]
@@ -332,11 +389,11 @@ mod tests {
             assert!(!is_absent(&healthy(), kind, Subject::Cluster), "{kind:?}");
         }
         assert!(!is_absent(&healthy(), Kind::HighLag, Subject::Group("a".into())));
-        let id = FindingId { kind: Kind::QuorumDegraded, subject: Subject::Cluster };
+        let degraded = |severity| problem(Kind::QuorumDegraded, Subject::Cluster, severity);
         let clears = |level| {
             let checks = [Check { level, ..Check::unknown(CheckId::Quorum, "") }];
             [Severity::Fail, Severity::Warn]
-                .map(|severity| Evidence::new(&healthy(), Vec::new(), &checks).proves_absent(&id, severity))
+                .map(|severity| Evidence::new(&healthy(), Vec::new(), &checks).proves_absent(&degraded(severity)))
         };
         let levels = [Level::Ok, Level::Warn, Level::Fail, Level::Unknown];
         assert_eq!(levels.map(clears), [[true, true], [true, false], [false, false], [false, false]]);
@@ -347,7 +404,7 @@ mod tests {
         let mut cluster = healthy();
         poll_brokers(&mut cluster, BrokerStatus::Silent);
         assert_eq!(current(&cluster, vec![stalled("a"), stalled("b")]), ["broker-down:2", "group-stalled:a"]);
-        assert!(!evidence(&cluster, vec![stalled("b")]).proves_absent(&stalled("b").id, Severity::Fail));
+        assert!(!evidence(&cluster, vec![stalled("b")]).proves_absent(&Problem::of(&stalled("b"))));
     }
 
     #[test]

@@ -5,14 +5,17 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::outbox::{Message, Notice};
-use crate::problem::one_line;
+use crate::problem::{Problem, one_line};
+use logbus_findings::connectors::health::without_brokers;
 use logbus_findings::{FindingId, Severity, Subject};
 use logbus_http_client::{Url, percent_encoded};
-use logbus_model::format;
+use logbus_model::{format, plural};
 use logbus_ops::times::rfc3339;
 
 /// How long Alertmanager keeps an alert that is not repeated. A stopped daemon must not resolve its alerts.
@@ -21,6 +24,11 @@ const ALERTMANAGER_LIFETIME_MS: i64 = 86_400_000;
 const TEST_LIFETIME_MS: i64 = 300_000;
 /// Maximum length of the part of a link that names a resource. Slack rejects URLs above 3,000 bytes.
 const MAX_LINK_PATH: usize = 2_000;
+/// From this many waiting messages on, a chat gets one summary.
+const MIN_BURST: usize = 4;
+/// The limits of a summary, which keep it below the 28 kB that Teams accepts.
+const MAX_SUMMARY_LINES: usize = 50;
+const MAX_SUMMARY_LINE_BYTES: usize = 200;
 const LINK_TEXT: &str = "Open in the console";
 
 /// The type of a receiver.
@@ -45,6 +53,8 @@ pub(crate) struct Origin<'a> {
     pub(crate) console_url: &'a str,
     /// The options that select the cluster in a command.
     pub(crate) command_options: &'a str,
+    /// The same for each Connect cluster.
+    pub(crate) connect_options: &'a BTreeMap<String, String>,
 }
 
 impl Format {
@@ -60,6 +70,17 @@ impl Format {
         }
     }
 
+    /// Returns whether people read each request, and the service limits their rate.
+    pub(crate) const fn is_chat(self) -> bool {
+        matches!(self, Format::Slack | Format::Teams)
+    }
+
+    /// Returns one body for all of `messages`, if they are a burst for a chat.
+    pub(crate) fn summary(self, messages: &[Message], origin: &Origin<'_>) -> Option<Value> {
+        let text = (self.is_chat() && messages.len() >= MIN_BURST).then(|| Text::summary(messages, origin))?;
+        Some(if self == Format::Slack { slack(&text) } else { teams(&text) })
+    }
+
     pub(crate) fn body(self, message: &Message, origin: &Origin<'_>, now: i64) -> Value {
         match self {
             Format::Webhook => webhook(message, origin),
@@ -73,12 +94,11 @@ impl Format {
 /// A message as people read it.
 struct Text {
     title: String,
-    /// The effects of a start, or the duration at the end.
-    detail: Option<String>,
+    /// The effects of a start, the duration at the end, or the lines of a summary.
+    details: Vec<String>,
     command: Option<String>,
     link: String,
-    /// An emoji, and the colour's name in an Adaptive Card.
-    style: (&'static str, &'static str),
+    style: Style,
 }
 
 impl Text {
@@ -86,19 +106,60 @@ impl Text {
         let (cluster, link) = (origin.cluster, origin.link(message.notice().map(|notice| &notice.problem.id)));
         let Some(Notice { problem, started_at, ended_at }) = message.notice() else {
             let title = format!("Test for {cluster}: logbus can send alerts here");
-            return Text { title, detail: None, command: None, link, style: ("🔵", "Accent") };
+            return Text { title, details: Vec::new(), command: None, link, style: ("🔵", "Accent") };
         };
-        let (word, style) = match (ended_at, problem.severity) {
-            (Some(_), _) => ("Resolved", ("🟢", "Good")),
-            (None, Severity::Fail) => ("Failure", ("🔴", "Attention")),
-            (None, Severity::Warn) => ("Warning", ("🟡", "Warning")),
+        let (word, style) = heading(problem, ended_at.is_some());
+        let duration = ended_at.map(|at| format!("{word} after {}", format::millis(at - started_at)));
+        let detail = one_line(&Vec::from_iter(duration.iter().chain(&problem.effects).map(String::as_str)).join(", "));
+        let (details, command) = (
+            Vec::from_iter(Some(detail).filter(|text| !text.is_empty())),
+            ended_at.is_none().then(|| origin.command(problem)),
+        );
+        Text { title: format!("{word} in {cluster}: {}", problem.cause), details, command, link, style }
+    }
+
+    fn summary(messages: &[Message], origin: &Origin<'_>) -> Text {
+        let mut notices: Vec<&Notice> = messages.iter().filter_map(Message::notice).collect();
+        let rank = |notice: &Notice| (notice.ended_at.is_some(), notice.problem.severity);
+        let count = |wanted: &dyn Fn((bool, Severity)) -> bool, noun: &str| {
+            Some(notices.iter().filter(|notice| wanted(rank(notice))).count())
+                .filter(|n| *n > 0)
+                .map(|n| plural(n, noun))
         };
-        let detail = match ended_at {
-            Some(at) => Some(format!("Resolved after {}", format::millis(at - started_at))),
-            None => (!problem.effects.is_empty()).then(|| one_line(&problem.effects.join(", "))),
+        let counts = [
+            count(&|rank| rank == (false, Severity::Fail), "failure"),
+            count(&|rank| rank == (false, Severity::Warn), "warning"),
+            count(&|(is_end, _)| is_end, "ended alert"),
+        ];
+        let worst = notices.iter().min_by_key(|notice| rank(notice));
+        let style = worst.map_or(ENDED, |notice| heading(&notice.problem, notice.ended_at.is_some()).1);
+        // A group's start stays before its end, and brokers stay visible among many groups.
+        notices.sort_by_key(|notice| matches!(notice.problem.id.subject, Subject::Group(_) | Subject::Connector(_)));
+        let line = |notice: &&Notice| {
+            let line = format!("{}: {}", heading(&notice.problem, notice.ended_at.is_some()).0, notice.problem.cause);
+            let end = line.floor_char_boundary(MAX_SUMMARY_LINE_BYTES);
+            if end < line.len() { format!("{}…", &line[..end]) } else { line }
         };
-        let command = ended_at.is_none().then(|| origin.command(&problem.next));
-        Text { title: format!("{word} in {cluster}: {}", problem.cause), detail, command, link, style }
+        let more =
+            Some(notices.len().saturating_sub(MAX_SUMMARY_LINES)).filter(|n| *n > 0).map(|n| format!("and {n} more"));
+        let details = notices.iter().take(MAX_SUMMARY_LINES).map(line).chain(more).collect();
+        let title = format!("In {}: {}", origin.cluster, Vec::from_iter(counts.into_iter().flatten()).join(", "));
+        Text { title, details, command: None, link: origin.link(None), style }
+    }
+}
+
+/// An emoji, and the colour's name in an Adaptive Card.
+type Style = (&'static str, &'static str);
+
+const ENDED: Style = ("⚪", "Default");
+
+/// Returns the first word of a message. An end has effects only if something remains.
+fn heading(problem: &Problem, is_end: bool) -> (&'static str, Style) {
+    match (is_end, problem.severity) {
+        (true, _) if !problem.effects.is_empty() => ("Ended", ENDED),
+        (true, _) => ("Resolved", ("🟢", "Good")),
+        (false, Severity::Fail) => ("Failure", ("🔴", "Attention")),
+        (false, Severity::Warn) => ("Warning", ("🟡", "Warning")),
     }
 }
 
@@ -114,6 +175,7 @@ impl Origin<'_> {
                 Some((_, rest)) => format!("/connectors?filter={}", percent_encoded(rest)),
                 None => format!("/connectors/{}", percent_encoded(id)),
             },
+            Subject::ConnectCluster(_) => "/connectors".to_owned(),
             Subject::Partition(..) | Subject::Transaction(_) => "/transactions".to_owned(),
         });
         let path = path.filter(|path| path.len() <= MAX_LINK_PATH);
@@ -121,7 +183,8 @@ impl Origin<'_> {
     }
 
     /// Adds the cluster's options to a command. They go before a `--`, unless that is part of a quoted name.
-    fn command(&self, command: &str) -> String {
+    fn command(&self, problem: &Problem) -> String {
+        let command = &problem.next;
         let (mut is_quoted, mut is_escaped) = (false, false);
         let separator = command.char_indices().find(|&(at, c)| {
             is_quoted ^= c == '\'' && !is_escaped;
@@ -130,10 +193,20 @@ impl Origin<'_> {
         });
         let (before, after) = command.split_at(separator.map_or(command.len(), |(at, _)| at));
         let options = match command.starts_with("logbus connect ") {
-            true => logbus_findings::connectors::health::without_brokers(self.command_options),
+            true => self.connect_options_of(&problem.id.subject),
             false => self.command_options,
         };
         format!("{before}{options}{after}")
+    }
+
+    fn connect_options_of(&self, subject: &Subject) -> &str {
+        let name = match subject {
+            Subject::ConnectCluster(name) => name,
+            Subject::Connector(id) => id.split_once('/').map_or("", |(name, _)| name),
+            _ => "",
+        };
+        let known = self.connect_options.get(name).or_else(|| self.connect_options.get(""));
+        known.map_or_else(|| without_brokers(self.command_options), String::as_str)
     }
 }
 
@@ -165,7 +238,7 @@ fn slack(text: &Text) -> Value {
         plain(&format!("{} ", text.style.0)),
         json!({"type": "text", "text": text.title, "style": {"bold": true}}),
     ];
-    lines.extend(text.detail.iter().map(|detail| plain(&format!("\n{detail}"))));
+    lines.extend(text.details.iter().map(|detail| plain(&format!("\n{detail}"))));
     lines.extend([plain("\n"), json!({"type": "link", "url": text.link, "text": LINK_TEXT})]);
     let mut parts = vec![json!({"type": "rich_text_section", "elements": lines})];
     parts.extend(text.command.iter().map(|code| json!({"type": "rich_text_preformatted", "elements": [plain(code)]})));
@@ -199,7 +272,7 @@ fn teams(text: &Text) -> Value {
     // Even a run expands `{{DATE(…)}}` and `{{TIME(…)}}`.
     let literal = |text: &str| text.replace("{{DATE", "{\u{200b}{DATE").replace("{{TIME", "{\u{200b}{TIME");
     let title = json!({"type": "TextRun", "text": literal(&text.title), "weight": "Bolder", "color": text.style.1});
-    let detail = text.detail.iter().map(|detail| json!({"type": "TextRun", "text": literal(detail)}));
+    let detail = text.details.iter().map(|detail| json!({"type": "TextRun", "text": literal(detail)}));
     let command =
         text.command.iter().map(|code| json!({"type": "TextRun", "text": literal(code), "fontType": "Monospace"}));
     let body: Vec<Value> = [title].into_iter().chain(detail).chain(command).map(block).collect();
@@ -237,7 +310,7 @@ pub(crate) fn alertmanager(message: &Message, origin: &Origin<'_>, now: i64) -> 
         "annotations": {
             "summary": problem.cause,
             "description": problem.effects.join(", "),
-            "next": origin.command(&problem.next),
+            "next": origin.command(problem),
         },
         "startsAt": rfc3339(*started_at),
         // Alertmanager rejects an end before the start, which a clock change could cause.

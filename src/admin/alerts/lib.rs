@@ -23,13 +23,15 @@ mod problem;
 mod receiver;
 mod report;
 mod route;
+#[cfg(test)]
+mod simulation;
 mod state;
 mod tracker;
 
 pub use alerter::{Alerter, Config};
 pub use format::Format;
-pub use mute::Mute;
+pub use mute::{Mute, MutedSubject};
 pub use outbox::Counts;
-pub use receiver::Receiver;
+pub use receiver::{Pace, Receiver};
 pub use report::{AlertRow, DeliveryRow, Phase, ReceiverRow, Report};
 pub use route::{FindingPattern, Route};

@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::FindingPattern;
-use logbus_findings::FindingId;
+use crate::problem::StoredSubject;
+use logbus_findings::{FindingId, Subject};
 use logbus_model::format;
 
 /// Maximum length of a window, so that a forgotten mute ends.
@@ -27,7 +28,14 @@ pub struct Mute {
     pub reason: String,
     /// The user who added it.
     pub user: Option<String>,
+    /// The only resources that it applies to, if its user's grants do not cover the whole cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub only: Vec<MutedSubject>,
 }
+
+/// A resource that a mute is limited to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MutedSubject(#[serde(with = "StoredSubject")] pub Subject);
 
 impl Mute {
     /// Validates a request for a mute. An empty `findings` mutes all alerts of the cluster.
@@ -46,11 +54,12 @@ impl Mute {
             return Err(format!("the findings and the reason may each have up to {MAX_TEXT_CHARS} characters"));
         }
         let findings = (!findings.is_empty()).then(|| FindingPattern::parse(findings)).transpose()?;
-        Ok(Mute { id: 0, findings, starts_at, ends_at, reason: reason.to_owned(), user: None })
+        Ok(Mute { id: 0, findings, starts_at, ends_at, reason: reason.to_owned(), user: None, only: Vec::new() })
     }
 
     pub(crate) fn applies_to(&self, id: &FindingId, now: i64) -> bool {
         (self.starts_at..self.ends_at).contains(&now)
+            && (self.only.is_empty() || self.only.iter().any(|only| only.0 == id.subject))
             && self.findings.as_ref().is_none_or(|pattern| pattern.matches(id))
     }
 }

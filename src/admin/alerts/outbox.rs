@@ -127,23 +127,31 @@ impl Outbox {
         (first.retry_at <= now || first.retry_at - now > MAX_PAUSE_MS).then_some(&first.message)
     }
 
-    /// Records the result of sending the due message. Returns the delivery if it has left the queue.
-    pub(crate) fn complete(&mut self, receiver: &str, result: &Result<(), Failure>, now: i64) -> Option<Delivery> {
+    /// Returns all messages that wait for a receiver, oldest first.
+    pub(crate) fn waiting(&self, receiver: &str) -> impl Iterator<Item = &Message> {
+        self.queued.get(receiver).into_iter().flatten().map(|delivery| &delivery.message)
+    }
+
+    /// Records the result of one request with the first `count` messages. Returns those that have left the queue.
+    pub(crate) fn complete(
+        &mut self,
+        receiver: &str,
+        count: usize,
+        result: &Result<(), Failure>,
+        now: i64,
+    ) -> Vec<Delivery> {
         self.record_request(receiver, result, now);
-        let queue = self.queued.get_mut(receiver)?;
-        let first = queue.front_mut()?;
-        first.record(result);
-        if let Err(failure) = result
-            && !failure.is_final
-            && now - first.created_at < MAX_AGE_MS
-        {
-            let backoff_ms = (500_i64 << first.attempts.min(16)).min(MAX_BACKOFF_MS);
-            first.retry_at = now + backoff_ms.max(failure.retry_after_ms.unwrap_or(0).min(MAX_PAUSE_MS));
-            return None;
+        let Some(queue) = self.queued.get_mut(receiver).filter(|queue| !queue.is_empty()) else { return Vec::new() };
+        queue.iter_mut().take(count).for_each(|delivery| delivery.record(result));
+        let mut count = count.min(queue.len());
+        if let Some(failure) = result.as_ref().err().filter(|failure| !failure.is_final) {
+            count = queue.iter().take(count).take_while(|delivery| now - delivery.created_at >= MAX_AGE_MS).count();
+            let backoff_ms = (500_i64 << queue[0].attempts.min(16)).min(MAX_BACKOFF_MS);
+            queue[0].retry_at = now + backoff_ms.max(failure.retry_after_ms.unwrap_or(0).min(MAX_PAUSE_MS));
         }
-        let delivery = queue.pop_front()?;
-        self.finish(delivery.clone());
-        Some(delivery)
+        let finished = Vec::from_iter(queue.drain(..count));
+        finished.iter().for_each(|delivery| self.finish(delivery.clone()));
+        finished
     }
 
     /// Records a test, which is sent once and does not wait in the queue.

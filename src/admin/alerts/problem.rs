@@ -24,6 +24,9 @@ pub(crate) struct Problem {
     pub(crate) next: String,
     /// How long a restarted daemon must poll before it could find this problem again.
     pub(crate) min_watch_ms: i64,
+    /// The topic and the partition in which a group has this problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) partition: Option<(String, i32)>,
 }
 
 impl Problem {
@@ -51,6 +54,12 @@ impl Problem {
             // A truncated command would name another resource.
             next: if finding.next.len() > MAX_CHARS { "logbus health".to_owned() } else { finding.next.clone() },
             min_watch_ms,
+            partition: match &finding.evidence {
+                Evidence::Group { topic, partition, .. } | Evidence::DeletedUnread { topic, partition, .. } => {
+                    Some((topic.clone(), *partition))
+                }
+                _ => None,
+            },
         }
     }
 }
@@ -73,13 +82,14 @@ struct StoredId {
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Subject", rename_all = "snake_case")]
-enum StoredSubject {
+pub(crate) enum StoredSubject {
     Cluster,
     Broker(i32),
     Group(String),
     Partition(String, i32),
     Transaction(String),
     Connector(String),
+    ConnectCluster(String),
 }
 
 #[derive(Serialize, Deserialize)]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
+use tokio::time::Instant;
 
 use crate::outbox::Failure;
 use crate::{Format, Route};
@@ -14,6 +15,8 @@ use logbus_client::{Properties, Secret};
 use logbus_http_client::{Reply, StatusCode, Url, Webhook};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Slack accepts one message a second, and Teams four.
+const CHAT_PAUSE: Duration = Duration::from_secs(1);
 const ALERTMANAGER_PATH: &str = "/api/v2/alerts";
 
 /// Returns a URL or the value of a header, around which spaces mean nothing.
@@ -36,7 +39,13 @@ pub struct Receiver {
     pub ca_file: Option<PathBuf>,
     /// The alerts that it gets.
     pub route: Route,
+    /// The pace of its requests, which all clusters share.
+    pub pace: Pace,
 }
+
+/// The end of the last request to a chat. The lock is held during a request.
+#[derive(Default)]
+pub struct Pace(tokio::sync::Mutex<Option<Instant>>);
 
 impl Receiver {
     /// Checks the URL, the headers and the certificates, without sending a request.
@@ -74,9 +83,25 @@ impl Receiver {
         let opened = tokio::task::spawn_blocking(move || receiver.open()).await;
         let opened = opened.unwrap_or_else(|_| Err("the request was interrupted".to_owned()));
         let (webhook, format) = opened.map_err(Failure::retriable)?;
-        let body = body(format);
-        evaluate(&webhook.post(&body, TIMEOUT).await.map_err(Failure::retriable)?)
+        if !format.is_chat() {
+            return evaluate(&webhook.post(&body(format), TIMEOUT).await.map_err(Failure::retriable)?);
+        }
+        let mut last = self.pace.0.lock().await;
+        tokio::time::sleep_until(last.map_or_else(Instant::now, |last| last + CHAT_PAUSE)).await;
+        let reply = webhook.post(&body(format), TIMEOUT).await;
+        *last = Some(Instant::now());
+        let mut reply = reply.map_err(Failure::retriable)?;
+        if format == Format::Teams && reply.status.is_success() {
+            reply.status = teams_status(&reply.body_start(TIMEOUT).await).unwrap_or(reply.status);
+        }
+        evaluate(&reply)
     }
+}
+
+/// Returns the status that a connector of Teams reports in the body of a successful response.
+fn teams_status(body: &str) -> Option<StatusCode> {
+    let code = body.split_once("returned HTTP error ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
+    code.or_else(|| body.contains("message delivery failed").then_some(StatusCode::BAD_GATEWAY))
 }
 
 fn evaluate(reply: &Reply) -> Result<(), Failure> {
@@ -94,4 +119,15 @@ fn evaluate(reply: &Reply) -> Result<(), Failure> {
     };
     let retry_after_ms = reply.retry_after.map(|pause| i64::try_from(pause.as_millis()).unwrap_or(i64::MAX));
     Err(Failure { text: format!("HTTP {}{advice}", reply.status.as_u16()), is_final, retry_after_ms })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn teams_reports_a_refusal_in_the_body() {
+        let throttled = "Webhook message delivery failed with error: Microsoft Teams endpoint returned HTTP error 429 with ContextId x";
+        assert_eq!([throttled, "1", ""].map(teams_status), [Some(StatusCode::TOO_MANY_REQUESTS), None, None]);
+    }
 }

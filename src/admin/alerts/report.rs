@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use crate::cause::continues;
 use crate::outbox::Delivery;
+use crate::problem::Problem;
 use crate::state::{State, is_muted};
 use crate::tracker::{Alert, Reading};
 use crate::{Counts, Format, Mute, Receiver};
-use logbus_findings::{FindingId, Severity};
+use logbus_findings::{Finding, FindingId, Severity, Subject};
 
 /// The state of an alert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -113,6 +115,21 @@ impl Report {
     pub fn retain(&mut self, is_visible: impl Fn(&FindingId) -> bool) {
         self.alerts.retain(|alert| is_visible(&alert.id));
         self.deliveries.retain(|delivery| delivery.id.as_ref().is_none_or(&is_visible));
+    }
+
+    /// Keeps only a team's own alerts and mutes. The daemon's texts may name topics that are hidden from the team, so
+    /// each alert gets that of the team's own finding, or else its ID.
+    pub fn retain_own(&mut self, is_own: impl Fn(&Subject) -> bool, findings: &[Finding]) {
+        self.retain(|id| is_own(&id.subject));
+        self.mutes.retain(|mute| !mute.only.is_empty() && mute.only.iter().all(|only| is_own(&only.0)));
+        (self.deliveries, self.receivers, self.left_out, self.state_error) = Default::default();
+        for alert in &mut self.alerts {
+            let is_related = |found: &&Finding| continues((&alert.id, alert.level), (&found.id, found.severity));
+            (alert.cause, alert.effects, alert.next) = match findings.iter().find(is_related).map(Problem::of) {
+                Some(Problem { cause, effects, next, .. }) => (cause, effects, next),
+                None => (alert.id.to_string(), Vec::new(), "logbus health".to_owned()),
+            };
+        }
     }
 }
 

@@ -45,9 +45,13 @@ impl Route {
             Subject::Cluster | Subject::Broker(_) => false,
             // With several Connect clusters, the subject is `CLUSTER/NAME`.
             Subject::Connector(id) => is_listed(id) || id.split_once('/').is_some_and(|(_, name)| is_listed(name)),
+            Subject::ConnectCluster(name) => is_listed(name) || is_listed(&format!("{name}/")),
             Subject::Group(name) | Subject::Transaction(name) | Subject::Partition(name, _) => is_listed(name),
         };
-        is_named && severity <= self.severity && !self.ignore.iter().any(|pattern| pattern.matches(id))
+        is_named
+            && id.kind != Kind::GroupNoCommits
+            && severity <= self.severity
+            && !self.ignore.iter().any(|pattern| pattern.matches(id))
     }
 }
 
@@ -78,7 +82,16 @@ impl FindingPattern {
 
     pub(crate) fn matches(&self, id: &FindingId) -> bool {
         let (kind, subject) = self.parts();
-        glob_matches(kind, id.kind.name()) && subject.is_none_or(|glob| glob_matches(glob, &id.subject.to_string()))
+        let is_named = |glob: &str| match &id.subject {
+            Subject::Connector(id) if id.split_once('/').is_some_and(|(_, name)| glob_matches(glob, name)) => true,
+            subject => glob_matches(glob, &subject.to_string()),
+        };
+        glob_matches(kind, id.kind.name()) && subject.is_none_or(is_named)
+    }
+
+    /// Returns the part after the colon.
+    pub fn subject(&self) -> Option<&str> {
+        self.parts().1
     }
 }
 

@@ -8,12 +8,15 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
+use crate::evidence::Evidence;
 use crate::outbox::{Failure, MAX_QUEUED, Message, Notice, Outbox};
 use crate::problem::Problem;
 use crate::tracker::{Alert, Observation, Reading, Tracker};
 use crate::{Mute, Route};
-use logbus_findings::{Finding, FindingId, Subject};
+use logbus_findings::{Finding, FindingId, Kind, Subject};
 use logbus_model::SortRows as _;
+use logbus_ops::health::Check;
+use logbus_watch::ClusterSnapshot;
 
 const VERSION: u32 = 1;
 const MAX_MUTES: usize = 100;
@@ -66,6 +69,27 @@ impl State {
         Ok(state)
     }
 
+    /// Like [`State::observe`], for what a snapshot and the health checks prove.
+    pub(crate) fn observe_cluster(
+        &mut self,
+        cluster: &ClusterSnapshot,
+        findings: Vec<Finding>,
+        checks: &[Check],
+        policy: &Policy,
+        now: i64,
+    ) -> Vec<FindingId> {
+        let evidence = Evidence::new(cluster, findings, checks);
+        let is_routed = |found: &&Finding| policy.routes.iter().any(|(_, route)| route.wants_effect(found));
+        let effects: Vec<Finding> = evidence.effects.iter().filter(is_routed).cloned().collect();
+        let seen = Observation {
+            findings: &[&evidence.current[..], &effects].concat(),
+            effects: &effects,
+            proves_absent: &|problem| evidence.proves_absent(problem),
+            is_reachable: evidence.is_reachable(),
+        };
+        self.observe(&seen, policy, now)
+    }
+
     /// Applies an observation, and queues the messages that follow from it. Returns the alerts that it has dropped for
     /// lack of evidence.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>, policy: &Policy, now: i64) -> Vec<FindingId> {
@@ -74,9 +98,9 @@ impl State {
             |found: &Finding| policy.routes.iter().any(|(_, route)| route.matches(&found.id, found.severity));
         let changes = self.tracker.observe(seen, &is_wanted, policy.delay_ms, now);
         self.revision += u64::from(changes.has_fired || !changes.resolved.is_empty() || !changes.forgotten.is_empty());
-        for Alert { problem, started_at, notified, deferred, .. } in changes.resolved {
+        for alert in changes.resolved {
             // The end is sent even during a mute. Otherwise the receiver's incident would stay open.
-            let end = Notice { problem: Problem { effects: Vec::new(), ..problem }, started_at, ended_at: Some(now) };
+            let (end, Alert { notified, deferred, .. }) = (end_of(&alert, now), alert);
             notified.iter().for_each(|receiver| self.outbox.push(receiver, Message::Alert(end.clone()), now));
             deferred.iter().for_each(|receiver| self.outbox.health_of(receiver).counts.dropped += 1);
         }
@@ -98,7 +122,8 @@ impl State {
                 continue;
             }
             // The other receivers have the alert about the outage.
-            let is_explained = alert.explained_at_ms.is_some_and(|at| uptime_ms - at <= policy.delay_ms);
+            let is_explained =
+                alert.is_effect || alert.explained_at_ms.is_some_and(|at| uptime_ms - at <= policy.delay_ms);
             for (receiver, route) in policy.routes.iter().filter(|(_, route)| !is_explained || !route.names.is_empty())
             {
                 if alert.notified.contains(receiver) || !route.matches(&alert.latest().id, alert.problem.severity) {
@@ -116,16 +141,17 @@ impl State {
         }
     }
 
-    /// Records the result of sending a receiver's due message. Returns whether the message was given up.
-    pub(crate) fn complete(&mut self, receiver: &str, result: &Result<(), Failure>, now: i64) -> bool {
-        let Some(delivery) = self.outbox.complete(receiver, result, now) else { return false };
-        self.revision += 1;
+    /// Records the result of one request with a receiver's first `count` messages. Returns whether they were given up.
+    pub(crate) fn complete(&mut self, receiver: &str, count: usize, result: &Result<(), Failure>, now: i64) -> bool {
+        let finished = self.outbox.complete(receiver, count, result, now);
+        self.revision += u64::from(!finished.is_empty());
         // A start that ran out of retries is queued again if its alert still fires.
-        if let (Err(Failure { is_final: false, .. }), Message::Alert(notice)) = (result, &delivery.message) {
+        let is_retriable = matches!(result, Err(Failure { is_final: false, .. }));
+        for notice in finished.iter().filter(|_| is_retriable).filter_map(|delivery| delivery.message.notice()) {
             let is_its = |alert: &&mut Alert| alert.started_at == notice.started_at && is_about(alert, notice);
             self.tracker.firing.iter_mut().filter(is_its).for_each(|alert| _ = alert.notified.remove(receiver));
         }
-        result.is_err()
+        result.is_err() && !finished.is_empty()
     }
 
     /// Returns what Alertmanager should currently know, because it keeps alerts only in memory. While messages are
@@ -172,4 +198,16 @@ fn is_about(alert: &Alert, notice: &Notice) -> bool {
 fn start_of(alert: &Alert) -> Notice {
     let problem = Problem { id: alert.problem.id.clone(), severity: alert.problem.severity, ..alert.latest().clone() };
     Notice { problem, started_at: alert.started_at, ended_at: None }
+}
+
+/// Returns the end of an alert. It repeats the cause, unless records were lost, which no end repairs.
+fn end_of(alert: &Alert, now: i64) -> Notice {
+    let problem = match alert.latest() {
+        latest if latest.id.kind == Kind::UnreadDeleted => {
+            let effects = vec!["the records remain lost".to_owned()];
+            Problem { cause: latest.cause.clone(), effects, ..alert.problem.clone() }
+        }
+        _ => Problem { effects: Vec::new(), ..alert.problem.clone() },
+    };
+    Notice { problem, started_at: alert.started_at, ended_at: Some(now) }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cause::{self, Rated};
 use crate::problem::Problem;
-use logbus_findings::{Finding, FindingId, Kind, Severity, Subject};
+use logbus_findings::{Evidence, Finding, Kind, Severity, Subject};
 
 /// Maximum number of alerts of one family and severity, so that thousands of groups cannot crowd out a broker.
 pub(crate) const MAX_PER_FAMILY: usize = 1_000;
@@ -18,6 +18,10 @@ const MAX_STEP_MS: i64 = 30_000;
 const MAX_RESOLVE_MS: i64 = 60_000;
 /// The controller moves leaders back within five minutes of a restart (`leader.imbalance.check.interval.seconds`).
 const MIN_IMBALANCE_MS: i64 = 600_000;
+/// The maximum delay for something that has already happened. Its finding lasts only minutes.
+const MAX_EVENT_DELAY_MS: i64 = 60_000;
+/// A presumed stall waits this many delays. With the default, that outlasts a consumer that commits every five minutes.
+const PRESUMED_DELAYS: i64 = 3;
 /// The time without evidence, on a reachable cluster, after which a pending alert is dropped.
 const FORGET_PENDING_MS: i64 = 600_000;
 /// The same for a firing alert. Its evidence may never return, for example if Connect was removed from the config.
@@ -30,7 +34,7 @@ pub(crate) struct Observation<'a> {
     /// Those of them that an outage explains. Only receivers with `names` get them.
     pub(crate) effects: &'a [Finding],
     /// Returns whether a problem that is not among the findings is known not to exist.
-    pub(crate) proves_absent: &'a dyn Fn(&FindingId, Severity) -> bool,
+    pub(crate) proves_absent: &'a dyn Fn(&Problem) -> bool,
     pub(crate) is_reachable: bool,
 }
 
@@ -64,6 +68,9 @@ pub(crate) struct Alert {
     progress_ms: i64,
     #[serde(skip)]
     unknown_ms: i64,
+    /// Whether an outage explained its finding when that was last present.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_effect: bool,
     /// The uptime at which an outage last explained it.
     #[serde(skip)]
     pub(crate) explained_at_ms: Option<i64>,
@@ -84,7 +91,7 @@ impl Alert {
         let latest = self.latest();
         let reading = if is_present {
             Reading::Present
-        } else if watched_ms >= latest.min_watch_ms && (seen.proves_absent)(&latest.id, latest.severity) {
+        } else if watched_ms >= latest.min_watch_ms && (seen.proves_absent)(latest) {
             Reading::Absent
         } else {
             Reading::Unknown
@@ -160,14 +167,17 @@ impl Tracker {
         let uncovered = self.uncovered(seen, &index, is_wanted);
         self.update_pending(seen, &index, uncovered, step_ms, now);
         let explained: BTreeSet<&Subject> = seen.effects.iter().map(|finding| &finding.id.subject).collect();
-        for alert in
-            self.firing.iter_mut().chain(&mut self.pending).filter(|a| explained.contains(&a.problem.id.subject))
-        {
-            alert.explained_at_ms = Some(self.uptime_ms);
+        for alert in self.firing.iter_mut().chain(&mut self.pending).filter(|alert| alert.reading == Reading::Present) {
+            alert.is_effect = explained.contains(&alert.problem.id.subject);
+            alert.explained_at_ms = alert.is_effect.then_some(self.uptime_ms).or(alert.explained_at_ms);
         }
         let is_due = |alert: &mut Alert| {
-            let min_ms = if alert.problem.id.kind == Kind::LeaderImbalance { MIN_IMBALANCE_MS } else { 0 };
-            alert.reading == Reading::Present && alert.progress_ms >= delay_ms.max(min_ms)
+            let delay_ms = match alert.problem.id.kind {
+                Kind::LeaderImbalance => delay_ms.max(MIN_IMBALANCE_MS),
+                Kind::GroupRewound | Kind::UnreadDeleted => delay_ms.min(MAX_EVENT_DELAY_MS),
+                _ => delay_ms,
+            };
+            alert.reading == Reading::Present && alert.progress_ms >= delay_ms
         };
         for alert in self.pending.extract_if(.., is_due) {
             self.firing.push(Alert { progress_ms: 0, ..alert });
@@ -242,6 +252,7 @@ impl Tracker {
             let held_ms = alert.read(found.is_some(), seen, step_ms, watched_ms);
             // A short recovery does not restart the delay, or a broker in a crash loop would never fire.
             match alert.reading {
+                Reading::Present if found.is_some_and(is_presumed) => alert.progress_ms += held_ms / PRESUMED_DELAYS,
                 Reading::Present => alert.progress_ms += held_ms,
                 Reading::Absent => alert.progress_ms -= held_ms,
                 Reading::Unknown => {}
@@ -269,10 +280,18 @@ impl Tracker {
                 reading: Reading::Present,
                 progress_ms: 0,
                 unknown_ms: 0,
+                is_effect: false,
                 explained_at_ms: None,
             });
         }
     }
+}
+
+const fn is_presumed(finding: &Finding) -> bool {
+    matches!(
+        finding.evidence,
+        Evidence::Group { is_presumed: true, .. } | Evidence::DeletedUnread { is_presumed: true, .. }
+    )
 }
 
 fn key((id, severity): Rated<'_>) -> (Kind, Severity, Subject) {

@@ -11,7 +11,7 @@ use super::file::List;
 use super::secret::Secret;
 use logbus_actions::ActionError;
 use logbus_admin::ClusterConfig;
-use logbus_alerts::{self as alerts, FindingPattern, Format, Receiver, Route};
+use logbus_alerts::{self as alerts, FindingPattern, Format, Pace, Receiver, Route};
 use logbus_client::glob_matches;
 use logbus_findings::Severity;
 use logbus_text::display::parse_duration;
@@ -78,7 +78,8 @@ impl AlertSection {
         let mut receivers = Vec::new();
         if let Some(url) = webhook {
             let (name, format, route) = ("webhook".to_owned(), Format::Webhook, Route::default());
-            let receiver = Receiver { name, format, url, headers: Vec::new(), ca_file: None, route };
+            let receiver =
+                Receiver { name, format, url, headers: Vec::new(), ca_file: None, route, pace: Pace::default() };
             receiver.validate().map_err(|why| ActionError::usage(format!("invalid alert webhook: {why}")))?;
             receivers.push(Arc::new(receiver));
         }
@@ -109,6 +110,7 @@ impl AlertSection {
             cluster.alerts = Some(alerts::Config {
                 cluster: cluster.name.clone(),
                 command_options: cluster.command_options.clone(),
+                connect_options: cluster.all_connect_options(),
                 console_url: String::new(),
                 delay: delay.unwrap_or(DEFAULT_DELAY),
                 receivers,
@@ -168,6 +170,7 @@ fn receiver(section: ReceiverSection, known: &[ClusterConfig]) -> Result<Receive
         headers: headers.collect::<Result<_, ActionError>>()?,
         ca_file: section.ca_file,
         route,
+        pace: Pace::default(),
     };
     receiver.validate().map_err(ActionError::usage)?;
     Ok(receiver)

@@ -141,7 +141,7 @@ impl Exposure<'_> {
         }
         for ClusterGrant { grant, .. } in policy.grants.anonymous.iter().filter(|_| is_remote) {
             let records = if grant.can_read_records { " and can read records" } else { "" };
-            if grant.role > Role::Viewer || grant.can_read_records || grant.can_produce {
+            if grant.role > Role::Viewer || grant.can_read_records || grant.can_read_traces || grant.can_produce {
                 tracing::warn!("everyone who can reach {address} has the {} role{records}", grant.role);
             }
         }

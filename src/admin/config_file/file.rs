@@ -114,6 +114,12 @@ pub struct ClusterSection {
     /// Whether the daemon measures latency with records of its own.
     #[serde(default)]
     pub probe: bool,
+    /// Patterns of the groups that get no findings.
+    #[serde(default, deserialize_with = "optional_list")]
+    pub ignore_groups: Option<Vec<String>>,
+    /// The limits of the lag in time, each as `TIME` or `PATTERN=TIME`.
+    #[serde(default, deserialize_with = "optional_list")]
+    pub max_lag_time: Option<Vec<String>>,
 }
 
 /// The section `access`.

@@ -20,6 +20,7 @@ pub struct Entry(pub(crate) Vec<GrantSection>);
 pub(crate) struct GrantSection {
     pub(crate) role: RoleName,
     pub(crate) read_records: bool,
+    read_traces: bool,
     produce: Option<bool>,
     /// Whether the entry has no value at all.
     #[serde(skip)]
@@ -134,6 +135,7 @@ impl GrantSection {
         let grant = Grant {
             role,
             can_read_records: self.read_records,
+            can_read_traces: self.read_traces,
             can_produce: self.produce.unwrap_or(role >= Role::Operator),
             resources: names_resources.then_some(patterns),
         };

@@ -13,6 +13,7 @@ mod renewal;
 mod scoped;
 pub(crate) mod undo_files;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +42,7 @@ use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClusters, ConnectError};
 use logbus_grants::Grants;
 use logbus_http_client::parse_url;
+use logbus_lag::Policy;
 use logbus_model::shell_word;
 use logbus_registry::{RegistryClient, check_may_delete};
 use logbus_registry_server::Registry;
@@ -70,6 +72,8 @@ pub struct ClusterConfig {
     pub history_file: Option<PathBuf>,
     /// The alerts to send. They need [`Polling::Continuous`].
     pub alerts: Option<logbus_alerts::Config>,
+    /// The groups to ignore, and the limits of the others.
+    pub lag_policy: Policy,
     /// The end-to-end latency probe, which writes to the cluster and is therefore optional.
     pub probe: Option<ProbeConfig>,
     /// Whether the daemon serves a Schema Registry that is stored in this cluster. Only one cluster can have it.
@@ -89,6 +93,7 @@ impl ClusterConfig {
             polling: Polling::OnDemand,
             history_file: None,
             alerts: None,
+            lag_policy: Policy::default(),
             probe: None,
             serves_registry: false,
         }
@@ -122,6 +127,16 @@ impl ClusterConfig {
     /// Returns `command_options` for the commands that do not talk to brokers, and so have no `-b`.
     pub(crate) fn options_without_brokers(&self) -> &str {
         logbus_findings::connectors::health::without_brokers(&self.command_options)
+    }
+
+    /// Returns the options that select each Connect cluster in a suggested command. The only one has an empty name.
+    pub fn all_connect_options(&self) -> BTreeMap<String, String> {
+        self.connect_options_of(self.connect_clusters().ok().flatten().as_ref())
+    }
+
+    pub(crate) fn connect_options_of(&self, clusters: Option<&ConnectClusters>) -> BTreeMap<String, String> {
+        let clients = clusters.into_iter().flat_map(ConnectClusters::clients);
+        clients.map(|client| (client.cluster().unwrap_or_default().to_owned(), self.connect_options(client))).collect()
     }
 
     /// Returns the options that select a Connect cluster in a suggested command.
@@ -165,7 +180,7 @@ pub(crate) struct ManagedCluster {
 impl ManagedCluster {
     pub(crate) fn new(config: ClusterConfig) -> Arc<ManagedCluster> {
         let connect = config.connect_clusters().map_err(|error| error.to_string()).transpose();
-        let own = Arc::new(CachedData::new(config.client.clone(), connect));
+        let own = Arc::new(CachedData::new(config.client.clone(), connect, &config.lag_policy));
         let recorder = Recorder::new(Arc::clone(&own.monitor), config.history_file.clone());
         Arc::new(ManagedCluster {
             registry: config.serves_registry.then(|| Registry::new(config.client.clone(), check_may_delete)),

@@ -16,6 +16,7 @@ use logbus_actions::{Action, Context, Report, preview_or_run};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Guard, Properties, parse_bootstrap};
 use logbus_connect::ConnectClusters;
+use logbus_lag::Policy;
 use logbus_machine::profiles::Profiles;
 use logbus_model::{shell_quoted, shell_word};
 use logbus_ops::cluster::Side;
@@ -104,6 +105,12 @@ impl ConnectionArgs {
     /// Returns the properties of the options, over those of `--command-config`, over those of the profile.
     pub(crate) fn properties(&self) -> Result<Properties, CliError> {
         self.properties_with(self.file_properties()?)
+    }
+
+    /// Returns the groups that the profile ignores, and its lag limits.
+    pub(crate) fn lag_policy(&self) -> Result<Policy, CliError> {
+        let properties = self.properties()?;
+        Policy::read(|key| properties.get(key)).map_err(CliError::usage)
     }
 
     fn properties_with(&self, file: Properties) -> Result<Properties, CliError> {

@@ -146,7 +146,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "lag",
-        "logbus lag\nlogbus lag billing --sample 0s\nlogbus lag billing --max 1000 --sample 0s         exit code 5 if the lag is higher",
+        "logbus lag\nlogbus lag --topic orders        the groups that read this topic\nlogbus lag billing --max 1000    exit code 5 if the lag is higher",
     ),
     (
         "top",

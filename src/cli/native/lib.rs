@@ -24,6 +24,7 @@ mod partial_result;
 mod progress;
 mod route;
 mod watch;
+mod wrap;
 
 use logbus_record_io::yaml;
 use logbus_text::{display, style};

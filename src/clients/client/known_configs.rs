@@ -52,7 +52,7 @@ const JAVA_CONFIGS: &[&str] = &[
 ];
 
 /// Configs that only logbus has.
-const LOGBUS_CONFIGS: [&str; 10] = [
+const LOGBUS_CONFIGS: [&str; 12] = [
     logbus_route::PROXY_CONFIG,
     logbus_route::SSH_CONFIG,
     logbus_route::ADDRESS_MAP_CONFIG,
@@ -61,6 +61,8 @@ const LOGBUS_CONFIGS: [&str; 10] = [
     Guard::PROTECT,
     "logbus.oauth.token.command",
     "logbus.mask.fields",
+    "logbus.groups.ignore",
+    "logbus.lag.max.time",
     "logbus.key.formats",
     "logbus.value.formats",
 ];

@@ -9,6 +9,8 @@ pub struct Grant {
     pub role: Role,
     /// Whether it allows reading the content of records.
     pub can_read_records: bool,
+    /// Whether it allows reading the stack traces of its connectors, which can quote records of any topic.
+    pub can_read_traces: bool,
     /// Whether it allows producing.
     pub can_produce: bool,
     /// The resources, or `None` for the whole cluster.
@@ -31,7 +33,13 @@ pub struct Patterns {
 impl Grant {
     /// Returns the grant of a role on the whole cluster, without reading records.
     pub const fn of(role: Role) -> Grant {
-        Grant { role, can_read_records: false, can_produce: !matches!(role, Role::Viewer), resources: None }
+        Grant {
+            role,
+            can_read_records: false,
+            can_read_traces: false,
+            can_produce: !matches!(role, Role::Viewer),
+            resources: None,
+        }
     }
 
     /// Returns whether the grant has a privilege on the resources that it covers.

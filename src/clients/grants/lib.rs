@@ -54,6 +54,12 @@ impl Grants {
         self.0.iter().any(|grant| grant.resources.as_ref().is_none_or(|all| all.connectors.iter().any(may_match)))
     }
 
+    /// Returns whether a connector's stack traces may be read, or with `None` those of some connector.
+    pub fn show_traces(&self, connector: Option<Resource<'_>>) -> bool {
+        let covers = |grant: &Grant| grant.can_read_traces && connector.is_none_or(|connector| grant.covers(connector));
+        self.allow(Privilege::ReadRecords, Resource::Cluster) || self.0.iter().any(covers)
+    }
+
     /// Returns whether a part of the cluster is hidden.
     pub fn is_partial(&self) -> bool {
         !self.show(Resource::Cluster)

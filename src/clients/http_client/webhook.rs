@@ -20,12 +20,29 @@ pub struct Webhook {
     http: Client,
 }
 
-/// A webhook's response. Its body is not read, because servers echo the request's path in their error pages.
+/// A webhook's response. Do not show its body, because servers echo the request's path in their error pages.
 pub struct Reply {
     /// The HTTP status.
     pub status: StatusCode,
     /// The pause that the server requests before a retry.
     pub retry_after: Option<Duration>,
+    response: reqwest::Response,
+}
+
+impl Reply {
+    /// Returns the first kilobyte of the body, or as much of it as arrives in time.
+    pub async fn body_start(&mut self, timeout: Duration) -> String {
+        let mut body = Vec::new();
+        let read = async {
+            while body.len() < 1_024
+                && let Ok(Some(chunk)) = self.response.chunk().await
+            {
+                body.extend_from_slice(&chunk);
+            }
+        };
+        let _ = tokio::time::timeout(timeout, read).await;
+        String::from_utf8_lossy(&body).into_owned()
+    }
 }
 
 impl Webhook {
@@ -63,7 +80,7 @@ impl Webhook {
             ServerError::TooLarge => "the response is too large".to_owned(),
         })?;
         let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        Ok(Reply { status: response.status(), retry_after: seconds.map(Duration::from_secs) })
+        Ok(Reply { status: response.status(), retry_after: seconds.map(Duration::from_secs), response })
     }
 }
 

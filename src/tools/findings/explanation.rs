@@ -10,7 +10,7 @@ use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup};
 use logbus_ops::lag::diagnosis::{self, Finding};
 use logbus_ops::lag::rebalances::Rebalance;
-use logbus_ops::lag::{self, Lags, PartitionVerdict, TopicLag, Verdict};
+use logbus_ops::lag::{self, Lags, PartitionVerdict, Query, Sample, TopicLag, Verdict};
 use logbus_records::Encoding;
 use logbus_text::{display, table::Table};
 use logbus_transfer::browse::{self, Field, Limits, Position, Start, View};
@@ -98,8 +98,10 @@ pub async fn observe(
     let names = [name.to_owned()];
     // A group that does not exist is reported without waiting for the sample.
     describe(cluster, &names).await?;
-    let (Lags { rows: lags, untold: mut failures }, deliveries) =
-        lag::lag_with_deliveries(cluster, Some(&names), sample).await?;
+    let measured = lag::measure(cluster, Query::of(Some(&names), Sample::Fixed(sample))).await?;
+    let deliveries = measured.deliveries(cluster).await;
+    let remarks = Vec::from_iter(measured.rows.iter().filter_map(diagnosis::remark));
+    let Lags { rows: lags, untold: mut failures } = measured.into();
     let topics: Vec<String> = lags.iter().map(|row| row.topic.clone()).collect();
     let (timeline, group) = (lag::timeline(cluster, name, &topics).await, describe(cluster, &names).await?);
     let mut stuck_partitions = Vec::new();
@@ -109,7 +111,8 @@ pub async fn observe(
             Err(error) => failures.push((format!("{}-{}", partition.topic, partition.partition), error)),
         }
     }
-    let mut findings = diagnosis::findings(&group, timeline.as_ref(), &lags, TimestampMs::now().0);
+    let mut findings = diagnosis::findings(&group, timeline.as_ref(), &[], TimestampMs::now().0);
+    findings.extend(remarks);
     findings.extend(diagnosis::deliveries(&deliveries));
     let explanation = Explanation {
         next: next_command(&group, &lags, &stuck_partitions),

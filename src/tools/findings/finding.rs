@@ -181,6 +181,21 @@ pub enum Evidence {
         partition: i32,
         /// The number of partitions with this problem.
         partitions: usize,
+        /// Whether a healthy consumer that commits rarely could still look the same.
+        is_presumed: bool,
+    },
+    /// Records that were deleted before a group read them.
+    DeletedUnread {
+        /// Their number.
+        records: i64,
+        /// The topic of the partition that lost most.
+        topic: String,
+        /// That partition.
+        partition: i32,
+        /// The number of partitions that lost some.
+        partitions: usize,
+        /// Whether a healthy consumer may have read them, and not have committed yet.
+        is_presumed: bool,
     },
     /// An open transaction.
     Transaction {

@@ -53,6 +53,12 @@ kinds! {
     PartitionsOffline = "partitions-offline",
     /// Partitions have fewer replicas than `min.insync.replicas`.
     UnderMinIsr = "under-min-isr",
+    /// ACLs hide groups that a poller used to see.
+    GroupsHidden = "groups-hidden",
+    /// A poller has been unable to fetch a group's offsets for minutes.
+    GroupUnknown = "group-unknown",
+    /// A group has members and records to read, and has never committed. It may be healthy, so it starts no alert.
+    GroupNoCommits = "group-no-commits",
     /// A group has a lag and no consumer.
     GroupStopped = "group-stopped",
     /// A group consumes more slowly than records arrive.
@@ -69,6 +75,8 @@ kinds! {
     GroupPastEnd = "group-past-end",
     /// Retention is forecast to delete records that a group has not read.
     UnreadExpiring = "unread-expiring",
+    /// Records were deleted before a group read them.
+    UnreadDeleted = "unread-deleted",
     /// A connector or one of its tasks has failed.
     ConnectorFailed = "connector-failed",
     /// A connector has no worker, no status or no tasks.
@@ -148,6 +156,8 @@ pub enum Subject {
     Transaction(String),
     /// A connector: its name, or `CLUSTER/NAME` if there are several Connect clusters.
     Connector(String),
+    /// One of several Connect clusters.
+    ConnectCluster(String),
 }
 
 impl fmt::Display for Subject {
@@ -156,7 +166,10 @@ impl fmt::Display for Subject {
             Subject::Cluster => Ok(()),
             Subject::Broker(id) => write!(f, "{id}"),
             Subject::Partition(topic, partition) => write!(f, "{topic}-{partition}"),
-            Subject::Group(name) | Subject::Transaction(name) | Subject::Connector(name) => f.write_str(name),
+            Subject::Group(name)
+            | Subject::Transaction(name)
+            | Subject::Connector(name)
+            | Subject::ConnectCluster(name) => f.write_str(name),
         }
     }
 }

@@ -12,38 +12,45 @@ pub use self::retention::expiring_backlogs;
 pub use self::storage_notices::{fetch_notices, notices_after_checks};
 
 use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
-use crate::{Condition, Finding, GroupVerdict, Outage, Report, Unknown};
+use crate::forecasts::ExpiringBacklog;
+use crate::group_lag::{self, Reach};
+use crate::{Finding, GroupVerdict, Outage, Report, Unknown};
 use crate::{connectors, group, notices, remote_metadata, sampled, uploads};
 use logbus_client::{At, Cluster};
 use logbus_connect::ConnectClusters;
+use logbus_lag::Policy;
 use logbus_model::{SortRows as _, TimestampMs};
 use logbus_ops::Result;
 use logbus_ops::causes::Cause;
-use logbus_ops::evidence::Missing;
+use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::health::{self, Check, CheckId, Inspection, Level, Limits, Sampling};
-use logbus_ops::lag::{self, Lags, TopicLag};
+use logbus_ops::lag::{self, Measurement, Query, Sample};
 use logbus_ops::tiering::{METADATA_TOPIC, Poller};
+use logbus_ops::wait;
 
-/// Slightly longer than the default auto-commit interval of 5 s, so that every active consumer commits once.
+/// The longest sample of a group whose history is inconclusive. It is slightly longer than the default auto-commit
+/// interval of 5 s, so that every active consumer commits once.
 pub const GROUP_SAMPLE: Duration = Duration::from_secs(6);
-const QUICK_SAMPLE: Duration = Duration::from_secs(1);
-/// With more groups than this, listing all of them is cheaper than finding the coordinator of each.
-const MAX_NAMED_GROUPS: usize = 50;
 
 /// The options of [`inspect`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Options {
     /// The sampling of the checks.
     pub sampling: Sampling,
     /// The thresholds.
     pub limits: Limits,
-    /// Whether to evaluate the groups. This takes [`GROUP_SAMPLE`] longer if one has a backlog.
+    /// The lags that the limits in records apply to.
+    pub lag_reach: Reach,
+    /// The groups to ignore, and the limits in time.
+    pub policy: Policy,
+    /// Whether to evaluate the groups. This can take up to [`GROUP_SAMPLE`] longer.
     pub groups: bool,
 }
 
 impl Default for Options {
     fn default() -> Options {
-        Options { sampling: Sampling { sample: QUICK_SAMPLE, network: None }, limits: Limits::default(), groups: true }
+        let (sampling, lag_reach) = (Sampling { sample: Duration::from_millis(500), network: None }, Reach::Unproven);
+        Options { sampling, limits: Limits::default(), lag_reach, policy: Policy::default(), groups: true }
     }
 }
 
@@ -52,16 +59,10 @@ impl Default for Options {
 /// # Errors
 /// [`logbus_ops::OpsError`] if the cluster is unreachable.
 pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, options: &Options) -> Result<Report> {
-    let inspection = Box::pin(health::inspect(cluster, options.sampling, &options.limits)).await?;
+    let mut inspection = Box::pin(health::inspect(cluster, options.sampling, &options.limits)).await?;
     let mut findings = of_cluster(&inspection, &options.limits);
-    let mut forecasts = Vec::new();
-    let (groups, groups_check) = if options.groups && !options.sampling.sample.is_zero() {
-        Box::pin(evaluate_groups(cluster, &inspection, options.sampling.sample, &mut forecasts)).await
-    } else {
-        (Vec::new(), Check::unknown(CheckId::Groups, "requires --sample"))
-    };
+    let (groups, forecasts) = Box::pin(evaluate_groups(cluster, &mut inspection, options)).await;
     let Inspection { facts, mut checks, .. } = inspection;
-    checks.push(groups_check);
     let received = notices_after_checks(cluster, &facts).await;
     checks.extend(notices::checks(&received));
     findings.extend(notices::evaluate(&received));
@@ -83,56 +84,28 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
         checks.push(crate::connectors::health::check(all, &outages));
     }
     checks.sort_rows_by_key(|check| check.level);
-    findings.extend(groups.iter().filter_map(GroupVerdict::finding).chain(forecasts));
+    findings.extend(groups.iter().flat_map(|group| group.findings.clone()).chain(forecasts));
     let findings = sampled::merge(findings, &sampled::evaluate(&facts, &checks, &options.limits));
     let unknown = checks.iter().filter(|check| check.level == Level::Unknown);
     let unknown = unknown.filter_map(|c| Some(Unknown { check: c.id()?, reason: c.detail.clone() })).collect();
     Ok(Report { findings, unknown, checks, groups, facts, connect_errors })
 }
 
-/// Samples one group, and returns its verdict and its lag on each topic.
+/// Runs the default checks of `logbus health`. The inner error says why the cluster is not known to be healthy.
 ///
 /// # Errors
-/// [`logbus_ops::OpsError`] if the group or its offsets cannot be fetched.
-pub async fn inspect_group(cluster: &Cluster, group: &str, sample: Duration) -> Result<(GroupVerdict, Vec<TopicLag>)> {
-    let Lags { rows, untold: failures } = lag::lag(cluster, Some(&[group.to_owned()]), sample).await?;
-    match failures.into_iter().next() {
-        Some((_, error)) => Err(error),
-        None => Ok((GroupVerdict::of_rows(group, &rows), rows)),
+/// [`logbus_ops::OpsError`] if the cluster is unreachable, or ACLs hide a part of it.
+pub async fn is_healthy(cluster: &Cluster, policy: &Policy) -> Result<Result<(), String>> {
+    // This is quicker, and does not wait for nodes that are down.
+    let missing = Evidence::gather(cluster).await?.missing;
+    if !missing.is_empty() {
+        return Ok(wait::summarize(missing.iter().map(ToString::to_string).collect()));
     }
-}
-
-/// Measures again, for `sample`, the running groups that a quick sample did not show to keep up. In one second, a burst
-/// looks like a trend, and old records that have just arrived look like a stall.
-///
-/// # Errors
-/// [`logbus_ops::OpsError`] if the cluster is unreachable.
-pub async fn confirm_lags(cluster: &Cluster, lags: &mut Lags, sample: Duration) -> Result<()> {
-    // During an outage, a quick partial result matters more.
-    if !lags.untold.is_empty() || lags.rows.iter().any(|row| row.unknown_partitions() > 0) {
-        return Ok(());
-    }
-    let is_in_doubt = |row: &&TopicLag| match GroupVerdict::of_rows(&row.group, std::slice::from_ref(*row)).condition {
-        Condition::CatchingUp | Condition::FallingBehind | Condition::Stalled | Condition::HeldBack => true,
-        Condition::Pending => row.members > 0 || row.out_rate > Some(0.0),
-        _ => false,
-    };
-    let names: BTreeSet<String> = lags.rows.iter().filter(is_in_doubt).map(|row| row.group.clone()).collect();
-    let again = measure(cluster, &names, sample).await?;
-    lags.rows.retain(|row| !names.contains(&row.group));
-    lags.rows.extend(again.rows);
-    lags.untold = again.untold;
-    Ok(())
-}
-
-async fn measure(cluster: &Cluster, groups: &BTreeSet<String>, sample: Duration) -> Result<Lags> {
-    if groups.is_empty() {
-        return Ok(Lags::default());
-    }
-    let names = (groups.len() <= MAX_NAMED_GROUPS).then(|| groups.iter().cloned().collect::<Vec<_>>());
-    let mut lags = Box::pin(lag::lag(cluster, names.as_deref(), sample)).await?;
-    lags.rows.retain(|row| groups.contains(&row.group));
-    Ok(lags)
+    let report = Box::pin(inspect(cluster, None, &Options { policy: policy.clone(), ..Options::default() })).await?;
+    let failures = wait::failures(&report.checks)?;
+    let unknown = report.unknown_about(CheckId::LostRecords);
+    let unknown = unknown.map(|unknown| format!("it is unknown whether records were lost: {}", unknown.reason));
+    Ok(wait::summarize(failures.into_iter().chain(unknown).collect()))
 }
 
 /// Returns the checks of the tiered topics and adds their findings, if the cluster uses tiered storage.
@@ -154,33 +127,35 @@ async fn check_tiers(cluster: &Cluster, all_nodes_respond: bool, findings: &mut 
     }
 }
 
+/// Adds the check of the groups, and takes those that keep up out of the lag check. Returns the verdicts and forecasts.
 async fn evaluate_groups(
     cluster: &Cluster,
-    inspection: &Inspection,
-    sample: Duration,
-    forecasts: &mut Vec<Finding>,
-) -> (Vec<GroupVerdict>, Check) {
-    let Inspection { facts, uncommitted_groups, covers_all_groups, .. } = inspection;
-    // The requests would wait for the nodes that do not respond.
-    if !facts.evidence.is_complete() {
-        return (Vec::new(), Check::unknown(CheckId::Groups, "not checked while nodes do not respond"));
-    }
-    let lagging = facts.lags.iter().flatten().filter(|row| row.lag > 0 || row.is_past_end).map(|row| &row.group);
-    let names: BTreeSet<String> = lagging.chain(uncommitted_groups).cloned().collect();
-    let measured = async {
-        let mut lags = measure(cluster, &names, sample.min(QUICK_SAMPLE)).await?;
-        confirm_lags(cluster, &mut lags, GROUP_SAMPLE).await.map(|()| lags)
+    inspection: &mut Inspection,
+    options: &Options,
+) -> (Vec<GroupVerdict>, Vec<Finding>) {
+    let (Inspection { facts, checks, covers_all_groups, .. }, policy) = (inspection, &options.policy);
+    let measured = if !options.groups || options.sampling.sample.is_zero() {
+        Err("requires --sample".to_owned())
+    } else if !facts.evidence.is_complete() {
+        // The requests would wait for the nodes that do not respond.
+        Err("not checked while nodes do not respond".to_owned())
+    } else {
+        lag::measure(cluster, Query::of(None, Sample::UntilDecided(GROUP_SAMPLE))).await.map_err(|e| e.to_string())
     };
-    let lags = match measured.await {
-        Ok(lags) => lags,
-        Err(error) => return (Vec::new(), Check::unknown(CheckId::Groups, &error.to_string())),
-    };
-    let (backlogs, mut seen) = (expiring_backlogs(cluster, &lags).await, BTreeSet::new());
-    forecasts.extend(backlogs.iter().filter(|backlog| seen.insert(&backlog.group)).map(|backlog| backlog.finding()));
-    let by_group = lags.rows.chunk_by(|a, b| a.group == b.group);
-    let groups: Vec<GroupVerdict> = by_group.map(|rows| GroupVerdict::of_rows(&rows[0].group, rows)).collect();
-    let check = group::check(&groups, *covers_all_groups && lags.untold.is_empty());
-    (groups, check)
+    let (measured, failure) = measured.map_or_else(|why| (Measurement::default(), Some(why)), |found| (found, None));
+    let groups = Vec::from_iter(measured.by_group().map(|rows| GroupVerdict::of_rows(&rows[0].group, rows, policy)));
+    let is_complete = *covers_all_groups && measured.failures.is_empty();
+    checks
+        .push(failure.map_or_else(|| group::check(&groups, is_complete), |why| Check::unknown(CheckId::Groups, &why)));
+    let rows: BTreeMap<_, _> = measured.rows.iter().map(|row| ((&row.group, &row.topic), &row.assessments)).collect();
+    group_lag::exempt(facts, checks, &options.limits, *covers_all_groups, |lag| {
+        let partitions = rows.get(&(&lag.group, &lag.topic)).copied().into_iter().flatten();
+        options.lag_reach.exempts(&lag.group, partitions, policy)
+    });
+    group_lag::confirm_loops(checks, &groups);
+    let (backlogs, mut seen) = (expiring_backlogs(cluster, &measured).await, BTreeSet::new());
+    let earliest = backlogs.iter().filter(|backlog| !policy.ignores(&backlog.group) && seen.insert(&backlog.group));
+    (groups, earliest.map(ExpiringBacklog::finding).collect())
 }
 
 fn of_cluster(Inspection { facts, unregistered, .. }: &Inspection, limits: &Limits) -> Vec<Finding> {

@@ -6,7 +6,8 @@
 //! | Module | Rules for |
 //! |---|---|
 //! | [`cluster`] | The controller, brokers, disks and partitions |
-//! | [`group`] | Groups, from the verdicts of `ops::lag` on their partitions |
+//! | [`group`] | Groups, from the assessments of their partitions |
+//! | [`group_lag`] | The limit of a lag in records |
 //! | [`explanation`] | One group in detail: its rebalances and its stuck partitions |
 //! | [`connectors`] | Kafka Connect |
 //! | [`forecasts`] | Disks that will be full, and unread records that retention will delete |
@@ -25,6 +26,7 @@ pub mod explanation;
 mod finding;
 pub mod forecasts;
 pub mod group;
+pub mod group_lag;
 mod id;
 mod inspect;
 pub mod notices;
@@ -38,8 +40,6 @@ pub mod uploads;
 pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
-pub use inspect::{
-    GROUP_SAMPLE, Options, confirm_lags, expiring_backlogs, fetch_notices, inspect, inspect_group, notices_after_checks,
-};
+pub use inspect::{GROUP_SAMPLE, Options, expiring_backlogs, fetch_notices, inspect, is_healthy, notices_after_checks};
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};

@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::{Evidence, Finding, GroupVerdict, Kind, Outage, notices, sampled};
 use logbus_connect::ConnectError;
 use logbus_model::SortRows as _;
-use logbus_ops::health::{Check, CheckId, Facts, Level};
+use logbus_ops::health::{Check, CheckId, Facts, Level, Unit};
 
 /// Something that could not be checked. Having no finding about it proves nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -25,7 +25,7 @@ pub struct Report {
     pub unknown: Vec<Unknown>,
     /// All checks, worst first.
     pub checks: Vec<Check>,
-    /// The verdicts on the groups that have a lag or no commits.
+    /// The verdicts on the groups that have offsets or a subscription.
     pub groups: Vec<GroupVerdict>,
     /// The measurements.
     pub facts: Facts,
@@ -55,11 +55,11 @@ impl Report {
         self.unknown.iter().find(|unknown| unknown.check == id)
     }
 
-    /// Returns the level of the worst check. It is not `Ok` if ACLs, an outage of Connect, unknown uploads or a
+    /// Returns the level of the worst check. It is not `Ok` if ACLs, an outage of Connect, unknown uploads or groups, or a
     /// broker that did not report its losses may hide a problem.
     pub fn level(&self) -> Level {
         let worst = self.checks.iter().map(|check| check.level).min().unwrap_or(Level::Unknown);
-        let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads, CheckId::LostRecords];
+        let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads, CheckId::LostRecords, CheckId::Groups];
         let may_hide = may_hide.into_iter().any(|id| self.unknown_about(id).is_some());
         if worst == Level::Ok && may_hide { Level::Unknown } else { worst }
     }
@@ -102,7 +102,7 @@ fn check_of(finding: &Finding) -> CheckId {
         (Kind::ReplicasLagging, _) => CheckId::UnderReplicated,
         (Kind::PartitionsOffline, _) => CheckId::Offline,
         (Kind::UnderMinIsr, _) => CheckId::UnderMinIsr,
-        (Kind::HighLag, _) => CheckId::Lag,
+        (Kind::HighLag, Evidence::Limit { unit: Unit::Count, .. }) => CheckId::Lag,
         (_, Evidence::Transaction { .. }) => CheckId::HeldBack,
         (_, Evidence::Uploads(_)) => CheckId::Uploads,
         (_, Evidence::RemoteMetadata(_)) => CheckId::RemoteMetadata,

@@ -22,7 +22,7 @@ use serde::Serialize;
 pub use checks::evaluate;
 pub use facts::{Facts, GroupLag, gather};
 #[doc(hidden)]
-pub use {checks::voters_not_following, id::CheckId, partial_view::hidden};
+pub use {checks::lag_check, checks::voters_not_following, id::CheckId, partial_view::hidden};
 
 use crate::Result;
 use logbus_client::{Capability, Cluster};
@@ -152,8 +152,6 @@ pub struct Inspection {
     pub facts: Facts,
     /// The brokers that only replica lists name.
     pub unregistered: Vec<i32>,
-    /// The groups that have not committed any offset.
-    pub uncommitted_groups: Vec<String>,
     /// Whether the lag of every group is known.
     pub covers_all_groups: bool,
 }
@@ -180,7 +178,7 @@ pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> 
     checks.sort_rows_by_key(|check| check.level);
     let is_measured = facts.lags.is_some() && !gaps.has_unlisted && gaps.incomplete.is_empty();
     let covers_all_groups = is_measured && visibility.all_groups && visibility.all_topics;
-    Ok(Inspection { checks, facts, unregistered, uncommitted_groups: gaps.uncommitted, covers_all_groups })
+    Ok(Inspection { checks, facts, unregistered, covers_all_groups })
 }
 
 /// Returns the worst level, ignoring unknown ones.

@@ -6,18 +6,19 @@ use super::evidence::Evidence;
 use super::groups::{self, PartitionLag};
 use super::health::{self, Level, Limits, Sampling};
 use super::in_sync;
-use super::lag::{GroupPosition, Verdict, discount_markers};
+use super::lag::{self, GroupPosition, Query, Sample, Verdict, discount_markers};
 use super::reassign::progress;
 use super::restart;
 use crate::{OpsError, Result};
 use logbus_client::{ClientError, Cluster, ErrorKind, Topics};
+use logbus_lag::Status;
 use logbus_model::ErrorCode;
 use logbus_model::plural;
 
 /// A condition to wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// No check of `health` fails.
+    /// No check of [`health::check`] fails, and no group has a failing verdict.
     Healthy,
     /// The topics exist, and every partition has a leader.
     TopicReady(Vec<String>),
@@ -90,7 +91,9 @@ fn denied(subject: String, why: &str) -> OpsError {
     ClientError::refused(subject, ErrorCode::ClusterAuthorizationFailed, Some(why.to_owned())).into()
 }
 
-fn summarize(all: Vec<String>) -> Result<(), String> {
+/// Joins the reasons why a condition does not hold.
+#[doc(hidden)]
+pub fn summarize(all: Vec<String>) -> Result<(), String> {
     match all.len() {
         0 => Ok(()),
         1..=3 => Err(all.join(", ")),
@@ -98,14 +101,23 @@ fn summarize(all: Vec<String>) -> Result<(), String> {
     }
 }
 
-async fn healthy(cluster: &Cluster) -> Result<Result<(), String>> {
-    let sampling = Sampling { sample: Duration::ZERO, network: None };
-    let checks = health::check(cluster, sampling, &Limits::default()).await?;
-    if let Some(hidden) = health::hidden(&checks) {
+/// Describes the checks that fail. It is an error if ACLs hide a part of the cluster.
+#[doc(hidden)]
+pub fn failures(checks: &[health::Check]) -> Result<Vec<String>> {
+    if let Some(hidden) = health::hidden(checks) {
         return Err(denied("cannot tell whether the cluster is healthy".to_owned(), hidden));
     }
     let failed = checks.iter().filter(|check| check.level == Level::Fail);
-    Ok(summarize(failed.map(|check| format!("{}: {}", check.check, check.detail)).collect()))
+    Ok(failed.map(|check| format!("{}: {}", check.check, check.detail)).collect())
+}
+
+async fn healthy(cluster: &Cluster) -> Result<Result<(), String>> {
+    let sampling = Sampling { sample: Duration::ZERO, network: None };
+    let failed = failures(&health::check(cluster, sampling, &Limits::default()).await?)?;
+    let groups = lag::measure(cluster, Query::of(None, Sample::Fixed(Duration::ZERO))).await?.rows;
+    let groups = groups.iter().filter(|row| row.condition.status() == Status::Fail);
+    let groups = groups.map(|row| format!("group {}: {}", row.group, row.describe()));
+    Ok(summarize(failed.into_iter().chain(groups).collect()))
 }
 
 async fn topics_ready(cluster: &Cluster, topics: &[String]) -> Result<Result<(), String>> {

@@ -42,6 +42,7 @@ async fn inspect(cluster: &Cluster, disk_percent: f64) -> Result<logbus_findings
         sampling: Sampling { sample: Duration::ZERO, network: None },
         limits: Limits { disk_percent, ..Limits::default() },
         groups: false,
+        ..logbus_findings::Options::default()
     };
     Ok(Box::pin(logbus_findings::inspect(cluster, None, &options)).await?)
 }

@@ -15,6 +15,7 @@ const IDLE_FACTOR: u32 = 100;
 #[derive(Debug, Default)]
 pub(super) struct ActivityCache {
     expires: Option<Instant>,
+    scanned: Option<Instant>,
     /// The evidence by group, sorted by topic and partition.
     groups: HashMap<String, Vec<TopicEvidence>>,
 }
@@ -35,11 +36,12 @@ impl ActivityCache {
         }
         let activities = lag::activities(cluster, groups, rows).await;
         self.groups.clear();
+        self.scanned = Some(Instant::now());
         for ((group, rows), activities) in groups.iter().zip(rows).zip(activities) {
             let entry = |row: &PartitionLag| {
                 let activity = *activities.get(&(row.topic.clone(), row.partition))?;
                 // The group's state supplies the rest, so most entries need not be stored.
-                let is_evidence = activity != Activity::default().in_state_of(group);
+                let is_evidence = activity != Activity::default().on_topic_of(group, &row.topic);
                 is_evidence.then_some((row.partition, row.committed, activity))
             };
             let of_topic = |rows: &[PartitionLag]| {
@@ -58,11 +60,12 @@ impl ActivityCache {
             let partitions = &topics[topics.binary_search_by(|of| of.topic.cmp(&row.topic)).ok()?].partitions;
             Some(&partitions[partitions.binary_search_by_key(&row.partition, |(index, ..)| *index).ok()?])
         });
+        let age_ms = self.scanned.map_or(0, |at| at.elapsed().as_millis() as i64);
         let activity = match cached {
-            Some((_, committed, activity)) if *committed == row.committed => *activity,
+            Some((_, committed, activity)) if *committed == row.committed => activity.aged(age_ms),
             Some((.., activity)) => activity.after_commit(),
             None => Activity::default(),
         };
-        activity.in_state_of(group)
+        activity.on_topic_of(group, &row.topic)
     }
 }

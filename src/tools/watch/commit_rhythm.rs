@@ -1,148 +1,106 @@
-//! Learns from polls how long each group usually takes to commit.
-//!
-//! A group that commits every ten minutes is not stalled after one. The offsets topic shows that too, but only to a
-//! principal that may read it, and only for the last few minutes.
+//! Keeps the state machine of each group, with what it has learned about the group's commits.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 
 use super::samples::GroupSample;
+use super::verdict::to_poll;
 use logbus_grants::{Grants, Resource};
-use logbus_model::{CollectRows as _, SortRows as _};
-use logbus_ops::lag::Activity;
+use logbus_lag::{Condition, GroupState, SavedRhythm};
+use logbus_model::CollectRows as _;
 
-/// Number of recent waits that are kept for a group.
-const MAX_WAITS: usize = 12;
-/// Number of waits that establish a rhythm.
-const MIN_WAITS: usize = 3;
-/// The default timeouts already suit a group that commits more often than this.
-const MIN_INTERVAL_MS: i64 = 15_000;
 /// A group that is no longer listed is forgotten after this time.
 const RETENTION_MS: i64 = 24 * 3_600_000;
 
-/// The commit rhythms of all groups.
+/// The commit rhythms of all groups, and the rest of their state.
 #[derive(Clone, Debug, Default)]
-pub struct CommitRhythms(HashMap<String, CommitRhythm>);
+pub struct CommitRhythms(HashMap<String, TrackedGroup>);
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct CommitRhythm {
-    /// How long records waited for each of the latest commits, in milliseconds.
-    waits_ms: VecDeque<i64>,
-    /// The current position, unless polls were interrupted.
-    position: Option<Position>,
+pub(super) struct TrackedGroup {
+    pub(super) state: GroupState,
     last_seen: i64,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Position {
-    /// The sum of the committed offsets.
-    committed: i64,
-    /// The first poll that saw this sum.
-    since: i64,
-    /// The first and the last poll that saw this sum with a lag.
-    waiting: Option<(i64, i64)>,
-    /// Whether the commit that led here was observed. Otherwise the wait began at an unknown time.
-    is_observed: bool,
+    /// The first of the latest polls that lacked some of its offsets, for another reason than a missing leader.
+    pub(super) unknown_since: Option<i64>,
 }
 
 impl CommitRhythms {
     pub(super) fn visible_to(&self, grants: &Grants) -> CommitRhythms {
         let visible = self.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
-        // A position is a sum over topics that may be hidden.
-        let restart =
-            |(id, rhythm): (&String, &CommitRhythm)| (id.clone(), CommitRhythm { position: None, ..rhythm.clone() });
-        CommitRhythms(visible.map(restart).collect())
+        let part = |(id, group): (&String, &TrackedGroup)| {
+            let state = group.state.of_topics(|topic| grants.show(Resource::Topic(topic)));
+            (id.clone(), TrackedGroup { state, last_seen: group.last_seen, unknown_since: None })
+        };
+        CommitRhythms(visible.map(part).collect())
     }
 
     /// Adds the result of a poll.
     pub(super) fn push(&mut self, groups: &[GroupSample], at: i64) {
         for group in groups {
             match self.0.get_mut(&group.id) {
-                Some(rhythm) => rhythm.push(group, at),
+                Some(tracked) => tracked.push(group, at),
                 None => self.0.entry(group.id.clone()).or_default().push(group, at),
             }
         }
-        self.0.retain(|_, rhythm| at - rhythm.last_seen < RETENTION_MS);
+        self.0.values_mut().filter(|group| group.last_seen != at).for_each(|group| group.state.interrupt());
+        self.0.retain(|_, group| at - group.last_seen < RETENTION_MS);
     }
 
-    /// Discards the positions after a failed poll, during which any number of commits may have been missed.
+    /// Records a failed poll.
     pub(super) fn mark_gap(&mut self) {
-        self.0.values_mut().for_each(|rhythm| rhythm.position = None);
+        self.0.values_mut().for_each(|group| group.state.interrupt());
     }
 
-    pub(super) fn get(&self, group: &str) -> Option<&CommitRhythm> {
+    pub(super) fn get(&self, group: &str) -> Option<&TrackedGroup> {
         self.0.get(group)
     }
 
     /// Returns the usual time between a group's commits in milliseconds, if it is known to commit rarely.
     pub fn usual_interval_ms(&self, group: &str) -> Option<i64> {
-        self.get(group)?.intervals_ms().map(|(usual, _)| usual)
+        self.get(group)?.state.usual_interval_ms()
     }
 
-    /// Returns what is worth keeping across a restart: the recent waits of the groups that commit rarely.
+    /// Returns the recent waits of the groups that commit rarely.
     pub fn export(&self) -> BTreeMap<String, Vec<i64>> {
-        let known = self.0.iter().filter(|(_, rhythm)| rhythm.waits_ms.iter().any(|ms| *ms >= MIN_INTERVAL_MS));
-        known.map(|(group, rhythm)| (group.clone(), rhythm.waits_ms.iter().copied().collect())).to_map()
+        self.saved().into_iter().map(|(id, saved)| (id, saved.waits_ms)).filter(|(_, waits)| !waits.is_empty()).to_map()
     }
 
     /// Restores the result of [`CommitRhythms::export`] at time `now`.
     pub fn import(&mut self, waits: BTreeMap<String, Vec<i64>>, now: i64) {
-        for (group, waits) in waits {
-            let waits_ms = waits.into_iter().take(MAX_WAITS).map(|ms| ms.clamp(0, RETENTION_MS)).collect();
-            let rhythm = self.0.entry(group).or_default();
-            (rhythm.waits_ms, rhythm.last_seen) = (waits_ms, now);
+        let saved = |(id, waits_ms)| (id, SavedRhythm { waits_ms, job_period_ms: None });
+        self.restore(waits.into_iter().map(saved).to_map(), now);
+    }
+
+    /// Returns what is worth keeping across a restart.
+    #[doc(hidden)]
+    pub fn saved(&self) -> BTreeMap<String, SavedRhythm> {
+        let all = self.0.iter().map(|(id, group)| (id, group.state.saved()));
+        all.filter(|(_, saved)| *saved != SavedRhythm::default()).map(|(id, saved)| (id.clone(), saved)).to_map()
+    }
+
+    /// Restores the result of [`CommitRhythms::saved`] at time `now`.
+    #[doc(hidden)]
+    pub fn restore(&mut self, saved: BTreeMap<String, SavedRhythm>, now: i64) {
+        for (id, saved) in saved {
+            let group = self.0.entry(id).or_default();
+            group.state.restore(&saved);
+            group.last_seen = now;
         }
     }
 }
 
-impl CommitRhythm {
+impl TrackedGroup {
     fn push(&mut self, group: &GroupSample, at: i64) {
         self.last_seen = at;
-        if group.untold.is_some() {
-            self.position = None;
-            return;
-        }
-        let committed = group.offsets.iter().filter_map(|offset| offset.committed).fold(0, i64::wrapping_add);
-        let mut position = match self.position {
-            Some(before) if before.committed == committed => before,
-            before => {
-                // Count only the time between polls that saw records waiting. Idle time is not a commit interval, and
-                // slow polls must not make a group look slow.
-                if let Some(Position { waiting, is_observed: true, .. }) = before {
-                    self.waits_ms.push_back(waiting.map_or(0, |(first, last)| last - first));
-                    self.waits_ms.drain(..self.waits_ms.len().saturating_sub(MAX_WAITS));
-                }
-                Position { committed, since: at, waiting: None, is_observed: before.is_some() }
+        let is_unknown = match group.untold {
+            Some(_) => {
+                self.state.interrupt();
+                true
+            }
+            None => {
+                self.state.observe(&to_poll(group, at)).iter().any(|verdict| verdict.condition == Condition::Unknown)
             }
         };
-        if group.offsets.iter().any(|offset| offset.lag > Some(0)) {
-            position.waiting = Some((position.waiting.map_or(at, |(first, _)| first), at));
-        }
-        self.position = Some(position);
-    }
-
-    /// Returns the median wait and the upper quartile. The maximum may be an earlier stall, which must not hide the next.
-    fn intervals_ms(&self) -> Option<(i64, i64)> {
-        if self.waits_ms.iter().filter(|ms| **ms >= MIN_INTERVAL_MS).count() < MIN_WAITS {
-            return None;
-        }
-        let mut waits: Vec<i64> = self.waits_ms.iter().copied().collect();
-        waits.sort_rows();
-        let (usual, long) = (waits[(waits.len() - 1) / 2], waits[(waits.len() - 1) * 3 / 4]);
-        (usual >= MIN_INTERVAL_MS).then_some((usual, long))
-    }
-
-    /// Adds the rhythm to the evidence about a partition, unless the offsets topic has already shown one.
-    pub(super) fn complete(&self, mut activity: Activity, now: i64) -> Activity {
-        let (Some((usual, long)), Some(position)) = (self.intervals_ms(), self.position) else { return activity };
-        let is_new = activity.commits.is_none();
-        let commits = activity.commits.get_or_insert_default();
-        if is_new {
-            (commits.unchanged_ms, commits.silent_ms) = (now - position.since, now - position.since);
-        }
-        if commits.longest_interval_ms.is_none() {
-            (commits.usual_interval_ms, commits.longest_interval_ms) = (Some(usual), Some(long));
-        }
-        activity
+        self.unknown_since = is_unknown.then(|| self.unknown_since.unwrap_or(at));
     }
 }
 
@@ -183,7 +141,8 @@ mod tests {
         let mut history = History::default();
         assert!(poll(&mut history, 0..=500, EVERY_TEN_MINUTES).starts_with("stalled"), "no rhythm is known yet");
         assert_eq!(poll(&mut history, 505..=2_900, EVERY_TEN_MINUTES), "ok");
-        assert_eq!(history.commit_rhythms().usual_interval_ms("g"), Some(595_000));
+        assert_eq!(history.commit_rhythms().usual_interval_ms("g"), Some(600_000));
+        assert_eq!(history.group_out("g"), Some(1.0), "also between its commits");
         assert!(poll(&mut history, 2_905..=4_300, |_| 2_400).starts_with("stalled"));
     }
 

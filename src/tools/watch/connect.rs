@@ -130,6 +130,12 @@ impl ClusterSnapshot {
         self.connectors().into_iter().flat_map(ConnectState::by_cluster).filter_map(outage).collect()
     }
 
+    /// Returns whether Connect workers may keep their state in a topic. They require compacted ones.
+    #[doc(hidden)]
+    pub fn may_be_connect_topic(&self, topic: &str) -> bool {
+        self.history.inventory.as_ref().and_then(|inventory| inventory.is_compacted(topic)).unwrap_or(true)
+    }
+
     /// Returns the last known connectors of all Connect clusters.
     #[doc(hidden)]
     pub fn all_connectors(&self) -> impl Iterator<Item = ConnectorRef<'_>> {

@@ -121,7 +121,7 @@ pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding
     let (mut found, trust) = (of_cluster(cluster), Trust::of(cluster));
     let problems = groups.iter().filter(|row| row.verdict.is_problem());
     let problems = problems.filter_map(|row| find_group(&cluster.snapshot.groups, &row.id));
-    found.extend(problems.filter_map(|group| cluster.verdict_with(group, &trust).finding()));
+    found.extend(problems.flat_map(|group| cluster.verdict_with(group, &trust).findings));
     found.sort_rows_by_key(rules::Finding::urgency);
     found
 }
@@ -145,6 +145,7 @@ pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
         })
     });
     found.extend(rules::cluster::evaluate(&down, &storage, unhealthy, Limits::default().disk_percent));
+    found.extend(cluster.hidden_groups_finding());
     found.extend(connect::findings(cluster));
     found.extend(cluster.forecasts());
     found.extend(cluster.tier_findings());

@@ -10,8 +10,8 @@ use super::parts::Part;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample};
 use super::snapshot::ClusterSnapshot;
 use super::verdict::partition_states;
+use logbus_findings::Finding;
 use logbus_findings::forecasts::{ExpiringBacklog, FillingDisk, is_stalled};
-use logbus_findings::{Condition, Finding};
 use logbus_forecast::retention::{Backlog, Progress};
 use logbus_model::{SortRows as _, Uuid};
 
@@ -40,7 +40,8 @@ struct Offsets {
 impl ClusterSnapshot {
     pub(super) fn update_forecasts(&mut self, inventory: &Inventory) {
         let (before, mut after) = (std::mem::take(&mut self.history.backlogs), BacklogHistory::default());
-        let groups = self.snapshot.groups.iter().filter(|group| group.untold.is_none());
+        let groups =
+            self.snapshot.groups.iter().filter(|g| g.untold.is_none() && !self.history.lag_policy.ignores(&g.id));
         let mut backlogs: Vec<_> =
             groups.filter_map(|g| self.forecast_group(g, inventory, &before, &mut after)).collect();
         backlogs.sort_rows_by_key(|backlog| backlog.forecast.in_ms);
@@ -96,9 +97,9 @@ impl ClusterSnapshot {
         if at_risk.is_empty() {
             return None;
         }
-        let forecasts = partition_states(group, &self.history, self.now).filter_map(|state| {
+        let forecasts = partition_states(group, &self.history, self.now).into_iter().filter_map(|state| {
             let (backlog, policy) = at_risk.get(&(state.topic, state.partition))?;
-            let is_stalled = is_stalled(Condition::of(&state.verdict, state.has_backlog))?;
+            let is_stalled = is_stalled(state.assessment.condition)?;
             Some((state.topic, state.partition, Backlog { is_stalled, ..*backlog }.forecast(policy)?))
         });
         let (topic, partition, forecast) = forecasts.min_by_key(|(.., forecast)| forecast.in_ms)?;

@@ -1,4 +1,4 @@
-//! The last few minutes of polls, reduced to what rates, verdicts and sparklines need. This module is pure: each poll
+//! The last few minutes of polls, reduced to what rates and sparklines need. This module is pure: each poll
 //! carries its time.
 //!
 //! Growth is counted between consecutive polls, and only if both reported the same log. A gap in the data is never
@@ -29,8 +29,6 @@ const SPAN_MS: i64 = 300_000;
 const RATE_WINDOW_MS: i64 = 10_000;
 /// Window in which to look for commits: several times the default commit interval of 5s.
 const COMMIT_WINDOW_MS: i64 = 30_000;
-/// A group's progress in a partition is measured over one to two times this window.
-const PROGRESS_WINDOW_MS: i64 = 15_000;
 /// Maximum number of points per series, regardless of the poll interval.
 const MAX_POINTS: usize = 600;
 
@@ -55,6 +53,7 @@ pub struct History {
     pub(super) tiers: Option<Arc<Tiers>>,
     pub(super) notices: Option<Arc<Notices>>,
     pub(super) rewinds: Rewinds,
+    pub(super) lag_policy: logbus_lag::Policy,
 }
 
 /// The growth of a topic since polling started.
@@ -104,7 +103,7 @@ impl Growth {
 /// The history of a group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct GroupSeries {
-    partitions: PartitionHistories,
+    partitions: Positions,
     read: i64,
     points: VecDeque<Point<GroupPoint>>,
     /// Start of the current run of polls without a gap.
@@ -118,51 +117,20 @@ struct GroupPoint {
     lag: u64,
 }
 
-/// A group's position in a partition at one poll.
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct OffsetSample {
-    at: i64,
+/// A group's position in a partition at the last poll.
+#[derive(Clone, Copy, Debug)]
+struct Position {
     committed: i64,
     end: i64,
-    lag: u64,
-}
-
-/// A group's current and earlier positions in a partition.
-#[derive(Clone, Copy, Debug)]
-struct PartitionHistory {
-    now: OffsetSample,
-    /// The first poll that had lag and the current committed offset.
-    stalled_since: OffsetSample,
-    older: OffsetSample,
-    newer: OffsetSample,
-    /// The time of a poll at which none of the unread records existed yet.
-    arrived_after: Option<i64>,
-}
-
-impl PartitionHistory {
-    const fn new(now: OffsetSample) -> PartitionHistory {
-        PartitionHistory { now, stalled_since: now, older: now, newer: now, arrived_after: None }
-    }
-
-    fn moved_to(self, now: OffsetSample) -> PartitionHistory {
-        let is_still = self.now.committed == now.committed && self.stalled_since.lag > 0;
-        let still = if is_still { self.stalled_since } else { now };
-        let turns = now.at - self.newer.at >= PROGRESS_WINDOW_MS;
-        let (older, newer) = if turns { (self.newer, now) } else { (self.older, self.newer) };
-        let consumed = [self.now, self.newer, self.older].into_iter().find(|poll| poll.end <= now.committed);
-        let known = self.arrived_after.filter(|_| now.committed >= self.now.committed);
-        let arrived_after = known.max(consumed.map(|poll| poll.at));
-        PartitionHistory { now, stalled_since: still, older, newer, arrived_after }
-    }
 }
 
 /// A group's positions, sorted by topic and partition. Polls report them in the same order, and each poll may visit
 /// tens of thousands.
 #[derive(Clone, Debug, Default)]
-struct PartitionHistories(Vec<(String, Vec<(i32, PartitionHistory)>)>);
+struct Positions(Vec<(String, Vec<(i32, Position)>)>);
 
-impl PartitionHistories {
-    fn get(&self, topic: &str, partition: i32) -> Option<&PartitionHistory> {
+impl Positions {
+    fn get(&self, topic: &str, partition: i32) -> Option<&Position> {
         let at = self.0.binary_search_by(|(name, _)| name.as_str().cmp(topic)).ok()?;
         let places = &self.0[at].1;
         let at = places.binary_search_by_key(&partition, |(index, _)| *index).ok()?;
@@ -170,23 +138,12 @@ impl PartitionHistories {
     }
 
     /// Appends a position, which must sort after all others.
-    fn push(&mut self, topic: &str, partition: i32, place: PartitionHistory) {
+    fn push(&mut self, topic: &str, partition: i32, place: Position) {
         match self.0.last_mut().filter(|(name, _)| name == topic) {
             Some((_, places)) => places.push((partition, place)),
             None => self.0.push((topic.to_owned(), vec![(partition, place)])),
         }
     }
-}
-
-/// A group's progress in a partition over a window.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct ObservedProgress {
-    pub seconds: f64,
-    /// Change of the committed offset. Negative if it moved back.
-    pub moved: i64,
-    /// Records produced per second.
-    pub in_rate: f64,
-    pub lag_before: u64,
 }
 
 impl History {
@@ -203,6 +160,7 @@ impl History {
             groups: self.groups.iter().filter(is_whole).map(|(id, series)| (id.clone(), series.clone())).collect(),
             commit_rhythms: self.commit_rhythms.visible_to(grants),
             rewinds: self.rewinds.of_topics(|topic| grants.show(Resource::Topic(topic))),
+            lag_policy: self.lag_policy.clone(),
             ..History::default()
         }
     }
@@ -306,6 +264,10 @@ impl History {
         let series = self.groups.get(group)?;
         let (now, last) = *series.points.back()?;
         let begin = series.unbroken_since?.max(now - COMMIT_WINDOW_MS);
+        if let Some(tracked) = self.commit_rhythms.get(group).filter(|group| group.state.usual_interval_ms().is_some())
+        {
+            return tracked.state.rare_commit_rate(now);
+        }
         let recent: Vec<Point<GroupPoint>> = series.points.iter().filter(|(at, _)| *at >= begin).copied().collect();
         let steps: Vec<&Point<GroupPoint>> =
             recent.windows(2).filter(|w| w[0].1.read != w[1].1.read).map(|w| &w[1]).collect();
@@ -324,11 +286,6 @@ impl History {
     /// Returns the group's lag over time, oldest first.
     pub fn group_lags(&self, group: &str) -> Vec<u64> {
         self.groups.get(group).map(|series| series.points.iter().map(|(_, p)| p.lag).collect()).unwrap_or_default()
-    }
-
-    /// Returns the history of a group.
-    pub(super) fn group(&self, group: &str) -> Option<&GroupSeries> {
-        self.groups.get(group)
     }
 }
 
@@ -356,41 +313,17 @@ fn push(
 }
 
 impl GroupSeries {
-    /// Returns a time after which all unread records of a partition arrived, according to its end offsets.
-    pub(super) fn unread_arrived_after(&self, topic: &str, partition: i32) -> Option<i64> {
-        self.partitions.get(topic, partition)?.arrived_after
-    }
-
-    /// Returns the group's progress in a partition over at most the last 30 seconds, or since its committed offset
-    /// stopped moving. Needs two polls.
-    pub(super) fn progress(&self, topic: &str, partition: i32) -> Option<ObservedProgress> {
-        let place = self.partitions.get(topic, partition)?;
-        let from = if place.stalled_since.at < place.older.at { place.stalled_since } else { place.older };
-        let seconds = (place.now.at - from.at) as f64 / 1000.0;
-        (seconds > 0.0).then(|| ObservedProgress {
-            seconds,
-            moved: place.now.committed - from.committed,
-            in_rate: (place.now.end - from.end).max(0) as f64 / seconds,
-            lag_before: from.lag,
-        })
-    }
-
     fn push(&mut self, group: &GroupSample, at: i64) {
         let before = std::mem::take(&mut self.partitions);
         let mut lag = 0u64;
         for offset in &group.offsets {
             lag = lag.saturating_add(offset.lag.unwrap_or(0));
             let (Some(committed), Some(end)) = (offset.committed, offset.end) else { continue };
-            let now = OffsetSample { at, committed, end, lag: offset.lag.unwrap_or(0) };
-            let place = match before.get(&offset.topic, offset.partition) {
-                // If the end offset moved back, this is a different log.
-                Some(old) if old.now.end <= end => {
-                    self.read += (committed - old.now.committed).max(0);
-                    old.moved_to(now)
-                }
-                _ => PartitionHistory::new(now),
-            };
-            self.partitions.push(&offset.topic, offset.partition, place);
+            // If the end offset moved back, this is a different log.
+            if let Some(old) = before.get(&offset.topic, offset.partition).filter(|old| old.end <= end) {
+                self.read += (committed - old.committed).max(0);
+            }
+            self.partitions.push(&offset.topic, offset.partition, Position { committed, end });
         }
         // Spare capacity adds up to megabytes with thousands of groups.
         self.partitions.0.iter_mut().for_each(|(_, places)| places.shrink_to_fit());
@@ -404,7 +337,7 @@ impl GroupSeries {
     }
 
     fn mark_gap(&mut self) {
-        self.partitions = PartitionHistories::default();
+        self.partitions = Positions::default();
         self.unbroken_since = None;
     }
 }
@@ -453,10 +386,6 @@ mod tests {
         let mut history = History::default();
         polls.iter().for_each(|(at, ends)| history.push_ends(&topics(ends), *at));
         history
-    }
-
-    fn watched(history: &History) -> Option<ObservedProgress> {
-        history.group("g")?.progress("t", 0)
     }
 
     fn with_group(polls: &[(i64, i64, i64)]) -> History {
@@ -538,17 +467,7 @@ mod tests {
         assert_eq!(h.group_out("g"), Some(10.0));
         h.lose_groups();
         h.push_groups(&group(&[(9_000, 9_500), (7_000, 7_000)]), 90_000);
-        assert_eq!((h.group_out("g"), watched(&h)), (None, None));
-    }
-
-    #[test]
-    fn stalled_offset_is_measured_from_when_lag_appeared() {
-        let still: Vec<_> = (0..100).map(|s| (s * 1000, if s < 10 { 5 } else { 9 }, 5)).collect();
-        let watch = watched(&with_group(&still)).unwrap();
-        assert_eq!((watch.seconds, watch.moved, watch.lag_before), (89.0, 0, 4));
-        let reads: Vec<_> = (0..100).map(|s| (s * 1000, 10_000, s * 10)).collect();
-        let watch = watched(&with_group(&reads)).unwrap();
-        assert!((15.0..=30.0).contains(&watch.seconds) && watch.moved == watch.seconds as i64 * 10, "{watch:?}");
+        assert_eq!(h.group_out("g"), None);
     }
 
     #[test]

@@ -93,6 +93,11 @@ pub(crate) fn configs_of(resource: &Resource, entries: Vec<ConfigEntry>) -> Conf
 }
 
 impl Inventory {
+    /// Returns whether a topic is compacted, if its configs are known.
+    pub(crate) fn is_compacted(&self, topic: &str) -> Option<bool> {
+        Some(self.topics.get(topic)?.1.get("cleanup.policy")?.text.as_deref()?.contains("compact"))
+    }
+
     /// Returns the ID and the retention of a topic, if its configs are known.
     pub(crate) fn retention(&self, topic: &str) -> Option<(Uuid, RetentionPolicy)> {
         let (id, configs) = self.topics.get(topic)?;

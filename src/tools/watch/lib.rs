@@ -16,6 +16,8 @@ pub mod findings;
 mod forecasts;
 pub mod format;
 mod group_listing;
+#[doc(hidden)]
+pub mod hidden_groups;
 pub mod history;
 #[doc(hidden)]
 pub mod inventory;

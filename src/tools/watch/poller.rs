@@ -47,6 +47,12 @@ pub trait Source: Send + Sync + 'static {
         async move { drop(updates.send(Progress::failed("this source cannot search records".to_owned())).await) }
     }
 
+    /// Returns the groups to ignore, and the limits of the others.
+    #[doc(hidden)]
+    fn lag_policy(&self) -> logbus_lag::Policy {
+        logbus_lag::Policy::default()
+    }
+
     /// Polls configs and ACLs. Returns `None` if the source never has them.
     #[doc(hidden)]
     fn inventory(&self) -> impl Future<Output = Option<Inventory>> + Send {

@@ -177,12 +177,12 @@ impl Redact for Connect {
     }
 }
 
-/// How long each group waited for its latest commits, in milliseconds.
-pub struct CommitWaits(pub BTreeMap<String, Vec<i64>>);
+/// What an earlier run has learned about each group.
+pub struct SavedRhythms(pub BTreeMap<String, logbus_lag::SavedRhythm>);
 
-impl Redact for CommitWaits {
-    fn visible_to(&self, grants: &Grants) -> CommitWaits {
+impl Redact for SavedRhythms {
+    fn visible_to(&self, grants: &Grants) -> SavedRhythms {
         let visible = self.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
-        CommitWaits(visible.map(|(id, waits)| (id.clone(), waits.clone())).collect())
+        SavedRhythms(visible.map(|(id, saved)| (id.clone(), saved.clone())).collect())
     }
 }

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use super::caveat::Caveat;
 use super::details::{self, DetailsRequest, DetailsResponse};
 use super::group_listing::GroupListing;
+use super::hidden_groups::{self, HiddenGroups};
 use super::inventory::{DiskTrends, Inventory, InventoryPoller};
 use super::open_transactions;
 use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData, Sizes};
@@ -23,6 +24,7 @@ use super::waiting::WaitingPoller;
 use logbus_client::{BoxFuture, ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
 use logbus_findings::notices::Notices;
+use logbus_lag::Policy;
 use logbus_load::LoadSource;
 use logbus_model::{SortRows as _, Uuid};
 use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
@@ -111,6 +113,8 @@ pub struct ClusterSource {
     adding_replicas: Mutex<AddingReplicas>,
     min_isr: Mutex<MinIsrCache>,
     group_listing: GroupListing,
+    hidden_groups: tokio::sync::Mutex<HiddenGroups>,
+    lag_policy: Policy,
     inventory: tokio::sync::Mutex<InventoryPoller>,
     /// The topics that left the metadata since the last inventory.
     vanished_topics: Mutex<BTreeSet<String>>,
@@ -148,6 +152,8 @@ impl ClusterSource {
             adding_replicas: Mutex::default(),
             min_isr: Mutex::default(),
             group_listing: GroupListing::default(),
+            hidden_groups: tokio::sync::Mutex::default(),
+            lag_policy: Policy::default(),
             inventory: tokio::sync::Mutex::default(),
             vanished_topics: Mutex::default(),
             disk_trends: Mutex::default(),
@@ -168,6 +174,13 @@ impl ClusterSource {
     #[must_use]
     pub fn with_connect_clients(self, connect: Vec<ConnectClient>) -> ClusterSource {
         ClusterSource { connect, ..self }
+    }
+
+    /// Sets the groups to ignore, and the limits of the others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_lag_policy(self, lag_policy: Policy) -> ClusterSource {
+        ClusterSource { lag_policy, ..self }
     }
 
     /// Sets the decoder for keys and values.
@@ -319,7 +332,15 @@ impl ClusterSource {
         let lacks_configs = self.min_isr.lock().known.values().any(|min_isr| *min_isr == 0);
         let caveats =
             Caveat::all_of(&self.cluster).await?.chain((lacks_configs || has_denied).then_some(Caveat::PartialView));
-        let caveats = caveats.map(Caveat::into_gap);
+        let ids: Vec<&str> = samples.iter().map(|group| group.id.as_str()).collect();
+        // While a broker does not respond, its groups are missing for that reason, and describing them would wait.
+        let has_lost = self
+            .hidden_groups
+            .lock()
+            .await
+            .update(&self.cluster, silent.is_empty().then_some(&ids), &self.lag_policy)
+            .await?;
+        let caveats = caveats.map(Caveat::into_gap).chain(has_lost.then(hidden_groups::gaps).into_iter().flatten());
         Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).chain(caveats).collect() })
     }
 
@@ -421,6 +442,10 @@ fn add_log_dirs(sizes: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescriptio
 }
 
 impl Source for ClusterSource {
+    fn lag_policy(&self) -> Policy {
+        self.lag_policy.clone()
+    }
+
     fn load_source(&self) -> Option<LoadSource> {
         Some(LoadSource::for_polling(&self.cluster))
     }

@@ -1,22 +1,25 @@
-//! Feeds the polls of a group to the rules of [`logbus_ops::lag`] and [`logbus_findings::group`].
-
-use std::collections::BTreeMap;
+//! Feeds the polls of a group to its state machine, and the result to the rules of [`logbus_findings::group`].
 
 use super::format;
-use super::history::{GroupSeries, History};
+use super::history::History;
+use super::merge::{find_group, find_topic};
 use super::partition::Trust;
 use super::parts::Part;
 use super::samples::{GroupOffset, GroupSample, Waiting};
 use super::snapshot::ClusterSnapshot;
-use logbus_findings::group::{Condition, GroupVerdict, PartitionState};
-use logbus_ops::health::Level;
-use logbus_ops::lag::{self, Activity, Facts, GroupPosition, Reader, Watched};
+use logbus_findings::group::{GroupVerdict, PartitionState};
+use logbus_findings::group_lag::Reach;
+use logbus_lag::{Assessment, Condition, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll, Policy};
+use logbus_ops::groups::Unavailable;
+use logbus_ops::health::{GroupLag, Level};
+use logbus_ops::lag;
 
 pub use crate::compat::verdict::*;
 
-/// Minimum observation time in seconds. In a shorter window, one commit looks like a fast consumer, and the pause
-/// between two like a slow one.
-const MIN_WINDOW_SECS: f64 = 10.0;
+/// The time for which a group's offsets may be unavailable without a finding.
+const MAX_UNKNOWN_MS: i64 = 5 * 60_000;
+/// The time after which "nothing is left to read" no longer says anything about new offsets.
+const MAX_WAITING_AGE_MS: i64 = 60_000;
 
 /// The status of a group, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +49,7 @@ pub struct Verdict {
 
 impl Verdict {
     pub(super) fn of(verdict: GroupVerdict) -> Verdict {
-        let doing = match verdict.condition.level() {
+        let doing = match verdict.level() {
             Level::Ok if verdict.condition == Condition::CatchingUp => GroupStatus::CatchingUp,
             Level::Ok => GroupStatus::Ok,
             Level::Unknown => GroupStatus::NotKnown,
@@ -84,79 +87,128 @@ impl ClusterSnapshot {
     }
 
     pub(super) fn verdict_with(&self, group: &GroupSample, trust: &Trust) -> GroupVerdict {
-        evaluate(group, &self.history, self.now, trust.is_vouched && self.is_fresh(Part::Groups))
+        let mut verdict = evaluate(group, &self.history, self.now, trust.is_vouched && self.is_fresh(Part::Groups));
+        let unknown_since = self.history.commit_rhythms().get(&group.id).and_then(|tracked| tracked.unknown_since);
+        if verdict.condition == Condition::Unknown && unknown_since.is_some_and(|at| self.now - at >= MAX_UNKNOWN_MS) {
+            let finding = verdict.unknown_finding();
+            match group.coordinator.is_some_and(|id| trust.away.contains(&id)) || !trust.is_vouched {
+                true => verdict.outage = Some(finding),
+                false => verdict.findings.push(finding),
+            }
+        }
+        verdict
+    }
+
+    /// Sets the groups to ignore, and the limits of the others.
+    #[doc(hidden)]
+    pub fn set_lag_policy(&mut self, policy: Policy) {
+        self.history.lag_policy = policy;
+    }
+
+    /// Returns the number of groups that the operator ignores.
+    #[doc(hidden)]
+    pub fn ignored_groups(&self) -> usize {
+        self.snapshot.groups.iter().filter(|group| self.history.lag_policy.ignores(&group.id)).count()
+    }
+
+    /// Returns whether the default limit in records does not apply to a lag.
+    #[doc(hidden)]
+    pub fn is_lag_exempt(&self, lag: &GroupLag) -> bool {
+        let group = find_group(&self.snapshot.groups, &lag.group);
+        let states = group.map(|group| partition_states(group, &self.history, self.now)).unwrap_or_default();
+        let of_topic = states.iter().filter(|state| state.topic == lag.topic).map(|state| &state.assessment);
+        Reach::Failing.exempts(&lag.group, of_topic, &self.history.lag_policy)
+    }
+
+    /// Returns whether a problem that was last seen in `partition` is over, in a group that has no finding about it.
+    ///
+    /// Other partitions matter only while their verdict is still to come. One that is idle or unavailable does not.
+    #[doc(hidden)]
+    pub fn has_recovered(&self, group: &GroupSample, partition: Option<(&str, i32)>) -> bool {
+        let states = partition_states(group, &self.history, self.now);
+        let is_open = |verdict: &Assessment| {
+            !verdict.is_recovered
+                && matches!(verdict.condition, Condition::Pending | Condition::CatchingUp | Condition::BetweenRuns)
+        };
+        let is_repaired =
+            |(topic, index): (&str, i32)| match states.iter().find(|s| (s.topic, s.partition) == (topic, index)) {
+                Some(state) => state.assessment.is_recovered,
+                // Its offset was deleted, unless ACLs hide it now.
+                None => !self.is_partial_view() || find_topic(&self.snapshot.topics, topic).is_some(),
+            };
+        let is_known = || states.iter().all(|state| state.assessment.condition != Condition::Unknown);
+        self.history.lag_policy.ignores(&group.id)
+            || group.untold.is_none()
+                && partition.map_or_else(is_known, is_repaired)
+                && !states.iter().any(|state| is_open(&state.assessment))
     }
 }
 
 /// Evaluates a group from its history up to `now`. `is_trusted` is whether the cluster's metadata is fresh.
 pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> GroupVerdict {
-    if let Some(since) = &group.untold {
-        return GroupVerdict::unknown(&group.id, format!("unknown {}: {}", format::since(since), since.why));
-    }
-    let verdict = GroupVerdict::of(&group.id, partition_states(group, history, now));
-    if verdict.condition.level() == Level::Ok && !is_trusted {
-        return GroupVerdict::unknown(&group.id, "unknown".to_owned());
-    }
-    verdict
+    let verdict = match &group.untold {
+        Some(since) => GroupVerdict::unknown(&group.id, format!("unknown {}: {}", format::since(since), since.why)),
+        None => GroupVerdict::of(&group.id, &partition_states(group, history, now), &history.lag_policy),
+    };
+    let is_stale = verdict.level() == Level::Ok && !is_trusted;
+    let verdict = if is_stale { GroupVerdict::unknown(&group.id, "unknown".to_owned()) } else { verdict };
+    verdict.unless_ignored(&history.lag_policy)
 }
 
 /// Evaluates a group in each of its partitions.
-pub(super) fn partition_states<'a>(
-    group: &'a GroupSample,
-    history: &'a History,
-    now: i64,
-) -> impl Iterator<Item = PartitionState<'a>> {
-    let (watched, rhythm) = (history.group(&group.id), history.commit_rhythms().get(&group.id));
-    let activity =
-        move |o| rhythm.map_or_else(|| logged_activity(o), |rhythm| rhythm.complete(logged_activity(o), now));
-    let known: Vec<(&GroupOffset, Facts)> = group.offsets.iter().map(|o| (o, facts(group, o, watched, now))).collect();
-    let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
-    known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add_with(facts, &activity(o)));
-    known.into_iter().map(move |(o, facts)| partition_state(o, &facts, &readers[&o.member], &activity(o)))
-}
-
-fn partition_state<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader, activity: &Activity) -> PartitionState<'a> {
-    let current = o.waiting.as_ref().filter(|waiting| o.committed == Some(waiting.committed));
-    let verdict = lag::evaluate_with(facts, reader, activity).0;
-    let verdict = match (&o.untold, current.and_then(|waiting| waiting.held_by.as_ref())) {
-        (Some(reason), _) => lag::Verdict::Untold { reason: reason.clone() },
-        (_, Some(whose)) if verdict.may_be_held_back(activity) => lag::Verdict::HeldBack { whose: whose.clone() },
-        _ => verdict,
+pub(super) fn partition_states<'a>(group: &'a GroupSample, history: &History, now: i64) -> Vec<PartitionState<'a>> {
+    let (poll, new) = (to_poll(group, now), GroupState::default());
+    let verdicts = history.commit_rhythms().get(&group.id).map_or(&new, |tracked| &tracked.state).assess(&poll);
+    let state = |(o, assessment): (&'a GroupOffset, Assessment)| {
+        let held_by = current(o).and_then(|waiting| waiting.held_by.as_deref());
+        let verdict = lag::Verdict::of(&assessment, offsets(o).ok(), o.untold.clone(), held_by);
+        PartitionState { topic: &o.topic, partition: o.partition, lag: o.lag.unwrap_or(0), assessment, verdict }
     };
-    let (lag, has_backlog) = (o.lag.unwrap_or(0), facts.has_backlog(activity));
-    PartitionState { topic: &o.topic, partition: o.partition, lag, verdict, has_backlog }
+    group.offsets.iter().zip(verdicts).map(state).collect()
 }
 
-/// Returns the evidence from the offsets topic.
-fn logged_activity(o: &GroupOffset) -> Activity {
-    let Some(waiting) = &o.waiting else { return Activity::default() };
-    let activity = waiting.activity.unwrap_or_default();
-    if o.committed.unwrap_or(-1) == waiting.committed { activity } else { activity.after_commit() }
+/// Converts a sample for the state machine.
+pub(super) fn to_poll(group: &GroupSample, at: i64) -> GroupPoll<'_> {
+    let partitions = group.offsets.iter().map(|o| {
+        let activity = o.waiting.as_ref().and_then(|waiting| Some(waiting.activity?.aged(at - waiting.looked)));
+        let activity = activity.map(|activity| if current(o).is_some() { activity } else { activity.after_commit() });
+        PartitionPoll {
+            topic: &o.topic,
+            partition: o.partition,
+            offsets: offsets(o),
+            owner: o.member,
+            next: next_record(o, at),
+            is_held: current(o).is_some_and(|waiting| waiting.held_by.is_some()),
+            estimated_in_rate: None,
+            logged: activity.unwrap_or_default().into(),
+        }
+    });
+    let (members, is_share) = (group.members, group.kind == "share");
+    GroupPoll { at, members, state: &group.state, is_share, partitions: partitions.collect() }
 }
 
-fn facts(group: &GroupSample, o: &GroupOffset, watched: Option<&GroupSeries>, now: i64) -> Facts {
-    let watch = watched
-        .and_then(|series| series.progress(&o.topic, o.partition))
-        .filter(|watch| watch.seconds >= MIN_WINDOW_SECS);
-    let signed = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-    // A backfilled record is older than its arrival.
-    let arrived_after = watched.and_then(|series| series.unread_arrived_after(&o.topic, o.partition));
-    let max_wait_ms = arrived_after.map_or(i64::MAX, |at| now - at);
-    let reads_nothing = |waiting: &Waiting| waiting.written.is_none() && o.committed == Some(waiting.committed);
-    Facts {
-        standing: o.start.zip(o.end).map(|(start, end)| GroupPosition { committed: o.committed, start, end }),
-        counted: if o.waiting.as_ref().is_some_and(reads_nothing) {
-            // Only transaction markers may be left.
-            Some(0)
-        } else {
-            // For share groups, the broker reports only the lag.
-            o.lag.filter(|_| o.committed.is_none()).map(signed)
-        },
-        // During a rebalance, any member may get any partition.
-        is_read: group.members > 0 && (group.state != "Stable" || o.member.is_some()),
-        waits_ms: o.waiting.as_ref().map(|waiting| signed(waiting.ms(o.committed, now)).min(max_wait_ms)),
-        in_rate: watch.map(|watch| watch.in_rate),
-        watched: watch.map(|w| Watched { seconds: w.seconds, moved: w.moved, lag_before: signed(w.lag_before) }),
+/// Returns what is known of the record at the committed offset. It is polled less often than the offset.
+fn current(o: &GroupOffset) -> Option<&Waiting> {
+    o.waiting.as_ref().filter(|waiting| o.committed.unwrap_or(-1) == waiting.committed)
+}
+
+fn offsets(o: &GroupOffset) -> Result<Offsets, Outage> {
+    if let Some(reason) = &o.untold {
+        return Err(Unavailable::parse(reason).map_or(Outage::Other, Unavailable::outage));
+    }
+    let (start, end) = o.start.zip(o.end).ok_or(Outage::Other)?;
+    Ok(Offsets { committed: o.committed, start, end, lag: o.lag.map_or(0, |lag| lag.try_into().unwrap_or(i64::MAX)) })
+}
+
+fn next_record(o: &GroupOffset, now: i64) -> NextRecord {
+    let Some(waiting) = &o.waiting else { return NextRecord::Unknown };
+    match (waiting.written, current(o).is_some()) {
+        (Some(written), true) => NextRecord::written_at(written, now),
+        // The group has advanced since, so the age at that poll is the best estimate.
+        (Some(written), false) => NextRecord::written_at(written, waiting.looked),
+        (None, _) if now - waiting.looked > MAX_WAITING_AGE_MS => NextRecord::Unknown,
+        (None, true) => NextRecord::Nothing,
+        (None, false) => NextRecord::written_at(waiting.looked, now),
     }
 }
 

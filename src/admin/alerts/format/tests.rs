@@ -3,8 +3,12 @@ use crate::problem::Problem;
 use logbus_findings::{Finding, Kind};
 use logbus_model::SuggestedCommand;
 
-const ORIGIN: Origin<'_> =
-    Origin { cluster: "prod", console_url: "https://ops.example/kafka", command_options: " -C prod" };
+const ORIGIN: Origin<'_> = Origin {
+    cluster: "prod",
+    console_url: "https://ops.example/kafka",
+    command_options: " -C prod",
+    connect_options: &BTreeMap::new(),
+};
 const START: i64 = 1_790_000_000_000;
 const HOSTILE: &str = "<!channel> @here *x* [a](https://evil.example) <at>Ann</at> {{DATE(2026-01-01T00:00:00Z)}}";
 
@@ -55,7 +59,7 @@ fn a_connector_of_a_named_connect_cluster_is_linked_through_the_list() {
 
 #[test]
 fn the_clusters_options_never_become_names() {
-    let next = |group| ORIGIN.command(&SuggestedCommand::new("lag").arg(group).to_string());
+    let next = |group| command(&SuggestedCommand::new("lag").arg(group).to_string());
     assert_eq!(next("--execute"), "logbus lag -C prod -- --execute");
     assert_eq!(next("a -- b"), "logbus lag 'a -- b' -C prod");
     assert_eq!(next("a' -- \\ -- b"), r"logbus lag 'a'\'' -- '\\' -- b' -C prod");
@@ -94,4 +98,50 @@ fn a_plain_webhook_on_a_known_host_gets_that_hosts_format() {
     assert_eq!(format("https://hooks.slack.com/services/x"), Format::Slack);
     assert_eq!(format("https://prod-1.westeurope.logic.azure.com:443/workflows/x?sig=y"), Format::Teams);
     assert_eq!(format("https://hooks.slack.com.example/x"), Format::Webhook);
+}
+
+fn command(next: &str) -> String {
+    ORIGIN.command(&Problem::of(&Finding::new(
+        Kind::NoController,
+        Subject::Cluster,
+        Severity::Fail,
+        String::new(),
+        next,
+    )))
+}
+
+#[test]
+fn the_command_of_a_connector_selects_its_connect_cluster() {
+    let connect_options = &[("cdc".to_owned(), " --connect-url http://cdc:8083".to_owned())].into();
+    let next = "logbus connect describe --connect-cluster cdc sink";
+    let finding =
+        Finding::new(Kind::ConnectorFailed, Subject::Connector("cdc/sink".into()), Severity::Fail, String::new(), next);
+    assert_eq!(
+        Origin { connect_options, ..ORIGIN }.command(&Problem::of(&finding)),
+        format!("{next} --connect-url http://cdc:8083")
+    );
+}
+
+#[test]
+fn a_chat_gets_one_summary_of_a_burst_that_fits_its_limit() {
+    let burst = |count: usize, name: &str| {
+        Vec::from_iter((0..count).map(|n| stalled(&format!("{name}{n}"), (n == 0).then_some(START))))
+    };
+    assert!(
+        Format::Slack.summary(&burst(3, "g"), &ORIGIN).is_none()
+            && Format::Webhook.summary(&burst(40, "g"), &ORIGIN).is_none()
+    );
+    let text = Text::summary(&burst(60, "g"), &ORIGIN);
+    assert_eq!(text.title, "In prod: 59 failures, 1 ended alert");
+    assert_eq!([&text.details[0], &text.details[50]], ["Resolved: group g0 is stalled", "and 10 more"]);
+    assert!(Format::Teams.summary(&burst(500, &"é\"".repeat(900)), &ORIGIN).unwrap().to_string().len() < 28_000);
+}
+
+#[test]
+fn the_end_of_a_loss_is_not_called_resolved() {
+    let Message::Alert(mut notice) = stalled("g", Some(START + 60_000)) else { unreachable!() };
+    notice.problem.effects = vec!["the records remain lost".to_owned()];
+    let text = Text::of(&Message::Alert(notice), &ORIGIN);
+    assert!(text.title.starts_with("Ended in prod"));
+    assert_eq!(text.details, ["Ended after 1m, the records remain lost"]);
 }

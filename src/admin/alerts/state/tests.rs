@@ -53,14 +53,13 @@ impl Daemon {
 
     fn advance(&mut self, seconds: i64, findings: &[&str], is_known: bool) -> Vec<String> {
         let findings: Vec<Finding> = findings.iter().map(|text| finding(text)).collect();
-        let seen =
-            Observation { findings: &findings, effects: &[], proves_absent: &|_, _| is_known, is_reachable: true };
+        let seen = Observation { findings: &findings, effects: &[], proves_absent: &|_| is_known, is_reachable: true };
         let mut delivered = Vec::new();
         for _ in 0..seconds / 5 {
             self.now += 5_000;
             self.state.observe(&seen, &self.policy, self.now);
             while let Some(message) = self.state.outbox.due("hook", self.now).cloned() {
-                self.state.complete("hook", &self.response, self.now);
+                self.state.complete("hook", 1, &self.response, self.now);
                 let text = format!("{} {}", message.status(), message.notice().unwrap().problem.id);
                 delivered.extend(self.response.is_ok().then_some(text));
             }
@@ -124,7 +123,7 @@ fn the_end_repeats_the_cause_of_the_start() {
     let mut daemon = Daemon::new();
     daemon.run(300, &["broker-down:3"]);
     let findings = [Finding { cause: "down since before the daemon's restart".into(), ..finding("broker-down:3") }];
-    let seen = Observation { findings: &findings, effects: &[], proves_absent: &|_, _| true, is_reachable: true };
+    let seen = Observation { findings: &findings, effects: &[], proves_absent: &|_| true, is_reachable: true };
     daemon.state.observe(&seen, &daemon.policy, daemon.now);
     daemon.run(300, &[]);
     let causes = daemon.state.outbox.finished.iter().map(|sent| sent.message.notice().unwrap().problem.cause.as_str());
@@ -289,7 +288,7 @@ fn a_group_that_an_outage_blocks_is_sent_only_to_its_own_team() {
     daemon.policy.routes.push(("team".into(), Route { names: vec!["bill*".into()], ..Route::default() }));
     let findings = ["broker-down:3", "group-stalled:billing"].map(finding);
     let seen =
-        Observation { findings: &findings, effects: &findings[1..], proves_absent: &|_, _| true, is_reachable: true };
+        Observation { findings: &findings, effects: &findings[1..], proves_absent: &|_| true, is_reachable: true };
     for _ in 0..60 {
         daemon.now += 5_000;
         daemon.state.observe(&seen, &daemon.policy, daemon.now);
@@ -299,4 +298,38 @@ fn a_group_that_an_outage_blocks_is_sent_only_to_its_own_team() {
     assert_eq!(sent, [("broker-down:3".into(), "hook".into()), ("group-stalled:billing".into(), "team".to_owned())]);
     assert_eq!(daemon.run(60, &["broker-down:3", "group-stalled:billing"]), ["firing broker-down:3"]);
     assert_eq!(daemon.run(120, &["broker-down:3", "group-stalled:billing"]), ["firing group-stalled:billing"]);
+}
+
+#[test]
+fn a_forecast_that_comes_true_gives_a_message_about_the_loss_and_is_not_resolved() {
+    let mut daemon = Daemon::with(Route { severity: Severity::Warn, ..Route::default() });
+    assert_eq!(daemon.run(200, &["warn unread-expiring:g"]), ["firing unread-expiring:g"]);
+    assert_eq!(daemon.run(600, &["warn unread-deleted:g"]), ["firing unread-deleted:g"]);
+    assert_eq!(daemon.run(90, &[]).len(), 2);
+    for end in daemon.state.outbox.finished.iter().skip(2).filter_map(|delivery| delivery.message.notice()) {
+        assert_eq!(
+            (&*end.problem.cause, &*end.problem.effects[0]),
+            ("cause of unread-deleted:g", "the records remain lost")
+        );
+    }
+}
+
+#[test]
+fn a_stored_file_with_partitions_connect_clusters_and_a_teams_mute_opens() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/data/fixtures/admin-alerts/teams.alerts");
+    let mut daemon = Daemon::new();
+    let (topic, subject) = ("orders".to_owned(), Subject::ConnectCluster("cdc".into()));
+    let evidence = logbus_findings::Evidence::Group { lag: 9, topic, partition: 1, partitions: 1, is_presumed: false };
+    let outage =
+        Finding::new(Kind::ConnectUnreachable, subject, Severity::Fail, "refused".into(), "logbus connect list");
+    let findings =
+        [Finding { evidence, ..finding("group-stalled:billing") }, finding("unread-deleted:billing"), outage];
+    let seen =
+        Observation { findings: &findings, effects: &findings[..1], proves_absent: &|_| true, is_reachable: true };
+    (0..30).for_each(|step| drop(daemon.state.observe(&seen, &daemon.policy, START + step * 5_000)));
+    let mute = Mute::new("*:billing", START, Duration::from_secs(3_600), "", START).unwrap();
+    daemon.state.add_mute(Mute { only: vec![crate::MutedSubject(Subject::Group("billing".into()))], ..mute }).unwrap();
+    daemon.restart();
+    assert_eq!(State::decode(&std::fs::read(path).unwrap(), &daemon.policy).unwrap(), daemon.state);
+    assert!(daemon.state.tracker.firing.iter().any(|alert| alert.is_effect && alert.problem.partition.is_some()));
 }

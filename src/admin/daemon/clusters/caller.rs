@@ -37,8 +37,12 @@ pub(crate) struct CachedData {
 }
 
 impl CachedData {
-    pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClusters, String>>) -> CachedData {
-        CachedData::with_monitor(client.clone(), Monitor::new(client, connect))
+    pub(super) fn new(
+        client: Cluster,
+        connect: Option<Result<ConnectClusters, String>>,
+        policy: &logbus_lag::Policy,
+    ) -> CachedData {
+        CachedData::with_monitor(client.clone(), Monitor::new(client, connect, policy))
     }
 
     pub(super) fn with_monitor(client: Cluster, monitor: Arc<Monitor>) -> CachedData {
@@ -63,7 +67,7 @@ impl Callers {
             let oldest = all.iter().min_by_key(|(_, (_, last_used))| *last_used).map(|(key, _)| key.clone());
             oldest.and_then(|key| all.remove(&key)).iter().for_each(|(data, _)| data.monitor.stop());
         }
-        let data = Arc::new(CachedData::new(user.connect(config)?, None));
+        let data = Arc::new(CachedData::new(user.connect(config)?, None, &config.lag_policy));
         all.insert(key, (Arc::clone(&data), now));
         Ok(data)
     }

@@ -8,7 +8,6 @@ use super::ClusterContext;
 use crate::{ApiResult, Problem};
 use logbus_actions::ActionError;
 use logbus_connect::{ConnectClient, ConnectClusters};
-use logbus_model::CollectRows as _;
 use logbus_model::acl::Operation;
 
 /// Maximum time for which the authorization check delays a verdict.
@@ -45,12 +44,7 @@ impl ClusterContext {
     /// Returns the options that select each Connect cluster in a suggested command. The only one has an empty name.
     pub(crate) fn connect_options(&self) -> BTreeMap<String, String> {
         let clusters = self.visible_connect().and_then(Result::ok).filter(|_| !self.hides_connectors());
-        let clients = clusters.iter().flat_map(ConnectClusters::clients);
-        clients
-            .map(|client| {
-                (client.cluster().unwrap_or_default().to_owned(), self.managed.config.connect_options(client))
-            })
-            .to_map()
+        self.managed.config.connect_options_of(clusters.as_ref())
     }
 
     /// Returns the clients for Connect if the cluster has any, or the reason why the caller cannot use them.

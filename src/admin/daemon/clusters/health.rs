@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use logbus_client::Cluster;
-use logbus_findings::{Finding, FindingId, Kind, group, notices, notices_after_checks, sampled};
+use logbus_findings::{Finding, FindingId, Kind, group, group_lag, notices, notices_after_checks, sampled};
 use logbus_model::SortRows as _;
 use logbus_ops::health::{self, Check, Inspection, Limits, Sampling};
 use logbus_ops::transactions::HeldBack;
@@ -76,6 +76,9 @@ fn with_polled_checks(mut inspection: Inspection, snapshot: &ClusterSnapshot) ->
     let is_complete = inspection.covers_all_groups && snapshot.is_fresh(Part::Groups);
     let groups: Vec<_> = snapshot.group_verdicts().collect();
     inspection.checks.push(group::check(&groups, is_complete && inspection.facts.evidence.is_complete()));
+    let Inspection { facts, checks, covers_all_groups, .. } = &mut inspection;
+    group_lag::exempt(facts, checks, &Limits::default(), *covers_all_groups, |lag| snapshot.is_lag_exempt(lag));
+    group_lag::confirm_loops(checks, &groups);
     inspection.checks.extend(snapshot.tier_checks());
     inspection.checks.sort_rows_by_key(|check| check.level);
     inspection

@@ -19,9 +19,10 @@ use super::Polling;
 use super::health::{HealthChecks, LARGE_CLUSTER};
 use logbus_client::Cluster;
 use logbus_connect::{ConnectClient, ConnectClusters};
+use logbus_lag::{Policy, SavedRhythm};
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source as _, now_ms, poll};
-use logbus_watch::redaction::{CommitWaits, Connect, Connectors};
+use logbus_watch::redaction::{Connect, Connectors, SavedRhythms};
 use logbus_watch::samples::BrokerStatus;
 use logbus_watch::{ClusterSnapshot, ClusterSource, connect};
 
@@ -54,6 +55,7 @@ pub(crate) struct Monitor {
     client: Cluster,
     /// The clients for Kafka Connect, or the reason why their config is invalid.
     pub(super) connect: Option<Result<ConnectClusters, String>>,
+    lag_policy: Policy,
     snapshot: watch::Sender<ClusterSnapshot>,
     pub(crate) health: HealthChecks,
     state: Mutex<PollState>,
@@ -87,12 +89,17 @@ impl PollState {
 }
 
 impl Monitor {
-    pub(super) fn new(client: Cluster, connect: Option<Result<ConnectClusters, String>>) -> Arc<Monitor> {
+    pub(super) fn new(
+        client: Cluster,
+        connect: Option<Result<ConnectClusters, String>>,
+        policy: &Policy,
+    ) -> Arc<Monitor> {
         let mut snapshot = ClusterSnapshot::default();
+        snapshot.set_lag_policy(policy.clone());
         for client in connect.iter().flat_map(connect_clients) {
             snapshot.expect_connect_cluster(client.as_ref().ok().and_then(ConnectClient::cluster));
         }
-        Arc::new(Monitor { connect, ..Monitor::idle(client, snapshot) })
+        Arc::new(Monitor { connect, lag_policy: policy.clone(), ..Monitor::idle(client, snapshot) })
     }
 
     fn idle(client: Cluster, snapshot: ClusterSnapshot) -> Monitor {
@@ -108,6 +115,7 @@ impl Monitor {
             health: HealthChecks::new(client.for_polling()),
             client,
             connect: None,
+            lag_policy: Policy::default(),
             snapshot: watch::Sender::new(snapshot),
             state: Mutex::new(state),
             wake: watch::Sender::default(),
@@ -155,9 +163,9 @@ impl Monitor {
     }
 
     /// Restores what an earlier run learned about how long groups take to commit.
-    pub(crate) fn restore_commit_rhythms(&self, waits_ms: BTreeMap<String, Vec<i64>>) {
-        self.publish(CommitWaits(waits_ms), |snapshot, waits| {
-            snapshot.history.commit_rhythms_mut().import(waits.0, now_ms());
+    pub(crate) fn restore_commit_rhythms(&self, saved: BTreeMap<String, SavedRhythm>) {
+        self.publish(SavedRhythms(saved), |snapshot, saved| {
+            snapshot.history.commit_rhythms_mut().restore(saved.0, now_ms());
         });
     }
 
@@ -237,7 +245,7 @@ impl Monitor {
         if let Some(source) = &state.source {
             return Arc::clone(source);
         }
-        let source = Arc::new(ClusterSource::new(&self.client));
+        let source = Arc::new(ClusterSource::new(&self.client).with_lag_policy(self.lag_policy.clone()));
         state.source = Some(Arc::clone(&source));
         for part in Part::ALL {
             state.tasks.spawn(poll_part(Schedule::new(self, part), Arc::clone(&source)));
@@ -253,11 +261,13 @@ impl Monitor {
     fn update(&self, polled: Option<PollResult>) {
         let interval = self.state.lock().interval();
         polled.iter().for_each(|polled| self.log_reachability(polled));
+        let had_lost_groups = self.snapshot.borrow().has_lost_groups();
         self.publish(polled, |cluster, polled| {
             cluster.now = cluster.now.max(now_ms());
             cluster.interval = interval.unwrap_or(cluster.interval);
             polled.into_iter().for_each(|polled| cluster.take(polled));
         });
+        self.log_lost_groups(had_lost_groups);
         let summary = {
             let cluster = self.snapshot.borrow();
             let partitions: usize = cluster.snapshot.topics.iter().map(|topic| topic.partitions.len()).sum();
@@ -284,6 +294,17 @@ impl Monitor {
             }
             (Ok(_), Some(_)) => tracing::info!("the cluster at {bootstrap} responds again"),
             _ => {}
+        }
+    }
+
+    fn log_lost_groups(&self, before: bool) {
+        if self.snapshot.borrow().has_lost_groups() == before || self.state.lock().polling != Polling::Continuous {
+            return;
+        }
+        let bootstrap = self.client.config().bootstrap.join(",");
+        match before {
+            false => tracing::warn!("cannot see some groups at {bootstrap} any more: restore the Describe ACL on them"),
+            true => tracing::info!("the groups at {bootstrap} are visible again"),
         }
     }
 

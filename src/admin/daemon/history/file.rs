@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::series::{Series, Track};
 use super::{History, MAX_SERIES, Measure, Subject};
+use logbus_lag::SavedRhythm;
 use logbus_log::files::{FileClass, replace_file};
 use logbus_watch::events::Incident;
 
@@ -28,7 +29,7 @@ const MAX_TRACK_LEN: usize = 1_000;
 pub(crate) struct Saved {
     /// The cluster that the history belongs to.
     pub(crate) cluster_id: Option<String>,
-    pub(crate) commit_waits_ms: BTreeMap<String, Vec<i64>>,
+    pub(crate) rhythms: BTreeMap<String, SavedRhythm>,
     pub(crate) history: History,
 }
 
@@ -36,6 +37,8 @@ pub(crate) struct Saved {
 struct Header {
     cluster_id: Option<String>,
     commit_waits_ms: BTreeMap<String, Vec<i64>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    job_periods_ms: BTreeMap<String, i64>,
     events: VecDeque<Incident>,
     series: Vec<SeriesHeader>,
 }
@@ -54,7 +57,7 @@ struct SeriesHeader {
 pub(crate) fn encode(
     history: &History,
     cluster_id: Option<String>,
-    commit_waits_ms: BTreeMap<String, Vec<i64>>,
+    rhythms: &BTreeMap<String, SavedRhythm>,
 ) -> io::Result<Vec<u8>> {
     let describe = |((subject, measure), series): (&(Subject, Measure), &Series)| SeriesHeader {
         subject: subject.clone(),
@@ -68,7 +71,8 @@ pub(crate) fn encode(
     out.include_checksum(true)?;
     out.write_all(&serde_json::to_vec(&Header {
         cluster_id,
-        commit_waits_ms,
+        commit_waits_ms: rhythms.iter().map(|(id, saved)| (id.clone(), saved.waits_ms.clone())).collect(),
+        job_periods_ms: rhythms.iter().filter_map(|(id, saved)| Some((id.clone(), saved.job_period_ms?))).collect(),
         events: history.events.clone(),
         series,
     })?)?;
@@ -109,7 +113,15 @@ fn decode(file: impl Read) -> io::Result<Saved> {
     if content.read(&mut [0])? > 0 {
         return Err(invalid("it has data after the last series"));
     }
-    Ok(Saved { cluster_id: header.cluster_id, commit_waits_ms: header.commit_waits_ms, history })
+    let rhythm = |(id, waits_ms): (String, Vec<i64>)| {
+        let job_period_ms = header.job_periods_ms.get(&id).copied();
+        (id, SavedRhythm { waits_ms, job_period_ms })
+    };
+    Ok(Saved {
+        cluster_id: header.cluster_id,
+        rhythms: header.commit_waits_ms.into_iter().map(rhythm).collect(),
+        history,
+    })
 }
 
 fn read_track<const STEP_MS: i64, const LEN: usize>(
@@ -151,12 +163,12 @@ mod tests {
             );
         }
         history.add_event(&Incident { at: START, text: "broker 3 is fenced".into(), bad: true });
-        let commit_waits_ms = [("billing".to_owned(), vec![60_000; 3])].into();
-        Saved { cluster_id: Some("MkU3OEVBNTcwNTJENDM2Qg".into()), commit_waits_ms, history }
+        let rhythms = [("billing".to_owned(), SavedRhythm { waits_ms: vec![60_000; 3], job_period_ms: None })].into();
+        Saved { cluster_id: Some("MkU3OEVBNTcwNTJENDM2Qg".into()), rhythms, history }
     }
 
     fn encoded(saved: &Saved) -> Vec<u8> {
-        encode(&saved.history, saved.cluster_id.clone(), saved.commit_waits_ms.clone()).unwrap()
+        encode(&saved.history, saved.cluster_id.clone(), &saved.rhythms).unwrap()
     }
 
     #[test]
@@ -169,6 +181,18 @@ mod tests {
         let path =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/admin-history/version-1.history");
         assert_eq!(read(&path).unwrap(), example());
+    }
+
+    #[test]
+    fn a_stored_file_with_the_period_of_a_job_opens() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/admin-history/job.history");
+        let mut saved = example();
+        saved.rhythms.insert("nightly".into(), SavedRhythm { waits_ms: Vec::new(), job_period_ms: Some(86_000_000) });
+        if !path.exists() {
+            write(&path, &encoded(&saved)).unwrap();
+        }
+        assert_eq!(read(&path).unwrap(), saved);
+        assert_eq!(decode(&encoded(&saved)[..]).unwrap(), saved);
     }
 
     #[test]

@@ -16,16 +16,15 @@ use crate::clusters::Caller;
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
 use logbus_client::Topics;
+use logbus_findings::group_lag::Reach;
 use logbus_findings::{CheckId, Options};
 use logbus_ops::evidence::Evidence;
-use logbus_ops::health::{Check, Level, Limits, Sampling};
+use logbus_ops::health::{Check, Level, Limits};
 use logbus_watch::document::Finding;
 
 /// Timeout of the readiness check. Orchestrators probe every few seconds and time out after one to five.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long request latency and ISRs are sampled for a health check.
-const SAMPLE_DURATION: Duration = Duration::from_millis(500);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The response to a successful probe.
@@ -160,9 +159,9 @@ pub(crate) async fn check_health(
     limits: Result<Query<LimitsQuery>, QueryRejection>,
 ) -> ApiResult<Json<Resource<ClusterHealth>>> {
     let (Path(path), Query(limits)) = (path?, limits?);
-    let limits = limits.limits()?;
+    let (lag_reach, limits) = (if limits.lag.is_some() { Reach::All } else { Reach::Unproven }, limits.limits()?);
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    let options = Options { sampling: Sampling { sample: SAMPLE_DURATION, network: None }, limits, groups: true };
+    let options = Options { limits, lag_reach, policy: state.managed.config.lag_policy.clone(), ..Options::default() };
     let connect = state.connect_clusters().await;
     let client = connect.clone().unwrap_or_default().map(|client| client.with_timeout(CONNECT_TIMEOUT));
     let mut report = logbus_findings::inspect(&state.cluster.for_polling(), client.as_ref(), &options).await?;

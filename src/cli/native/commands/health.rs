@@ -1,5 +1,7 @@
 //! `logbus health`.
 
+mod page;
+
 use std::time::Duration;
 
 use serde::Serialize;
@@ -12,19 +14,16 @@ use crate::output::Listing;
 use crate::partial_result;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_cli_common::terminal::cell;
+use logbus_findings::group_lag::Reach;
 use logbus_findings::{CheckId, Finding, Options};
-use logbus_model::plural;
 use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
-
-/// Maximum number of findings below the table.
-const MAX_FINDINGS: usize = 10;
 
 /// Check cluster health; exit code 5 if a check fails
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  logbus health                              one line per check, failures first
+  logbus health                              the findings, and the checks that do not pass
+  logbus health -o wide                      one line for every check
   logbus health --lag 1000000 --disk 90      use custom limits
   logbus health --strict -o json             fail on warnings too, for monitoring
   logbus cluster health || echo unhealthy    the same command under another name
@@ -41,12 +40,12 @@ pub struct Args {
     /// Fail if more than this many partitions are below min.insync.replicas
     #[arg(long, value_name = "N", default_value_t = Limits::default().under_min_isr, help_heading = "Limits")]
     under_min_isr: u64,
-    /// Fail if a group lags by more than this many records on a topic
-    #[arg(long, value_name = "RECORDS", default_value_t = Limits::default().lag, help_heading = "Limits")]
-    lag: u64,
-    /// Warn if a group lags by more than this many records on a topic
-    #[arg(long, value_name = "RECORDS", default_value_t = Limits::default().lag_warn, help_heading = "Limits")]
-    lag_warn: u64,
+    /// Fail if a group lags by more than this many records on a topic [default: 100000, unless it keeps up]
+    #[arg(long, value_name = "RECORDS", help_heading = "Limits")]
+    lag: Option<u64>,
+    /// Warn if a group lags by more than this many records on a topic [default: 1000, unless it keeps up]
+    #[arg(long, value_name = "RECORDS", help_heading = "Limits")]
+    lag_warn: Option<u64>,
     /// Warn if an open transaction blocks read_committed consumers for longer than this
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = display::parse_duration, help_heading = "Limits")]
     transaction: Duration,
@@ -72,7 +71,7 @@ pub struct Args {
     #[arg(long, value_name = "RATE", value_parser = super::partitions::execute::parse_rate)]
     network: Option<u64>,
     /// How long to sample ISRs, latency and traffic; 0 skips the checks that need a sample
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "500ms", value_parser = display::parse_duration)]
     sample: Duration,
     /// Treat warnings as failures
     #[arg(long)]
@@ -87,12 +86,13 @@ pub struct Args {
 
 impl Args {
     fn limits(&self) -> Limits {
+        let lag = self.lag.unwrap_or(Limits::default().lag);
         Limits {
             offline: self.offline,
             under_replicated: self.under_replicated,
             under_min_isr: self.under_min_isr,
-            lag: self.lag,
-            lag_warn: self.lag_warn.min(self.lag),
+            lag,
+            lag_warn: self.lag_warn.unwrap_or(Limits::default().lag_warn).min(lag),
             p99_ms: self.p99.as_secs_f64() * 1e3,
             isr_changes: self.isr_changes,
             imbalance_percent: f64::from(self.leader_imbalance),
@@ -113,7 +113,8 @@ impl Args {
         let activity = format!("sampling the cluster for {}", display::duration(self.sample));
         // Connect gets the same share of the timeout as a slow broker.
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.with_timeout(self.connect.timeout() / 4));
-        let options = Options { sampling, limits, groups: true };
+        let lag_reach = if self.lag.or(self.lag_warn).is_some() { Reach::All } else { Reach::Unproven };
+        let options = Options { sampling, limits, lag_reach, policy: self.connect.lag_policy()?, groups: true };
         let report = self.connect.run_with_spinner(&activity, |cluster| async move {
             logbus_findings::inspect(&cluster, connect.as_ref(), &options).await
         })?;
@@ -126,7 +127,7 @@ impl Args {
             "health",
             &rows,
             names,
-            |_| table(checks, Style::Human).render_with(false) + &causes(&report.findings),
+            |wide| page::render(&report, wide),
             |_, style| table(checks, style),
         )?;
         let failed: Vec<&Check> = checks.iter().filter(is_failure).collect();
@@ -157,22 +158,6 @@ struct Row<'a> {
     #[serde(flatten)]
     check: &'a Check,
     findings: Vec<&'a Finding>,
-}
-
-/// Lists the causes below the checks, where one of them may fail several rows.
-fn causes(findings: &[Finding]) -> String {
-    if findings.is_empty() {
-        return String::new();
-    }
-    let mut text = format!("\n{}:\n", plural(findings.len(), "finding"));
-    for finding in findings.iter().take(MAX_FINDINGS) {
-        let next = crate::follow_up::complete(&format!("next: {}", cell(&finding.next)));
-        text.push_str(&format!("  {}\n    {next}\n", cell(&finding.to_string())));
-    }
-    if findings.len() > MAX_FINDINGS {
-        text.push_str(&format!("  and {} more, which -o json lists\n", findings.len() - MAX_FINDINGS));
-    }
-    text
 }
 
 fn table(checks: &[Check], style: Style) -> Table {

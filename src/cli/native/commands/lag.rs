@@ -12,13 +12,15 @@ use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
-use logbus_client::{Cluster, ErrorKind, Visibility};
+use logbus_client::{ClientError, Cluster, ErrorKind, Topics, Visibility};
 use logbus_findings::forecasts::ExpiringBacklog;
-use logbus_findings::{Finding, GROUP_SAMPLE, GroupVerdict};
-use logbus_model::{SortRows as _, SuggestedCommand, plural};
+use logbus_findings::group::delete_offsets;
+use logbus_findings::{Finding, GROUP_SAMPLE, GroupVerdict, Kind};
+use logbus_lag::{Condition, Policy};
+use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, format, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
-use logbus_ops::lag::{self, Lags, TopicDeliveries, TopicLag, Verdict};
+use logbus_ops::lag::{self, AssessedLag, Measurement, Query, Sample, TopicDeliveries, TopicLag, Verdict};
 
 /// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]
@@ -29,8 +31,10 @@ pub struct Args {
     /// Show all groups (the default)
     #[arg(long, conflicts_with = "groups")]
     all: bool,
-    /// How long to measure consumption; 0 omits OUT/S and the estimates based on it [default: 6s for named groups, 1s
-    /// for all groups, and then 6s for those with a backlog]
+    /// Show only this topic, for the groups that read it
+    #[arg(long, value_name = "TOPIC")]
+    topic: Option<String>,
+    /// How long to measure consumption; 0 omits OUT/S [default: only until each verdict is decided, for at most 6s]
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     sample: Option<Duration>,
     /// Exit with code 5 if a lag is above this many records
@@ -45,37 +49,61 @@ pub struct Args {
     output: Listing,
 }
 
-const ALL_SAMPLE: Duration = Duration::from_secs(1);
-
 /// A row of the JSON output.
 #[derive(Serialize)]
 struct LagRow<'a> {
     #[serde(flatten)]
     row: &'a TopicLag,
+    /// The condition of the worst partition. It distinguishes more cases than the verdict.
+    condition: Condition,
+    /// Whether the profile ignores the group.
+    ignored: bool,
     /// The records that are known to be unread. `--max` applies to this.
     min_unread: i64,
     unknown_partitions: usize,
     /// Set for a share group whose brokers report it.
     deliveries: Option<Deliveries>,
-    /// The group's problem on this topic.
+    /// The first of `findings`.
     finding: Option<Finding>,
+    /// The group's problems on this topic.
+    findings: Vec<Finding>,
     /// The forecast that retention deletes the unread records.
     forecast: Option<Finding>,
+    #[serde(skip)]
+    text: String,
 }
 
 impl<'a> LagRow<'a> {
-    fn new(row: &'a TopicLag, deliveries: &TopicDeliveries, expiring: &[ExpiringBacklog]) -> LagRow<'a> {
+    fn new(
+        row: &'a AssessedLag,
+        deliveries: &TopicDeliveries,
+        expiring: &[ExpiringBacklog],
+        policy: &Policy,
+    ) -> LagRow<'a> {
         let deliveries = deliveries.get(&(row.group.clone(), row.topic.clone())).copied().flatten();
-        let finding = GroupVerdict::of_rows(&row.group, std::slice::from_ref(row)).finding();
+        let findings = GroupVerdict::of_rows(&row.group, std::slice::from_ref(row), policy).findings;
         let forecast =
             expiring.iter().find(|b| b.group == row.group && b.topic == row.topic).map(ExpiringBacklog::finding);
+        let (ignored, is_over) =
+            (policy.ignores(&row.group), findings.iter().any(|found| found.id.kind == Kind::HighLag));
+        let limit = policy.max_lag_ms(&row.group).filter(|_| is_over).map(format::millis);
+        let parts = [
+            ignored.then(|| "ignored".to_owned()),
+            Some(row.describe()),
+            limit.map(|limit| format!("over its limit of {limit}")),
+            deliveries.map(|deliveries| deliveries.to_string()),
+        ];
         LagRow {
             row,
+            condition: row.condition,
+            ignored,
             min_unread: row.min_unread(),
             unknown_partitions: row.unknown_partitions(),
             deliveries,
-            finding,
+            finding: findings.first().cloned(),
+            findings,
             forecast,
+            text: Vec::from_iter(parts.into_iter().flatten()).join("; "),
         }
     }
 }
@@ -88,28 +116,32 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
-        // A user who names a group wants its consumption rate. A user who lists all groups wants a quick overview.
-        let sample = self.sample.unwrap_or(if groups.is_some() { GROUP_SAMPLE } else { ALL_SAMPLE });
-        let activity = format!("measuring consumption for {}", display::duration(sample));
-        let has_limit = self.max.is_some() || self.max_time.is_some();
-        let is_overview = self.sample.is_none() && groups.is_none();
+        let (sample, policy) =
+            (self.sample.map_or(Sample::UntilDecided(GROUP_SAMPLE), Sample::Fixed), &self.connect.lag_policy()?);
+        let activity = match self.sample {
+            Some(time) => format!("measuring consumption for {}", display::duration(time)),
+            None => "waiting for commits".to_owned(),
+        };
+        let (has_limit, topic) = (self.max.is_some() || self.max_time.is_some(), self.topic.as_deref());
         let operation = |cluster: Cluster| async move {
-            let (mut lags, deliveries) = lag::lag_with_deliveries(&cluster, groups.as_deref(), sample).await?;
-            if is_overview {
-                logbus_findings::confirm_lags(&cluster, &mut lags, GROUP_SAMPLE).await?;
+            if let Some(topic) = topic {
+                check_exists(&cluster, topic).await?;
             }
-            let has_denied = lags.untold.iter().any(|(_, error)| error.kind() == ErrorKind::Denied);
+            let lags = lag::measure(&cluster, Query { topic, ..Query::of(groups.as_deref(), sample) }).await?;
+            let deliveries = lags.deliveries(&cluster).await;
+            let has_denied = lags.failures.iter().any(|(_, error)| error.kind() == ErrorKind::Denied);
             // "Within the limit" and "no group has offsets" are statements about all groups.
-            let is_verdict = groups.is_none() && (has_limit || lags.rows.is_empty() || has_denied);
+            let is_verdict = groups.is_none() && (has_limit || lags.rows.is_empty() || has_denied || topic.is_some());
             let visibility = if is_verdict { cluster.visibility().await? } else { Visibility::COMPLETE };
             let gap = visibility.ignoring_cluster().gap();
             if has_limit && gap.is_none() && !visibility.cluster {
                 note!("note: without Describe on the cluster, a group that a deny rule hides would go unnoticed");
             }
-            let expiring = logbus_findings::expiring_backlogs(&cluster, &lags).await;
+            let mut expiring = logbus_findings::expiring_backlogs(&cluster, &lags).await;
+            expiring.retain(|backlog| !policy.ignores(&backlog.group));
             Ok::<_, OpsError>((lags, deliveries, expiring, gap))
         };
-        let ((Lags { mut rows, untold: mut silent }, deliveries, expiring, gap), evidence) =
+        let ((Measurement { mut rows, failures: mut silent }, deliveries, expiring, gap), evidence) =
             self.connect.run_with_evidence(&activity, operation)?;
         let mut missing = PartialResult::from_evidence(&evidence);
         if gap.is_some() {
@@ -128,7 +160,8 @@ impl Args {
         });
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
-            let shown: Vec<LagRow<'_>> = rows.iter().map(|row| LagRow::new(row, &deliveries, &expiring)).collect();
+            let shown: Vec<LagRow<'_>> =
+                rows.iter().map(|row| LagRow::new(row, &deliveries, &expiring, policy)).collect();
             self.output.show("lag", &shown, names, |_, style| table(&shown, style))?;
         }
         if self.output.is_table() {
@@ -143,17 +176,20 @@ impl Args {
         }
         let hint = "`logbus groups describe GROUP` shows the lag of each partition";
         let fails = |what: String| Err(CliError::failed(what).with_exit(Exit::ConditionFails).with_hint(hint));
-        let (over, unproven) =
-            (|row: &&TopicLag| self.exceeds_limit(row), |row: &&TopicLag| self.is_indeterminate(row));
-        let over_limit = rows.iter().filter(over).count();
+        // A group that the user names is checked even if the profile ignores it.
+        let checked = || rows.iter().filter(|row| !self.groups.is_empty() || !policy.ignores(&row.group));
+        let over_limit = checked().filter(|row| self.exceeds_limit(row)).count();
         if over_limit > 0 {
             return fails(format!("lag is above the limit in {over_limit} of {}", plural(rows.len(), "row")));
         }
-        if let Some(row) = rows.iter().find(unproven) {
+        if let Some(row) = checked().find(|row| self.is_indeterminate(row)) {
             return fails(format!(
                 "cannot determine whether the lag of group {} on topic {} is within the limit",
                 row.group, row.topic
             ));
+        }
+        if let Some(topic) = topic.filter(|_| rows.is_empty() && exit == Exit::Done) {
+            return fails(format!("no group has offsets for topic {topic}"));
         }
         // A group without offsets has no rows, so the checks above cannot catch it.
         if let Some(name) = self.groups.iter().find(|name| rows.iter().all(|row| row.group != **name)) {
@@ -162,13 +198,21 @@ impl Args {
         Ok(exit)
     }
 
-    fn print_hints(&self, rows: &[TopicLag], is_partial_view: bool) {
-        if rows.is_empty() && self.groups.is_empty() {
-            let visible = if is_partial_view { " that this principal may describe" } else { "" };
-            note!("no group{visible} has committed offsets");
+    fn print_hints(&self, rows: &[AssessedLag], is_partial_view: bool) {
+        let visible = if is_partial_view { " that this principal may describe" } else { "" };
+        match (self.topic.as_deref(), rows.is_empty()) {
+            _ if !self.groups.is_empty() => {}
+            (None, true) => note!("no group{visible} has committed offsets"),
+            (Some(topic), true) => note!("no group{visible} subscribes to {0} or has offsets for it", cell(topic)),
+            (Some(_), false) if is_partial_view => note!("note: this principal may not describe all groups"),
+            _ => {}
         }
+        let about = self.topic.as_ref().map(|topic| format!(" for {}", cell(topic))).unwrap_or_default();
         for name in self.groups.iter().filter(|name| rows.iter().all(|row| row.group != **name)) {
-            note!("group {} has no committed offsets and no subscription, so its lag is unknown", cell(name));
+            note!("group {} has no committed offsets and no subscription{about}, so its lag is unknown", cell(name));
+        }
+        if let Some(row) = rows.iter().find(|row| row.condition == Condition::Unsubscribed) {
+            note!("hint: if the group has left the topic for good, run `{}`", delete_offsets(&row.group, &row.topic));
         }
         if let Some(row) = rows.iter().find(|row| matches!(row.verdict, Verdict::Rebalancing { .. })) {
             note!("hint: consumers of {} may exceed max.poll.interval.ms, or keep restarting", cell(&row.group));
@@ -177,7 +221,7 @@ impl Args {
         {
             note!("next: {}", SuggestedCommand::new("explain group").arg(&row.group));
         }
-        let needs_longer_sample = |row: &&TopicLag| row.verdict.is_standstill() && row.verdict != Verdict::Stalled;
+        let needs_longer_sample = |row: &&AssessedLag| row.condition == Condition::Pending;
         if let Some(row) = rows.iter().find(needs_longer_sample).filter(|_| self.sample.is_none()) {
             note!("next: {}", SuggestedCommand::new("lag").arg(&row.group).flag("--sample 1m"));
         }
@@ -195,6 +239,13 @@ impl Args {
         let has_no_time = |p: &lag::PartitionVerdict| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
         row.is_past_end() || self.max_time.is_some() && row.partitions.iter().any(has_no_time)
     }
+}
+
+/// Fails for a mistyped or hidden topic, which would otherwise look like one that no group reads.
+async fn check_exists(cluster: &Cluster, topic: &str) -> Result<(), OpsError> {
+    let metadata = cluster.metadata(Topics::Named(&[topic.to_owned()])).await?;
+    let code = metadata.topics.get(topic).map_or(ErrorCode::UnknownTopicOrPartition, |found| found.error);
+    Ok(ClientError::check(code.code(), None, || format!("topic {topic}"))?)
 }
 
 fn print_forecasts(expiring: &[ExpiringBacklog]) {
@@ -223,7 +274,7 @@ fn or_at_least(exact: Option<i64>, min: Option<i64>, show: impl Fn(i64) -> Strin
 
 fn table(rows: &[LagRow<'_>], style: Style) -> Table {
     let mut table = Table::new(&["GROUP", "TOPIC", ">LAG REC", ">LAG TIME", ">IN/S", ">OUT/S", "DRAINS IN", "VERDICT"]);
-    for LagRow { row, deliveries, .. } in rows {
+    for LagRow { row, text, .. } in rows {
         table.row([
             row.group.clone(),
             row.topic.clone(),
@@ -236,7 +287,7 @@ fn table(rows: &[LagRow<'_>], style: Style) -> Table {
                 None if row.verdict.lasts() => "never".into(),
                 None => display::EMPTY.into(),
             },
-            deliveries.map_or_else(|| row.reason(), |deliveries| format!("{}; {deliveries}", row.reason())),
+            text.clone(),
         ]);
     }
     table

@@ -185,7 +185,8 @@ impl Args {
         let runner = actions::Dialogs::new(context, self.throttle);
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.clients().to_vec());
         let source = ClusterSource::new(&cluster).with_connect_clients(connect.unwrap_or_default());
-        let source = source.with_decoder(self.decoding.decoder(&self.connect)?);
+        let source =
+            source.with_decoder(self.decoding.decoder(&self.connect)?).with_lag_policy(self.connect.lag_policy()?);
         let result = match self.output {
             OutputFormat::Table => crate::note::with_client_warnings_deferred(|| {
                 runtime.block_on(tui::run_view(source, runner, options, opens_clients))

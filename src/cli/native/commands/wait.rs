@@ -10,6 +10,8 @@ use crate::error::{CliError, Exit};
 use crate::output::print_out;
 use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
+use logbus_findings::is_healthy;
+use logbus_lag::Policy;
 use logbus_ops::OpsError;
 use logbus_ops::wait::{self, Condition};
 use logbus_runbooks::restart::{Failure, Status, Witness};
@@ -158,9 +160,9 @@ impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         let condition = parse(&self.until, &self.names)?;
-        let cluster = self.connect.cluster()?;
+        let (cluster, policy) = (self.connect.cluster()?, self.connect.lag_policy()?);
         let started = Instant::now();
-        let outcome = block_on(self.wait(&cluster, &condition, started))?;
+        let outcome = block_on(self.wait(&cluster, &condition, &policy, started))?;
         let waited = display::duration(started.elapsed());
         match outcome {
             Ok(()) => {
@@ -190,6 +192,7 @@ impl Args {
         cluster: &Cluster,
         condition: &Condition,
         witness: &mut Option<Witness>,
+        policy: &Policy,
     ) -> Result<Result<(), String>, OpsError> {
         if let (Condition::Recovered(id), true) = (condition, self.needs_new_process()) {
             let witness = match witness {
@@ -210,12 +213,21 @@ impl Args {
                 }
             }
         }
-        wait::holds(cluster, condition).await
+        match condition {
+            Condition::Healthy => is_healthy(cluster, policy).await,
+            _ => wait::holds(cluster, condition).await,
+        }
     }
 
     /// Polls until the condition is met or the timeout expires. An unreachable cluster may still be starting, so that
     /// is an error only at the deadline.
-    async fn wait(&self, cluster: &Cluster, condition: &Condition, started: Instant) -> Result<(), WaitError> {
+    async fn wait(
+        &self,
+        cluster: &Cluster,
+        condition: &Condition,
+        policy: &Policy,
+        started: Instant,
+    ) -> Result<(), WaitError> {
         let bar = supports_progress_bar().then(ProgressBar::new_spinner);
         let line = StatusLine(bar);
         let deadline = started + self.connect.timeout();
@@ -224,7 +236,7 @@ impl Args {
         loop {
             // Give the last poll, at the deadline, some time to complete.
             let left = deadline.saturating_duration_since(Instant::now()).max(LAST_POLL_TIMEOUT);
-            let polled = tokio::time::timeout(left, self.check(cluster, condition, &mut witness)).await;
+            let polled = tokio::time::timeout(left, self.check(cluster, condition, &mut witness, policy)).await;
             match polled {
                 Ok(Ok(Ok(()))) => return Ok(()),
                 Ok(Ok(Err(reason))) => {

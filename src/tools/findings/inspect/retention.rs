@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Condition;
 use crate::forecasts::{ExpiringBacklog, is_stalled};
 use logbus_client::{At, Cluster, ErrorKind, Permission, Topics};
 use logbus_forecast::RetentionPolicy;
@@ -10,27 +9,28 @@ use logbus_forecast::retention::Backlog;
 use logbus_model::SortRows as _;
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Resource, ResourceConfigs};
-use logbus_ops::lag::{Lags, PartitionVerdict, TopicLag};
+use logbus_ops::lag::{AssessedLag, Measurement};
 use logbus_ops::topics::log_size;
 
 /// Returns the forecast for each group and topic that has one, the earliest first. Sends requests only if a group does
 /// not keep up. A topic whose configs are unavailable has no forecast.
-pub async fn expiring_backlogs(cluster: &Cluster, lags: &Lags) -> Vec<ExpiringBacklog> {
-    let is_behind = |row: &&TopicLag| row.partitions.iter().any(|p| is_stalled_in(p).is_some());
-    let rows: Vec<&TopicLag> = lags.rows.iter().filter(is_behind).collect();
+pub async fn expiring_backlogs(cluster: &Cluster, lags: &Measurement) -> Vec<ExpiringBacklog> {
+    let is_behind = |row: &&AssessedLag| row.assessments.iter().any(|p| is_stalled(p.condition).is_some());
+    let rows: Vec<&AssessedLag> = lags.rows.iter().filter(is_behind).collect();
     // During an outage, a quick partial result matters more.
-    let has_outage = lags.untold.iter().any(|(_, error)| error.kind() == ErrorKind::Unreachable);
+    let has_outage = lags.failures.iter().any(|(_, error)| error.kind() == ErrorKind::Unreachable);
     if rows.is_empty() || has_outage {
         return Vec::new();
     }
     let policies = Box::pin(policies(cluster, &rows)).await.unwrap_or_default();
     let sizes = Box::pin(leader_sizes(cluster, &policies)).await.unwrap_or_default();
-    let earliest = |row: &TopicLag| {
+    let earliest = |row: &AssessedLag| {
         let policy = policies.get(&row.topic)?;
-        let forecasts = row.partitions.iter().filter_map(|p| {
+        let forecasts = row.assessed().filter_map(|(p, verdict)| {
             let log = sizes.get(&(p.topic.clone(), p.partition)).and_then(|size| Some((p.end? - p.start?, *size)));
             let age_ms = p.lag_ms.filter(|_| p.waiting_since_ms > Some(0));
-            let backlog = Backlog { lag: p.lag?, age_ms, log, is_stalled: is_stalled_in(p)?, progress: None };
+            let backlog =
+                Backlog { lag: p.lag?, age_ms, log, is_stalled: is_stalled(verdict.condition)?, progress: None };
             Some((p.partition, backlog.forecast(policy)?))
         });
         let (partition, forecast) = forecasts.min_by_key(|(_, forecast)| forecast.in_ms)?;
@@ -41,11 +41,7 @@ pub async fn expiring_backlogs(cluster: &Cluster, lags: &Lags) -> Vec<ExpiringBa
     found
 }
 
-fn is_stalled_in(partition: &PartitionVerdict) -> Option<bool> {
-    is_stalled(Condition::of(&partition.verdict, true))
-}
-
-async fn policies(cluster: &Cluster, rows: &[&TopicLag]) -> Result<BTreeMap<String, RetentionPolicy>> {
+async fn policies(cluster: &Cluster, rows: &[&AssessedLag]) -> Result<BTreeMap<String, RetentionPolicy>> {
     let mut topics: BTreeSet<&str> = rows.iter().map(|row| row.topic.as_str()).collect();
     topics.retain(|topic| !cluster.was_denied(&Permission::DescribeTopicConfigs((*topic).to_owned())));
     let resources: Vec<Resource> = topics.into_iter().map(Resource::topic).collect();

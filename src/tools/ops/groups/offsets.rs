@@ -9,6 +9,7 @@ use super::position::GroupPosition;
 use super::{DescribedGroup, share};
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
+use logbus_lag::{Offsets, Outage};
 use logbus_model::{CollectRows as _, ErrorCode};
 
 /// Maximum number of groups per OffsetFetch request.
@@ -43,6 +44,19 @@ impl PartitionLag {
     /// Returns the group's position in the log, if the start and end offsets are known.
     pub fn position(&self) -> Option<GroupPosition> {
         Some(GroupPosition { committed: self.committed, start: self.start?, end: self.end? })
+    }
+
+    pub(crate) fn at(&self) -> At {
+        (self.topic.clone(), self.partition)
+    }
+
+    /// Returns the offsets as the lag rules need them.
+    pub(crate) fn offsets(&self) -> std::result::Result<Offsets, Outage> {
+        if let Some(code) = self.error {
+            return Err(super::Unavailable::of(code).map_or(Outage::Other, super::Unavailable::outage));
+        }
+        let (start, end) = self.start.zip(self.end).ok_or(Outage::Other)?;
+        Ok(Offsets { committed: self.committed, start, end, lag: self.lag.unwrap_or(0) })
     }
 
     /// Returns whether the partition belongs to the group: it has a committed offset, an assigned member or an error.

@@ -1,5 +1,6 @@
 //! The reasons why a partition's offsets are unavailable.
 
+use logbus_lag::Outage;
 use logbus_model::ErrorCode;
 
 /// A reason that verdicts depend on. JSON output and recordings store it as [`Unavailable::name`], so the names are a
@@ -22,6 +23,16 @@ impl Unavailable {
             ErrorCode::TopicAuthorizationFailed => Unavailable::Denied,
             _ => return None,
         })
+    }
+
+    /// Returns the reason as the lag rules know it.
+    pub const fn outage(self) -> Outage {
+        match self {
+            Unavailable::Deleted => Outage::Deleted,
+            Unavailable::NoLeader => Outage::NoLeader,
+            Unavailable::LeaderUnreachable => Outage::LeaderUnreachable,
+            Unavailable::Denied => Outage::Other,
+        }
     }
 
     /// Returns the stored form.

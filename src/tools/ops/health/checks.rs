@@ -48,7 +48,7 @@ pub fn evaluate(facts: &Facts, limits: &Limits) -> Vec<Check> {
     checks.push(offline_dirs(facts));
     checks.extend(uncleanable(facts));
     checks.push(disk(facts, limits));
-    checks.push(lag(facts, limits));
+    checks.push(lag_check(facts.lags.as_deref(), limits));
     checks.push(transactions(facts, limits));
     checks.push(request_latency(facts, limits));
     checks.push(isr_changes(facts, limits));
@@ -241,9 +241,10 @@ fn disk(facts: &Facts, limits: &Limits) -> Check {
     }
 }
 
-fn lag(facts: &Facts, limits: &Limits) -> Check {
+/// Compares the lags with the limits. `None` means that no broker listed its groups.
+pub fn lag_check(lags: Option<&[GroupLag]>, limits: &Limits) -> Check {
     const NAME: &str = super::consumers::LAG_CHECK;
-    let Some(lags) = &facts.lags else {
+    let Some(lags) = lags else {
         return unknown(NAME, limits.lag as f64, Unit::Count, "no broker lists its groups");
     };
     let level = |lag: &GroupLag| {

@@ -9,11 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
-use super::history::GroupHistory;
 use super::rebalances::Timeline;
 use logbus_client::{
     At, Cluster, Consumer, ConsumerConfig, ErrorKind, Isolation, OffsetAt, Permission, StartAt, Topics, assignor,
 };
+use logbus_lag::GroupHistory;
 use logbus_model::{OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
 use logbus_wire::codec::Reader;
 use logbus_wire::records::consumer_group::{ConsumerGroupMemberMetadataValue, MemberKey};
@@ -168,10 +168,11 @@ fn apply(groups: &mut HashMap<String, GroupHistory>, time_ms: i64, key: &[u8], v
         LEGACY_OFFSET_COMMIT | OFFSET_COMMIT => {
             let key = OffsetCommitKey::read(&mut key, 0).ok()?;
             let Some(history) = groups.get_mut(&key.group) else { return Some(()) };
-            let at = (key.topic, key.partition);
             match value {
-                Some(value) => history.commit(at, time_ms, decode::<OffsetCommitValue>(value)?.offset),
-                None => history.delete_offset(&at),
+                Some(value) => {
+                    history.commit(&key.topic, key.partition, time_ms, decode::<OffsetCommitValue>(value)?.offset)
+                }
+                None => history.delete_offset(&key.topic, key.partition),
             }
         }
         CLASSIC_GROUP => {

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::rebalances::{Departure, LeaveReason, StoredMember, Timeline};
 use super::{PartitionVerdict, TopicDeliveries, TopicLag, Verdict};
 use crate::groups::{Deliveries, DescribedGroup, Member};
+use logbus_lag::Condition;
 use logbus_model::format::millis;
 use logbus_model::plural;
 
@@ -57,6 +58,14 @@ pub fn findings(group: &DescribedGroup, timeline: Option<&Timeline>, lags: &[Top
         lags.iter().filter(is_notable).map(|lag| finding("lag", format!("Topic {}: {}.", lag.topic, lag.reason()))),
     );
     all
+}
+
+/// Returns the finding about a topic, unless the group simply keeps up with it.
+#[doc(hidden)]
+pub fn remark(row: &super::AssessedLag) -> Option<Finding> {
+    let is_plain =
+        matches!(row.verdict, Verdict::Ok | Verdict::NotKnownYet) && row.condition != Condition::Unsubscribed;
+    (!is_plain).then(|| finding("lag", format!("Topic {}: {}.", row.topic, row.describe())))
 }
 
 /// Returns the findings about the deliveries of a share group.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::{Activity, PartitionVerdict, Verdict};
 use crate::groups::PartitionLag;
 use crate::transactions::{self, HeldBack};
 use logbus_client::{At, Cluster};
@@ -26,24 +25,5 @@ impl HeldBack {
     /// Describes the transaction that blocks a group at offset `committed`, if there is one.
     pub fn keeps(&self, committed: Option<i64>) -> Option<String> {
         committed.filter(|committed| *committed >= self.stable_offset).and_then(|_| self.whose())
-    }
-}
-
-impl PartitionVerdict {
-    /// Changes the verdict to `HeldBack` if an open transaction explains why the group does not advance.
-    ///
-    /// `resumes_at` is the offset of its first unread record.
-    pub(super) fn apply_held_back(
-        &mut self,
-        held: &BTreeMap<At, HeldBack>,
-        resumes_at: Option<i64>,
-        activity: &Activity,
-    ) {
-        if self.verdict.may_be_held_back(activity)
-            && let Some(held) = held.get(&(self.topic.clone(), self.partition))
-            && let Some(whose) = held.keeps(resumes_at.or(self.committed))
-        {
-            self.verdict = Verdict::HeldBack { whose };
-        }
     }
 }

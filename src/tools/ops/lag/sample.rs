@@ -1,89 +1,161 @@
-//! Collects evidence about groups beyond their offsets: from the offsets topic, and by polling their members.
+//! One group during a measurement: its latest offsets and evidence, and its state machine.
 
-use std::collections::{BTreeMap, HashMap};
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
 
-use super::commit_log;
-use super::history::{Activity, GroupHistory, RebalanceLoop};
-use crate::groups::{self, DescribedGroup, PartitionLag};
-use crate::{OpsError, Refusal, Result};
-use logbus_client::{At, Cluster, Topics};
-use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC, TimestampMs};
+use super::rows::{AssessedLag, Measured};
+use super::{Activity, Next, Unread};
+use crate::groups::{DescribedGroup, PartitionLag};
+use crate::transactions::HeldBack;
+use logbus_client::At;
+use logbus_lag::{Assessment, Condition, GroupPoll, GroupState, NextRecord, PartitionPoll};
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Each polled group costs a request per interval, so larger selections are not polled.
-const MAX_POLLED_GROUPS: usize = 10;
+/// The default `auto.commit.interval.ms`. A shorter sample says nothing about the consume rate, unless it was requested.
+const MIN_RATE_SAMPLE_MS: i64 = 5_000;
 
-/// Waits until the sample is over. Meanwhile it keeps `groups` up to date and returns the membership changes that it saw.
-pub(super) async fn poll_members(
-    cluster: &Cluster,
-    groups: &mut [DescribedGroup],
-    started: Instant,
-    sample: Duration,
-) -> HashMap<String, GroupHistory> {
-    let mut histories: HashMap<String, GroupHistory> = HashMap::new();
-    let polled = if groups.len() <= MAX_POLLED_GROUPS { groups } else { &mut [] };
-    let names: Vec<String> = polled.iter().map(|group| group.group.clone()).collect();
-    loop {
-        for group in &*polled {
-            histories.entry(group.group.clone()).or_default().observe(TimestampMs::now().0, group);
-        }
-        let left = sample.saturating_sub(started.elapsed());
-        if left.is_zero() {
-            return histories;
-        }
-        tokio::time::sleep(left.min(POLL_INTERVAL)).await;
-        // If a poll fails, the last description stays. Fetching the offsets afterwards reports a lost coordinator.
-        let described = tokio::time::timeout(POLL_INTERVAL, groups::describe_any(cluster, &names)).await;
-        for (group, (_, latest)) in polled.iter_mut().zip(described.ok().and_then(Result::ok).unwrap_or_default()) {
-            if let Ok(latest) = latest {
-                *group = latest;
-            }
-        }
+/// What was fetched about a row, besides its offsets.
+#[derive(Clone, Debug)]
+struct Evidence {
+    /// The committed offset and the log end offset that it is about.
+    offsets: (Option<i64>, Option<i64>),
+    at: i64,
+    activity: Activity,
+    next: Option<Next>,
+    held_by: Option<String>,
+}
+
+#[derive(Debug)]
+pub(super) struct SampledGroup {
+    pub(super) group: DescribedGroup,
+    /// The rows of the last poll, sorted by topic and partition.
+    pub(super) rows: Vec<PartitionLag>,
+    polled_at: i64,
+    first: (i64, Vec<PartitionLag>),
+    evidence: BTreeMap<At, Evidence>,
+    state: GroupState,
+    verdicts: Vec<Assessment>,
+}
+
+impl SampledGroup {
+    pub(super) fn new(group: DescribedGroup, rows: Vec<PartitionLag>, at: i64) -> SampledGroup {
+        let (evidence, state, verdicts) = Default::default();
+        SampledGroup { group, first: (at, rows.clone()), rows, polled_at: at, evidence, state, verdicts }
     }
-}
 
-/// Reads the histories of the groups that have a lag or no known partitions.
-pub(super) async fn read_histories(
-    cluster: &Cluster,
-    groups: &[DescribedGroup],
-    rows: &[Vec<PartitionLag>],
-) -> HashMap<String, GroupHistory> {
-    let needs_history = |(group, rows): &(&DescribedGroup, &Vec<PartitionLag>)| {
-        !group.is_share() && (rows.is_empty() || rows.iter().any(|row| row.lag > Some(0)))
-    };
-    let names: Vec<&str> = groups.iter().zip(rows).filter(needs_history).map(|(group, _)| &*group.group).collect();
-    commit_log::read(cluster, &names).await
-}
+    /// Replaces the offsets. [`SampledGroup::observe`] applies them.
+    pub(super) fn set_rows(&mut self, rows: Vec<PartitionLag>, at: i64) {
+        (self.rows, self.polled_at) = (rows, at);
+    }
 
-/// Returns the evidence about each group on each of its partitions, given the offsets that were fetched before.
-pub async fn activities(
-    cluster: &Cluster,
-    groups: &[DescribedGroup],
-    rows: &[Vec<PartitionLag>],
-) -> Vec<BTreeMap<At, Activity>> {
-    let mut histories = read_histories(cluster, groups, rows).await;
-    let now_ms = TimestampMs::now().0;
-    let of_group = |(group, rows): (&DescribedGroup, &Vec<PartitionLag>)| {
-        let activities = histories.remove(&group.group).unwrap_or_default().activities(group, rows, now_ms);
-        rows.iter().map(|row| (row.topic.clone(), row.partition)).zip(activities).collect()
-    };
-    groups.iter().zip(rows).map(of_group).collect()
-}
+    /// Replaces the evidence. `activities` has the order of the rows; without it, the earlier ones stay.
+    pub(super) fn set_evidence(
+        &mut self,
+        activities: Option<&[Activity]>,
+        unread: &BTreeMap<At, Unread>,
+        held: &BTreeMap<At, HeldBack>,
+        now: i64,
+    ) {
+        let evidence = |(index, row): (usize, &PartitionLag)| {
+            let (at, offsets) = (row.at(), (row.committed, row.end));
+            let activity = activities.map_or_else(|| self.activity(row, now), |all| all[index]);
+            let resumes_at = row.committed.map(|committed| unread.get(&at).map_or(committed, |unread| unread.offset));
+            let (next, held_by) =
+                (unread.get(&at).and_then(|u| u.next), held.get(&at).and_then(|h| h.keeps(resumes_at)));
+            (at, Evidence { offsets, at: now, activity, next, held_by })
+        };
+        self.evidence = self.rows.iter().enumerate().map(evidence).collect();
+    }
 
-/// Returns those of `groups` that are in a rebalance loop.
-pub(crate) async fn rebalance_loops(cluster: &Cluster, groups: &[&str]) -> BTreeMap<String, RebalanceLoop> {
-    let histories = commit_log::read(cluster, groups).await;
-    let now_ms = TimestampMs::now().0;
-    histories.into_iter().filter_map(|(group, history)| Some((group, history.rebalance_loop(now_ms)?))).to_map()
-}
+    /// Returns the evidence about the record at a row's committed offset.
+    fn evidence_at(&self, row: &PartitionLag) -> Option<&Evidence> {
+        let is_current = |known: &&Evidence| {
+            known.offsets.0 == row.committed && (known.next != Some(Next::Nothing) || known.offsets.1 == row.end)
+        };
+        self.evidence.get(&row.at()).filter(is_current)
+    }
 
-/// Reports partitions of the offsets topic without a leader. No broker lists their groups, and none returns an error.
-pub(crate) async fn missing_coordinators(cluster: &Cluster) -> Result<Option<(String, OpsError)>> {
-    let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await?;
-    let offline = metadata.topics.values().flat_map(|topic| &topic.partitions).filter(|p| p.leader < 0).count();
-    let subject = "some groups".to_owned();
-    let message = format!("their coordinator is unavailable (offline partitions of {OFFSETS_TOPIC}: {offline})");
-    let refusal = Refusal { code: ErrorCode::CoordinatorNotAvailable, message: Some(message) };
-    Ok((offline > 0).then(|| (subject.clone(), refusal.about(subject))))
+    fn activity(&self, row: &PartitionLag, now: i64) -> Activity {
+        let activity = self.evidence.get(&row.at()).map_or_else(Activity::default, |known| {
+            if known.offsets.0 == row.committed {
+                known.activity.aged(now - known.at)
+            } else {
+                known.activity.after_commit()
+            }
+        });
+        activity.on_topic_of(&self.group, &row.topic)
+    }
+
+    /// Applies the latest offsets and evidence. Applying the same offsets again takes no time off any wait.
+    pub(super) fn observe(&mut self, arrival: &BTreeMap<At, f64>) {
+        let (mut state, at) = (std::mem::take(&mut self.state), self.polled_at);
+        let partition = |row| {
+            let known = self.evidence_at(row);
+            PartitionPoll {
+                topic: &row.topic,
+                partition: row.partition,
+                offsets: row.offsets(),
+                owner: row.member,
+                next: match known.and_then(|known| Some((known.next?, known.at.max(at)))) {
+                    Some((Next::Written(timestamp), now)) => NextRecord::written_at(timestamp, now),
+                    Some((Next::Nothing, _)) => NextRecord::Nothing,
+                    None => NextRecord::Unknown,
+                },
+                is_held: known.is_some_and(|known| known.held_by.is_some()),
+                estimated_in_rate: arrival.get(&row.at()).copied(),
+                logged: self.activity(row, at).into(),
+            }
+        };
+        let (group, partitions) = (&self.group, self.rows.iter().map(partition).collect());
+        let poll =
+            GroupPoll { at, members: group.members.len(), state: &group.state, is_share: group.is_share(), partitions };
+        self.verdicts = state.observe(&poll);
+        self.state = state;
+    }
+
+    /// Returns whether further polls may change the verdict on `topic`, or on any topic.
+    pub(super) fn needs_sample(&self, topic: Option<&str>) -> bool {
+        let is_wanted = |row: &PartitionLag| topic.is_none_or(|topic| topic == row.topic);
+        self.rows.iter().zip(&self.verdicts).any(|(row, verdict)| verdict.needs_sample && is_wanted(row))
+    }
+
+    /// Returns one row per topic. `is_fixed` is whether the caller chose the length of the sample.
+    pub(super) fn into_rows(self, arrival: &BTreeMap<At, f64>, is_fixed: bool, now: i64) -> Vec<AssessedLag> {
+        let measured = |(row, assessment): (&PartitionLag, &Assessment)| {
+            let (known, (in_rate, out_rate)) = (self.evidence_at(row), self.rates(row, assessment, arrival, is_fixed));
+            let (next, held_by) = (known.and_then(|known| known.next), known.and_then(|known| known.held_by.clone()));
+            Measured { row: row.clone(), assessment: *assessment, next, held_by, in_rate, out_rate }
+        };
+        let all: Vec<Measured> = self.rows.iter().zip(&self.verdicts).map(measured).collect();
+        all.chunk_by(|a, b| a.row.topic == b.row.topic).map(|topic| AssessedLag::new(&self.group, topic, now)).collect()
+    }
+
+    /// Returns the records produced and consumed per second.
+    fn rates(
+        &self,
+        row: &PartitionLag,
+        verdict: &Assessment,
+        arrival: &BTreeMap<At, f64>,
+        is_fixed: bool,
+    ) -> (Option<f64>, Option<f64>) {
+        let (sample_ms, estimate) = (self.polled_at - self.first.0, arrival.get(&row.at()).copied());
+        if let Some((produced, consumed)) = verdict.rates {
+            return (Some(produced), Some(consumed));
+        } else if is_fixed && sample_ms == 0 {
+            return (estimate, None);
+        }
+        let before = self.first.1.binary_search_by(|old| (&old.topic, old.partition).cmp(&(&row.topic, row.partition)));
+        let before = before.ok().map(|at| &self.first.1[at]).filter(|_| is_fixed || sample_ms >= MIN_RATE_SAMPLE_MS);
+        let sampled = |offset: fn(&PartitionLag) -> Option<i64>| {
+            Some((offset(row)? - offset(before?)?).max(0) as f64 * 1000.0 / sample_ms as f64)
+        };
+        // The commit history is better, unless the sample spans several commits.
+        let is_advancing = matches!(verdict.condition, Condition::Ok | Condition::CatchingUp | Condition::Pending);
+        let commits = self.activity(row, self.polled_at).commits.filter(|_| is_advancing);
+        let logged = commits.filter(|c| Some(sample_ms / 3) < c.usual_interval_ms).and_then(|commits| commits.rate());
+        let is_still =
+            !is_advancing || verdict.condition == Condition::Ok && estimate == Some(0.0) && row.lag == Some(0);
+        let out_rate = logged.or_else(|| sampled(|row| row.committed)).or(is_still.then_some(0.0));
+        // A group that keeps up with records that have no recent timestamps is reading a backfill.
+        let is_backfill = verdict.condition == Condition::Ok && estimate == Some(0.0) && logged.is_some();
+        (sampled(|row| row.end).or(estimate.filter(|_| !is_backfill)), out_rate)
+    }
 }

@@ -11,9 +11,9 @@ use advice::{Remedy, remedy};
 use logbus_actions::list;
 use logbus_client::Cluster;
 use logbus_findings::{Condition, GroupVerdict};
+use logbus_lag::{Policy, Status};
 use logbus_model::{format, plural};
-use logbus_ops::health::Level;
-use logbus_ops::lag::{self, Lags, TopicLag};
+use logbus_ops::lag::{self, AssessedLag, Measurement, Query, Sample};
 
 /// Diagnoses lagging groups, and waits for those that can catch up.
 pub struct ConsumerLag {
@@ -32,11 +32,11 @@ impl Runbook for ConsumerLag {
 
     async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
         let lags = self.measure(&run.cluster(), &self.groups).await?;
-        if let (true, Some((_, error))) = (lags.rows.is_empty(), lags.untold.first()) {
+        if let (true, Some((_, error))) = (lags.rows.is_empty(), lags.failures.first()) {
             return Err(error.clone().into());
         }
-        let by_group = lags.rows.chunk_by(|a, b| a.group == b.group);
-        run.findings.extend(by_group.filter_map(|rows| GroupVerdict::of_rows(&rows[0].group, rows).finding()));
+        let verdict = |rows: &[AssessedLag]| GroupVerdict::of_rows(&rows[0].group, rows, &Policy::default());
+        run.findings.extend(lags.by_group().flat_map(|rows| verdict(rows).findings));
         let mut awaited = Vec::new();
         for row in &lags.rows {
             if self.diagnose(run, row) {
@@ -51,7 +51,7 @@ impl Runbook for ConsumerLag {
             self.start_consumers(run, group).await?;
         }
         let groups = Vec::from_iter(BTreeSet::from_iter(awaited.iter().map(|row| row.group.clone())));
-        let is_awaited = |now: &TopicLag| awaited.iter().any(|row| row.group == now.group && row.topic == now.topic);
+        let is_awaited = |now: &AssessedLag| awaited.iter().any(|row| row.group == now.group && row.topic == now.topic);
         run.wait(&format!("the lag is at most {}", records(self.max)), async |cluster| {
             let now = self.measure(cluster, &groups).await?;
             // A lag also shrinks when its records are deleted.
@@ -67,27 +67,34 @@ impl Runbook for ConsumerLag {
 }
 
 impl ConsumerLag {
-    async fn measure(&self, cluster: &Cluster, groups: &[String]) -> Result<Lags> {
-        let sample = |time| Box::pin(lag::lag(cluster, (!groups.is_empty()).then_some(groups), time));
+    async fn measure(&self, cluster: &Cluster, groups: &[String]) -> Result<Measurement> {
+        let sample =
+            |time| lag::measure(cluster, Query::of((!groups.is_empty()).then_some(groups), Sample::Fixed(time)));
         let now = sample(Duration::ZERO).await?;
-        // Only a sample shows a stall, and a stalled group may have any lag.
-        let needs_sample = now.rows.iter().any(|row| row.min_unread() > 0 && condition(row) != Condition::Stopped);
+        // The advice depends on rates, and a stalled group may have any lag.
+        let is_read = |row: &AssessedLag| !matches!(row.condition, Condition::Stopped | Condition::Unsubscribed);
+        let needs_sample = now.rows.iter().any(|row| row.min_unread() > 0 && is_read(row));
         Ok(if needs_sample && !self.sample.is_zero() { sample(self.sample).await? } else { now })
     }
 
-    fn is_problem(&self, row: &TopicLag) -> bool {
-        row.min_unread().unsigned_abs() > self.max || condition(row).level() == Level::Fail || has_expired(row)
+    fn is_problem(&self, row: &AssessedLag) -> bool {
+        let is_over = row.min_unread().unsigned_abs() > self.max && row.condition > Condition::Idle;
+        is_over || condition(row).status() == Status::Fail || has_expired(row)
     }
 
-    fn needs_consumers(&self, row: &TopicLag) -> bool {
+    fn needs_consumers(&self, row: &AssessedLag) -> bool {
         self.is_problem(row) && matches!(remedy(row), Remedy::Start { .. })
     }
 
     /// Reports a group's lag on one topic. Returns whether to wait for it.
-    fn diagnose(&self, run: &mut Run<'_>, row: &TopicLag) -> bool {
+    fn diagnose(&self, run: &mut Run<'_>, row: &AssessedLag) -> bool {
         if !self.is_problem(row) {
-            if condition(row).level() != Level::Ok {
+            if condition(row).status() != Status::Ok || row.condition == Condition::Unsubscribed {
                 run.note(describe(row));
+            }
+            if row.condition == Condition::Unsubscribed {
+                let text = format!("if {} has left {} for good, delete its offsets there", row.group, row.topic);
+                run.suggest(&text, &logbus_findings::group::delete_offsets(&row.group, &row.topic));
             }
             return false;
         }
@@ -111,7 +118,7 @@ impl ConsumerLag {
         // An earlier hook may have started these consumers too.
         if run.changed {
             let now = self.measure(&run.cluster(), &[group.to_owned()]).await?;
-            if now.untold.is_empty() && !now.rows.iter().any(|row| self.needs_consumers(row)) {
+            if now.failures.is_empty() && !now.rows.iter().any(|row| self.needs_consumers(row)) {
                 run.note(format!("{group} no longer needs more consumers"));
                 return Ok(());
             }
@@ -119,7 +126,7 @@ impl ConsumerLag {
         run.hook(&format!("start consumers of {group}"), hook, &[("GROUP", group)]).await
     }
 
-    async fn conclude(&self, run: &Run<'_>, lags: &Lags, success: Outcome) -> Result<Conclusion> {
+    async fn conclude(&self, run: &Run<'_>, lags: &Measurement, success: Outcome) -> Result<Conclusion> {
         let behind = BTreeSet::from_iter(lags.rows.iter().filter(|row| self.is_problem(row)).map(|r| r.group.clone()));
         if !behind.is_empty() {
             return Ok(Outcome::Unresolved.because(format!("groups that need attention: {}", list(behind))));
@@ -136,17 +143,17 @@ impl ConsumerLag {
 }
 
 /// Returns whether a consumer that starts now would find its offset deleted, and follow `auto.offset.reset`.
-const fn has_expired(row: &TopicLag) -> bool {
+fn has_expired(row: &AssessedLag) -> bool {
     row.deleted_unread > 0 && row.members == 0
 }
 
-fn condition(row: &TopicLag) -> Condition {
-    GroupVerdict::of_rows(&row.group, std::slice::from_ref(row)).condition
+fn condition(row: &AssessedLag) -> Condition {
+    row.assessments.iter().map(logbus_lag::Assessment::shown).max().unwrap_or(row.condition)
 }
 
 /// Names a lag that could not be measured, and so may be of any size.
-fn unmeasured(lags: &Lags, named: &[String]) -> Option<String> {
-    if let Some((_, error)) = lags.untold.first() {
+fn unmeasured(lags: &Measurement, named: &[String]) -> Option<String> {
+    if let Some((_, error)) = lags.failures.first() {
         return Some(error.to_string());
     }
     if let Some(row) = lags.rows.iter().find(|row| row.unknown_partitions() > 0) {
@@ -156,10 +163,10 @@ fn unmeasured(lags: &Lags, named: &[String]) -> Option<String> {
     Some(format!("group {missing} has no committed offsets and no subscription"))
 }
 
-fn describe(row: &TopicLag) -> String {
+fn describe(row: &AssessedLag) -> String {
     let (bound, lag) = (if row.lag.is_some() { "" } else { "at least " }, records(row.min_unread().unsigned_abs()));
     let drains = row.drains_in_s.map(|seconds| format!(", drains in {}", format::millis((seconds * 1e3) as i64)));
-    format!("{} lags by {bound}{lag} on {}; {}{}", row.group, row.topic, row.reason(), drains.unwrap_or_default())
+    format!("{} lags by {bound}{lag} on {}; {}{}", row.group, row.topic, row.describe(), drains.unwrap_or_default())
 }
 
 fn records(count: u64) -> String {

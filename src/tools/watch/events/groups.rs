@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use super::debounce::{Debounced, Hold};
 use super::{Batch, PROBLEM_HOLD_MS, RECOVERY_HOLD_MS};
 use crate::samples::GroupSample;
+use logbus_findings::group::level_of;
 use logbus_findings::{Condition, GroupVerdict};
 use logbus_ops::health::Level;
 
@@ -46,7 +47,7 @@ impl Groups {
         let (mut started, mut ended) = (Vec::new(), Vec::new());
         for verdict in verdicts {
             let Some(Group { problem: known, .. }) = self.0.get_mut(&verdict.group) else { continue };
-            let (problem, hold) = match (verdict.condition.level(), known.reported()) {
+            let (problem, hold) = match (level_of(verdict.condition), known.reported()) {
                 (Level::Unknown, _) => {
                     known.interrupt();
                     continue;

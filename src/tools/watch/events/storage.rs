@@ -92,7 +92,7 @@ fn is_measured(cluster: &ClusterSnapshot, id: &FindingId) -> bool {
         Subject::Group(id) => find_group(&cluster.snapshot.groups, id).is_some_and(|group| {
             cluster.is_fresh(Part::Groups)
                 && group.offsets.iter().all(|offset| offset.untold.is_none())
-                && cluster.group_verdict(group).condition.level() != Level::Unknown
+                && cluster.group_verdict(group).level() != Level::Unknown
         }),
         _ => false,
     }

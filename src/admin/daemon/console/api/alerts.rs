@@ -10,14 +10,18 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::access::audit::AuditNote;
+use crate::clusters::health::findings;
 use crate::clusters::{Caller, ClusterContext};
 use crate::{ApiResult, Daemon, Problem};
-use logbus_alerts::{Alerter, Mute, Report};
+use logbus_alerts::{Alerter, FindingPattern, Mute, MutedSubject, Report};
 use logbus_findings::{FindingId, Subject};
+use logbus_grants::{Privilege, Resource, Role};
 use logbus_model::acl::Operation;
 use logbus_ops::times::{parse_duration, parse_time, rfc3339};
-use logbus_watch::ClusterSnapshot;
 use logbus_watch::poller::now_ms;
+use logbus_watch::{ClusterSnapshot, rows};
+
+const OPERATE: Privilege = Privilege::Change(Role::Operator);
 
 pub(super) fn router() -> Router<Daemon> {
     Router::new()
@@ -40,7 +44,14 @@ async fn visible_report(state: &ClusterContext) -> ApiResult<Option<Report>> {
     if !state.sees_everything() {
         state.authorize_cluster(Operation::Describe).await?;
         state.watch().await;
-        state.data.monitor.read(|snapshot| report.retain(|id| is_visible(snapshot, id)));
+        state.data.monitor.read(|snapshot| {
+            report.retain(|id| is_visible(snapshot, id));
+            if state.grants.is_partial() {
+                let findings =
+                    findings(snapshot, &rows::groups(snapshot), state.data.monitor.health.latest().as_deref());
+                report.retain_own(|subject| allows(state, Privilege::See, subject), &findings);
+            }
+        });
     }
     Ok(Some(report))
 }
@@ -51,9 +62,47 @@ fn is_visible(seen: &ClusterSnapshot, id: &FindingId) -> bool {
         Subject::Cluster | Subject::Broker(_) => true,
         Subject::Group(name) => seen.snapshot.groups.iter().any(|group| group.id == *name),
         Subject::Partition(name, _) => seen.snapshot.topics.iter().any(|topic| topic.name == *name),
-        Subject::Connector(_) => seen.connectors().is_some(),
+        Subject::Connector(_) | Subject::ConnectCluster(_) => seen.connectors().is_some(),
         Subject::Transaction(_) => false,
     }
+}
+
+/// Returns whether the caller's grants allow a privilege on a finding's group, topic or connector.
+fn allows(state: &ClusterContext, privilege: Privilege, subject: &Subject) -> bool {
+    let resource = match subject {
+        Subject::Group(name) => Resource::Group(name),
+        Subject::Partition(topic, _) => Resource::Topic(topic),
+        Subject::Connector(id) => {
+            let has_several = !state.managed.config.all_connect_options().contains_key("");
+            let parts = id.split_once('/').filter(|_| has_several);
+            parts.map_or(Resource::Connector(None, id), |(cluster, name)| Resource::Connector(Some(cluster), name))
+        }
+        _ => Resource::Cluster,
+    };
+    state.grants.allow(privilege, resource)
+}
+
+/// Returns the resources that a team's mute is limited to, or none for an operator of the whole cluster.
+fn own_subjects(state: &ClusterContext, mute: &Mute) -> ApiResult<Vec<MutedSubject>> {
+    if state.grants.allow(OPERATE, Resource::Cluster) {
+        return Ok(Vec::new());
+    }
+    let name = mute.findings.as_ref().and_then(FindingPattern::subject).filter(|name| !name.contains(['*', '?']));
+    let partition =
+        name.and_then(|name| name.rsplit_once('-')).and_then(|(t, p)| Some((t.to_owned(), p.parse().ok()?)));
+    let named =
+        name.into_iter().flat_map(|name| [Subject::Group(name.to_owned()), Subject::Connector(name.to_owned())]);
+    let clusters = state.managed.config.all_connect_options().into_keys().filter(|cluster| !cluster.is_empty());
+    let in_clusters = clusters.filter_map(|cluster| Some(Subject::Connector(format!("{cluster}/{}", name?))));
+    let subjects = named.chain(in_clusters).chain(partition.map(|(topic, index)| Subject::Partition(topic, index)));
+    let own = Vec::from_iter(subjects.filter(|subject| allows(state, OPERATE, subject)).map(MutedSubject));
+    if own.is_empty() {
+        return Err(Problem::forbidden(
+            "you can mute only the alerts of a group, connector or partition on which you have the operator role; name \
+             one, as in *:billing",
+        ));
+    }
+    Ok(own)
 }
 
 /// Returns the alerter for a change. No broker sees such a change, so the ACL that it stands for is checked here.
@@ -101,13 +150,21 @@ async fn add_mute(Caller(state): Caller, body: Result<Json<MuteRequest>, JsonRej
     let duration = parse_duration(duration.trim()).map_err(Problem::bad_request)?;
     let starts_at = if start.is_empty() { now } else { parse_time(&start, now).map_err(Problem::bad_request)? };
     let mute = Mute::new(findings.trim(), starts_at, duration, reason.trim(), now).map_err(Problem::bad_request)?;
-    let mute = alerter.mute(Mute { user: state.identity.user.clone(), ..mute }).await.map_err(Problem::bad_request)?;
+    let (user, only) = (state.identity.user.clone(), own_subjects(&state, &mute)?);
+    let mute = alerter.mute(Mute { user, only, ..mute }).await.map_err(Problem::bad_request)?;
     Ok(audited(format!("add {}", describe(&mute)), (StatusCode::CREATED, Json(mute))))
 }
 
 async fn end_mute(Caller(state): Caller, path: Result<Path<(String, u64)>, PathRejection>) -> ApiResult<Response> {
     let Path((_, id)) = path?;
-    let mute = alerter(&state).await?.unmute(id).await;
+    let may_end = |mute: &Mute| {
+        state.grants.allow(OPERATE, Resource::Cluster)
+            || !mute.only.is_empty() && mute.only.iter().all(|only| allows(&state, OPERATE, &only.0))
+    };
+    let alerter = alerter(&state).await?;
+    // Another team's mute looks like one that does not exist.
+    let is_own = alerter.report().mutes.iter().any(|mute| mute.id == id && may_end(mute));
+    let mute = if is_own { alerter.unmute(id).await } else { None };
     let mute = mute.ok_or_else(|| Problem::not_found(format!("mute {id} does not exist, or has already ended")))?;
     Ok(audited(format!("end {}", describe(&mute)), StatusCode::NO_CONTENT))
 }

@@ -14,6 +14,7 @@ use crate::{ApiResult, Problem};
 use logbus_actions::ActionError;
 use logbus_connect::{ConnectError, ConnectorRef, Plugin, PluginKey};
 use logbus_findings::connectors::health;
+use logbus_grants::Resource;
 use logbus_model::acl::Operation;
 use logbus_records::Mask;
 
@@ -54,6 +55,9 @@ pub(super) async fn get_traces(
 ) -> ApiResult<Json<Value>> {
     let Query(NameQuery { name, connect_cluster }) = query?;
     let denial = |reason: &str| Problem::forbidden(format!("a stack trace can quote records, {reason}"));
+    if !state.grants.show_traces(None) {
+        return Err(denial("so it needs `read_records` on the whole cluster, or `read_traces` on the connector"));
+    }
     if !Mask::from_properties(&state.managed.config.properties).is_empty() {
         return Err(denial("and this cluster hides some of their fields; see the worker's log"));
     }
@@ -64,6 +68,9 @@ pub(super) async fn get_traces(
         _ => problem,
     })?;
     let client = state.connect_client(connect_cluster.as_deref())?;
+    if !state.grants.show_traces(Some(Resource::Connector(client.cluster(), &name))) {
+        return Err(denial("and no grant of yours has `read_traces` on this connector"));
+    }
     let connector = client.connector_with_traces(&name).await.map_err(ActionError::from)?;
     let of_tasks = connector.tasks.iter().map(|task| (Some(task.id), &task.trace));
     let traces = [(None, &connector.trace)].into_iter().chain(of_tasks);

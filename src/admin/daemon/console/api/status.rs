@@ -11,7 +11,7 @@ use crate::clusters::monitor::ESSENTIAL_PARTS;
 use crate::clusters::{Caller, ClusterContext};
 use crate::history::Subject;
 use crate::{Daemon, Polling};
-use logbus_findings::{Finding, FindingId};
+use logbus_findings::{Finding, FindingId, Kind};
 use logbus_grants::{Grants, Privilege, Resource, Role};
 use logbus_model::{CollectRows as _, SortRows as _, plural};
 use logbus_watch::ClusterSnapshot;
@@ -57,6 +57,7 @@ pub(super) struct Status {
     topics: usize,
     groups: usize,
     groups_not_known: usize,
+    groups_ignored: usize,
     connectors_failed: usize,
     totals: Totals,
 }
@@ -71,7 +72,7 @@ impl Status {
         let is_reachable = snapshot.seen.unreachable_since().is_none();
         let is_late = |part: &Part| is_reachable && !snapshot.is_fresh(*part) && snapshot.seen.failing(*part).is_none();
         missing.extend(ESSENTIAL_PARTS.into_iter().filter(is_late).map(|part| format!("waiting for {}", part.name())));
-        let base = if missing.is_empty() { Level::Ok } else { Level::NotKnown };
+        let base = if missing.is_empty() && totals.groups_not_known == 0 { Level::Ok } else { Level::NotKnown };
         let levels = problems.iter().map(|problem| problem.level).chain(topics.iter().map(|t| t.health().into()));
         Status {
             level: levels.fold(base, Level::max),
@@ -86,6 +87,7 @@ impl Status {
             topics: topics.len(),
             groups: groups.len(),
             groups_not_known: totals.groups_not_known,
+            groups_ignored: snapshot.ignored_groups(),
             connectors_failed: snapshot.all_connectors().filter(|connector| connector.has_failed()).count(),
             totals: totals.into(),
         }
@@ -110,7 +112,8 @@ fn problems(found: Vec<Finding>) -> Vec<ClusterProblem> {
         // The earliest losses of records stay visible.
         let mut forecasts = 0;
         let is_folded = |problem: &mut ClusterProblem| {
-            let is_forecast = problem.id.as_ref().is_some_and(|id| id.kind == logbus_findings::Kind::UnreadExpiring);
+            let is_forecast =
+                problem.id.as_ref().is_some_and(|id| matches!(id.kind, Kind::UnreadExpiring | Kind::UnreadDeleted));
             forecasts += usize::from(is_forecast);
             problem.group.is_some() && (!is_forecast || forecasts > MAX_GROUP_PROBLEMS)
         };
@@ -179,6 +182,7 @@ fn access(grants: &Grants) -> Value {
         "role": grants.highest_role(),
         "cluster_role": cluster_role,
         "can_read_records": grants.allow_somewhere(Privilege::ReadRecords),
+        "can_read_traces": grants.show_traces(None),
         "can_produce": grants.allow_somewhere(Privilege::Produce),
     })
 }

@@ -7,6 +7,7 @@ use crate::metrics::broker_names as names;
 use crate::metrics::prometheus::Samples;
 use logbus_findings::Condition;
 use logbus_ops::groups::Unavailable;
+use logbus_ops::health::Level;
 use logbus_watch::parts::Part;
 use logbus_watch::samples::{GroupOffset, GroupSample};
 
@@ -71,8 +72,9 @@ fn unknown(view: &View<'_>) -> Option<f64> {
 
 fn verdicts(view: &View<'_>, out: &mut Samples<'_>) {
     for verdict in view.cluster.group_verdicts() {
-        let condition = view.if_current(Part::Groups, verdict.condition).unwrap_or(Condition::Unknown);
-        let level = super::checks::name(condition.level());
+        let current = view.if_current(Part::Groups, (verdict.condition, verdict.level()));
+        let (condition, level) = current.unwrap_or((Condition::Unknown, Level::Unknown));
+        let level = super::checks::name(level);
         out.add(&[("group", &verdict.group), ("verdict", condition.label()), ("level", level)], 1.0);
     }
 }

@@ -16,6 +16,7 @@ use logbus_client::{ClientConfig, Cluster, Properties};
 use logbus_config_file::file::ClusterSection;
 use logbus_config_file::secret::Secret;
 use logbus_connect::{ConnectClusters, DEFAULT_NAME};
+use logbus_lag::Policy;
 use logbus_machine::profiles::{Profiles, is_secret};
 use logbus_registry::{self as registry, RegistryClient};
 
@@ -161,6 +162,11 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         };
         let names_registry = section.schema_registry.is_some() || sources.listed.contains_key(registry::URL_CONFIG);
         let mut properties = sources.read()?;
+        for (key, items) in
+            [(Policy::IGNORE_CONFIG, section.ignore_groups), (Policy::MAX_TIME_CONFIG, section.max_lag_time)]
+        {
+            items.into_iter().for_each(|items| properties.set(key, items.join(",")));
+        }
         let named = section.connect_clusters.into_iter().map(|(name, urls)| (name, urls.0.join(",")));
         set_connect_urls(&mut properties, section.connect_url, named)?;
         set_registry_url(&mut properties, section.schema_registry.as_deref(), section.serve_schema_registry)?;
@@ -241,6 +247,7 @@ fn cluster_config(
     let registry_url = properties.get(registry::URL_CONFIG).filter(|_| names_registry).map(str::to_owned);
     client.security.sasl = client.security.sasl.map(|sasl| Arc::new(sasl.renewable()));
     let mut config = ClusterConfig {
+        lag_policy: Policy::read(|key| properties.get(key)).map_err(CliError::usage)?,
         properties,
         command_options: options.typed_options(),
         polling: Polling::Continuous,

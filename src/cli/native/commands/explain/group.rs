@@ -12,12 +12,11 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::partial_result::PartialResult;
 use crate::table::Table;
+use crate::wrap::wrapped;
 use logbus_actions::with_connection_options;
 use logbus_cli_common::terminal::cell;
 use logbus_findings::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
 use logbus_transfer::browse::View;
-
-const LINE_WIDTH: usize = 80;
 
 /// Show why a group rebalances or does not advance
 ///
@@ -69,24 +68,8 @@ impl Args {
     }
 }
 
-/// Breaks text at spaces, and indents all lines but the first.
-fn wrapped(text: &str) -> String {
-    let (mut lines, mut width) = (String::new(), 0);
-    for word in cell(text).split(' ') {
-        let length = word.chars().count();
-        let (separator, start) = match width {
-            0 => ("", 0),
-            _ if width + 1 + length > LINE_WIDTH => ("\n  ", 2),
-            _ => (" ", width + 1),
-        };
-        lines.extend([separator, word]);
-        width = start + length;
-    }
-    lines + "\n"
-}
-
 fn page(Document { explanation, next }: &Document<'_>, wide: bool) -> String {
-    let mut text: String = explanation.findings.iter().map(|finding| wrapped(&finding.text)).collect();
+    let mut text: String = explanation.findings.iter().map(|finding| wrapped("", &finding.text, 2)).collect();
     for stuck in &explanation.stuck_partitions {
         let size = display::size(stuck.value_size as i64);
         text.push_str(&format!("\n{}:\n", cell(&stuck.sentence())));

@@ -7,6 +7,7 @@ use crate::route::RouteOptions;
 use logbus_client::{ClientConfig, ClientError, Guard, Properties};
 use logbus_client_files::{BOOTSTRAP, Draft, Privileged};
 use logbus_connect::{ConnectClusters, URL_CONFIG};
+use logbus_lag::Policy;
 use logbus_machine::profiles::Profiles;
 use logbus_records::{FORMAT_CONFIGS, FormatRules};
 use logbus_registry::RegistryClient;
@@ -35,6 +36,12 @@ pub struct SaveOptions {
     /// Formats of values by topic pattern, such as events=msgpack
     #[arg(long, value_name = "TOPIC=FORMAT,…", value_delimiter = ',')]
     value_format: Vec<String>,
+    /// Report no problems of the groups that match these globs, such as 'console-consumer-*'
+    #[arg(long, value_name = "GLOB,…", value_delimiter = ',')]
+    ignore_groups: Vec<String>,
+    /// Fail if a group's unread records are older than this, such as 10m or 'billing-*=1m'
+    #[arg(long, value_name = "[GLOB=]TIME,…", value_delimiter = ',')]
+    max_lag_time: Vec<String>,
     /// Reject all commands that change the cluster
     #[arg(long)]
     read_only: bool,
@@ -104,6 +111,14 @@ impl SaveOptions {
         if let Some(url) = &self.connect_url {
             properties.set(URL_CONFIG, url);
         }
+        for (key, items) in
+            [(Policy::IGNORE_CONFIG, &self.ignore_groups), (Policy::MAX_TIME_CONFIG, &self.max_lag_time)]
+        {
+            if !items.is_empty() {
+                properties.set(key, items.join(","));
+            }
+        }
+        Policy::read(|key| properties.get(key)).map_err(CliError::usage)?;
         let mut names = Vec::from_iter(self.connect_url.as_ref().map(|_| logbus_connect::DEFAULT_NAME));
         for (name, url) in &self.connect_cluster {
             logbus_connect::check_name(name)?;

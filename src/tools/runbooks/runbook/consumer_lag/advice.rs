@@ -4,7 +4,7 @@ use super::{condition, has_expired};
 use crate::runbook::offset_reset::read_from_start;
 use logbus_findings::Condition;
 use logbus_model::SuggestedCommand;
-use logbus_ops::lag::{PartitionVerdict, TopicLag};
+use logbus_ops::lag::{AssessedLag, PartitionVerdict, TopicLag};
 
 /// The share of a topic's lag from which one partition counts as hot.
 const HOT_SHARE: f64 = 0.8;
@@ -19,20 +19,21 @@ pub(super) enum Remedy {
     Manual(String, SuggestedCommand),
 }
 
-pub(super) fn remedy(row: &TopicLag) -> Remedy {
-    let (TopicLag { group, topic, .. }, condition) = (row, condition(row));
-    let affected: Vec<_> = row.partitions.iter().filter(|p| Condition::of(&p.verdict, false) == condition).collect();
+pub(super) fn remedy(row: &AssessedLag) -> Remedy {
+    let (TopicLag { group, topic, .. }, condition) = (&row.topic_lag, condition(row));
+    let affected: Vec<_> = row.assessed().filter(|(_, verdict)| verdict.shown() == condition).map(|(p, _)| p).collect();
     let describe = SuggestedCommand::new("groups describe").arg(group);
     let (text, command) = match condition {
         _ if has_expired(row) => (
             "before you start consumers, move their offsets to the log start, or they may skip the backlog".to_owned(),
             SuggestedCommand::new("runbook offset-reset").arg(group),
         ),
-        Condition::Stopped => return Remedy::Start { may_be_running: false },
-        Condition::Pending | Condition::NoCommits if row.members == 0 && row.out_rate <= Some(0.0) => {
+        Condition::Stopped | Condition::BetweenRuns => return Remedy::Start { may_be_running: false },
+        Condition::Pending if row.members == 0 && row.out_rate <= Some(0.0) => {
             return Remedy::Start { may_be_running: true };
         }
         Condition::Ok | Condition::CatchingUp | Condition::Pending | Condition::Rewound => return Remedy::Wait,
+        Condition::Ignored | Condition::Deleted | Condition::Unsubscribed | Condition::Idle => return Remedy::Wait,
         Condition::FallingBehind => return falling_behind(row, &affected),
         Condition::NoCommits => (format!("check that the consumers of {group} commit offsets"), describe),
         Condition::Stalled => {

@@ -1,12 +1,22 @@
 use super::*;
 use logbus_model::ErrorCode;
 use logbus_ops::groups::PartitionLag;
-use logbus_ops::lag::{PartitionVerdict, Verdict};
+use logbus_ops::lag::{PartitionVerdict, TopicLag, Verdict};
 
 const BEHIND: Verdict = Verdict::FallingBehind { percent: 50 };
 
 /// Returns the row of a group with one member, from each partition's lag and verdict.
-fn row(group: &str, partitions: &[(i64, Verdict)]) -> TopicLag {
+fn row(group: &str, partitions: &[(i64, Verdict)]) -> AssessedLag {
+    let condition = |verdict: &Verdict| match verdict {
+        Verdict::FallingBehind { .. } => Condition::FallingBehind,
+        Verdict::HeldBack { .. } => Condition::HeldBack,
+        Verdict::Stalled => Condition::Stalled,
+        Verdict::PastEnd { .. } => Condition::PastEnd,
+        Verdict::Rebalancing { .. } => Condition::Rebalancing,
+        _ => Condition::Ok,
+    };
+    let assess =
+        |(_, verdict): &(i64, Verdict)| logbus_lag::Assessment { condition: condition(verdict), ..Default::default() };
     let partition = |(partition, (lag, verdict)): (i32, &(i64, Verdict))| PartitionVerdict {
         standing: PartitionLag {
             topic: "t".into(),
@@ -24,7 +34,7 @@ fn row(group: &str, partitions: &[(i64, Verdict)]) -> TopicLag {
         deleted_unread: 0,
         verdict: verdict.clone(),
     };
-    TopicLag {
+    let topic_lag = TopicLag {
         group: group.into(),
         topic: "t".into(),
         state: "Stable".into(),
@@ -38,7 +48,9 @@ fn row(group: &str, partitions: &[(i64, Verdict)]) -> TopicLag {
         verdict: partitions.last().unwrap().1.clone(),
         worst: Vec::new(),
         partitions: (0..).zip(partitions).map(partition).collect(),
-    }
+    };
+    let (condition, assessments) = (condition(&topic_lag.verdict), partitions.iter().map(assess).collect());
+    AssessedLag { topic_lag, condition, assessments, is_share: false }
 }
 
 #[test]
@@ -68,10 +80,10 @@ fn the_lag_limit_does_not_hide_a_failing_verdict() {
 
 #[test]
 fn a_lag_that_was_not_measured_is_unknown() {
-    let mut lags = Lags { rows: vec![row("g", &[(18, Verdict::Ok)])], ..Lags::default() };
+    let mut lags = Measurement { rows: vec![row("g", &[(18, Verdict::Ok)])], ..Measurement::default() };
     assert_eq!(unmeasured(&lags, &["g".into()]), None);
     assert!(unmeasured(&lags, &["other".into()]).is_some());
-    let partition = &mut lags.rows[0].partitions[0].standing;
+    let partition = &mut lags.rows[0].topic_lag.partitions[0].standing;
     (partition.lag, partition.end, partition.error) = (None, None, Some(ErrorCode::LeaderNotAvailable));
     assert!(unmeasured(&lags, &[]).is_some());
 }

@@ -47,6 +47,7 @@ export interface Status {
   topics: number;
   groups: number;
   groups_not_known: number;
+  groups_ignored: number;
   is_partial: boolean;
   connectors_failed: number;
   totals: {
@@ -68,6 +69,7 @@ export interface Access {
   /** The role on the whole cluster, or null if the grants hide a part of it. */
   cluster_role: Access["role"] | null;
   can_read_records: boolean;
+  can_read_traces: boolean;
   can_produce: boolean;
 }
 

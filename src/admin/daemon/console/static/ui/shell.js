@@ -35,7 +35,7 @@ const SECTIONS = [
 ];
 
 /** The sections that need a grant for the whole cluster. */
-const WHOLE_CLUSTER_SECTIONS = ["clients", "transactions", "security", "alerts"];
+const WHOLE_CLUSTER_SECTIONS = ["clients", "transactions", "security"];
 
 const THEME_KEY = "logbus-theme";
 

@@ -37,9 +37,10 @@ export function summary({ data, error, at }) {
     return { level: "ok", text: "No problems in the part of the cluster that you may describe", label: "Partial view" };
   }
   if (data.level === "ok") return { level: "ok", text: "No problems found", label: "Healthy" };
+  const groups = data.groups_not_known > 0 && `${plural(data.groups_not_known, "group")} not known yet`;
   return {
     level: data.level,
-    text: `Status unknown: ${data.missing.join("; ") || "the metadata may be stale"}`,
+    text: `Status unknown: ${data.missing.join("; ") || groups || "the metadata may be stale"}`,
     label: "Status unknown",
   };
 }
@@ -51,7 +52,9 @@ export function summary({ data, error, at }) {
  */
 export function shortVerdict(context, source) {
   const { level, text } = summary(source);
-  if (level === "ok" || !(source.data || source.error)) return null;
+  // A late commit makes a group unknown for a few seconds, which the header shows without moving the page.
+  const isOnlyGroups = !source.error && source.data && count(source.data) === 0 && !source.data.is_stale;
+  if (level === "ok" || !(source.data || source.error) || (isOnlyGroups && source.data?.groups_not_known)) return null;
   const more = source.error || !source.data ? 0 : count(source.data) - 1;
   const link = h("a", { href: context.link() }, more > 0 ? `${plural(more, "more problem")}` : "Details");
   return h(
@@ -83,10 +86,8 @@ export function fullVerdict(context, source) {
   const plain = (/** @type {Level} */ kind, /** @type {import("../lib/types").Child} */ content) =>
     h("div.problem", { class: kind }, icon(kind), h("p", null, content));
   if (!status?.problems.length) {
-    const unknown = level === "ok" && status?.groups_not_known;
-    const note = unknown
-      ? `The status of ${plural(unknown, "group")} is not known yet.`
-      : `Checked at ${clock(status?.polled_at)}.`;
+    const ignored = status?.groups_ignored ? `${plural(status.groups_ignored, "group")} ignored. ` : "";
+    const note = `${ignored}Checked at ${clock(status?.polled_at)}.`;
     return h("div.verdict", { class: level }, plain(level, [h("strong", null, text), level === "ok" && `. ${note}`]));
   }
   const rest = status.problems.slice(MAX_PROBLEMS);

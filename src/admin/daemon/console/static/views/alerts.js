@@ -28,7 +28,7 @@ addEventListener("hashchange", () => {
  * Mutes and tests do not change the cluster, so a read-only profile allows them.
  * @param {Context} context
  */
-const canChange = (context) => context.seesAll && context.access.cluster_role !== "viewer";
+const canChange = (context) => context.access.role !== "viewer";
 
 /**
  * Sends a request, and shows its progress and its result.
@@ -73,7 +73,9 @@ function openMuteDialog(context, findings) {
     h("p", null, "No alert starts during a mute. One that is still firing when the mute ends is sent then."),
     field("Duration", h("select", { name: "duration" }, durations)),
     field("Start", input("start", "Now"), "A time in UTC, such as today 22:00 or 2027-01-09 06:00."),
-    field("Findings", input("findings", "All", findings), "A pattern, such as broker-down:3, group-* or *:billing."),
+    context.seesAll
+      ? field("Findings", input("findings", "All", findings), "A pattern, such as broker-down:3, group-* or *:billing.")
+      : field("Findings", input("findings", "*:NAME", findings), "One of your groups or connectors, as in *:billing."),
     field("Reason", input("reason", "Optional")),
     error,
   ];
@@ -182,7 +184,7 @@ function receivers(context, rows) {
     { title: "Last request", cell: state, kind: "prose" },
     { title: "Queued", cell: (receiver) => exact(receiver.queued), kind: "number" },
   ];
-  if (canChange(context)) columns.push({ title: "Actions", cell: test, kind: "actions" });
+  if (context.access.cluster_role !== "viewer") columns.push({ title: "Actions", cell: test, kind: "actions" });
   return card("Receivers", plainTable("receivers", columns, rows));
 }
 
@@ -250,8 +252,8 @@ export function alertsView(context) {
             openAlerts(context, report),
             mutes(context, report),
             h("div.slot", { role: "status" }, outcome && notice(outcome.level, outcome.text)),
-            receivers(context, report.receivers),
-            deliveries(context, report.deliveries),
+            context.seesAll && receivers(context, report.receivers),
+            context.seesAll && deliveries(context, report.deliveries),
           ]
         : notConfigured(context, isInBroker),
     ),

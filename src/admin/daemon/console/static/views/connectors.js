@@ -136,7 +136,7 @@ function operations(context, { connector }) {
  * @param {Connector["connector"]} connector
  */
 function traces(context, { name: id, connect_cluster: cluster }) {
-  if (!context.access.can_read_records || !context.seesAll)
+  if (!context.access.can_read_traces)
     return card("Stack traces", empty("Not authorized", "A stack trace can quote records.", "lock"));
   if (!context.query.has("traces"))
     return card(

@@ -1,0 +1,258 @@
+//! Collects the recent commits and membership changes of a group, and sums them up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::rhythm::{MAX_INTERVAL_MS, is_job};
+use crate::{Commits, Logged, RebalanceLoop};
+
+/// How many of the latest intervals between commits are considered.
+const INTERVALS: usize = 5;
+/// Two commits further apart than this may be two manual resets, so they do not establish an interval.
+const MAX_SINGLE_INTERVAL_MS: i64 = 2 * 60_000;
+/// The consume rate is measured over at least this time, if the commits go back that far.
+const RATE_WINDOW_MS: i64 = 30_000;
+/// A history without commits has to cover this time to be evidence.
+const MIN_COVERAGE_MS: i64 = 5 * 60_000;
+/// A rebalance loop is three rejoins in the long window, which fits the default `max.poll.interval.ms`, or two in the
+/// short one.
+const LONG_LOOP_MS: i64 = 20 * 60_000;
+const SHORT_LOOP_MS: i64 = 2 * 60_000;
+/// A loop has ended after two of its cycles without a membership change, but no sooner than this.
+const MIN_QUIET_MS: i64 = 30_000;
+/// The time that a member may need after a rebalance to look up the log end offset.
+const POSITION_MS: i64 = 5_000;
+
+#[derive(Clone, Copy, Debug)]
+struct Commit {
+    time_ms: i64,
+    offset: i64,
+}
+
+/// The events of one group, added in the order in which they happened.
+#[derive(Clone, Debug, Default)]
+pub struct GroupHistory {
+    /// The time from which all commits are known; `None` if the offsets topic was not read.
+    covered_from_ms: Option<i64>,
+    commits: BTreeMap<String, BTreeMap<i32, Vec<Commit>>>,
+    members: BTreeSet<String>,
+    topics: Vec<String>,
+    /// Whether a member has left since the last join.
+    awaits_rejoin: bool,
+    /// When a member last left.
+    left_ms: Option<i64>,
+    rejoins_ms: Vec<i64>,
+    /// When the group got its first member, and when it was empty again.
+    runs: Vec<(i64, Option<i64>)>,
+    membership_changed_ms: Option<i64>,
+    rebalanced_ms: Option<i64>,
+}
+
+impl GroupHistory {
+    /// Sets the time from which all records of the offsets topic were added.
+    #[must_use]
+    pub fn covering(self, covered_from_ms: Option<i64>) -> GroupHistory {
+        GroupHistory { covered_from_ms, ..self }
+    }
+
+    /// Returns the time from which all records of the offsets topic were added.
+    pub const fn covered_from_ms(&self) -> Option<i64> {
+        self.covered_from_ms
+    }
+
+    /// Adds a commit.
+    pub fn commit(&mut self, topic: &str, partition: i32, time_ms: i64, offset: i64) {
+        let of_topic = match self.commits.get_mut(topic) {
+            Some(known) => known,
+            None => self.commits.entry(topic.to_owned()).or_default(),
+        };
+        of_topic.entry(partition).or_default().push(Commit { time_ms, offset });
+    }
+
+    /// Forgets the commits for a partition.
+    pub fn delete_offset(&mut self, topic: &str, partition: i32) {
+        self.commits.get_mut(topic).and_then(|of_topic| of_topic.remove(&partition));
+    }
+
+    /// Adds a member, unless it is known.
+    pub fn join(&mut self, time_ms: i64, member: String) {
+        if self.members.is_empty() {
+            self.runs.push((time_ms, None));
+        }
+        if self.members.insert(member) {
+            self.membership_changed_ms = Some(time_ms);
+            if std::mem::take(&mut self.awaits_rejoin) {
+                self.rejoins_ms.push(time_ms);
+            }
+        }
+    }
+
+    /// Removes a member.
+    pub fn leave(&mut self, time_ms: i64, member: &str) {
+        self.members.remove(member);
+        self.note_departure(time_ms);
+    }
+
+    /// Records the members of a new generation. An empty generation means that the last member has left.
+    pub fn set_members(&mut self, time_ms: i64, members: BTreeSet<String>) {
+        if members.is_empty() || !self.members.is_subset(&members) {
+            self.members.retain(|member| members.contains(member));
+            self.note_departure(time_ms);
+        }
+        self.rebalanced_ms = Some(time_ms);
+        members.into_iter().for_each(|member| self.join(time_ms, member));
+    }
+
+    fn note_departure(&mut self, time_ms: i64) {
+        (self.awaits_rejoin, self.left_ms, self.membership_changed_ms) = (true, Some(time_ms), Some(time_ms));
+        if let Some((_, end)) = self.runs.last_mut().filter(|_| self.members.is_empty()) {
+            end.get_or_insert(time_ms);
+        }
+    }
+
+    /// Records the members of a poll, for clusters whose offsets topic cannot be read.
+    pub fn observe_members(&mut self, time_ms: i64, members: BTreeSet<String>) {
+        if members != self.members {
+            self.set_members(time_ms, members);
+        }
+    }
+
+    /// Records the members' topics, unless there are none.
+    pub fn subscribe(&mut self, topics: Vec<String>) {
+        if !topics.is_empty() {
+            self.topics = topics;
+        }
+    }
+
+    /// Returns the latest known subscription. A group does not report one while it is empty or rebalancing.
+    pub fn topics(&self) -> &[String] {
+        &self.topics
+    }
+
+    /// Returns the rebalance loop that the group is in.
+    pub fn rebalance_loop(&self, now_ms: i64) -> Option<RebalanceLoop> {
+        let recent = &self.rejoins_ms[self.rejoins_ms.partition_point(|time| now_ms - time > LONG_LOOP_MS)..];
+        let &[.., previous, last] = recent else { return None };
+        let cycle_ms = last - recent[recent.len().saturating_sub(3)];
+        let is_frequent = recent.len() > 2 || now_ms - previous <= SHORT_LOOP_MS;
+        let is_ongoing = now_ms - self.membership_changed_ms? <= cycle_ms.max(2 * (last - previous)).max(MIN_QUIET_MS);
+        (is_frequent && is_ongoing).then(|| RebalanceLoop {
+            rejoins: recent.len(),
+            seconds: u64::try_from((now_ms - recent[0]) / 1000).unwrap_or(0),
+            previous_rejoin_ms: now_ms - previous,
+        })
+    }
+
+    /// Returns the evidence at `now_ms`.
+    pub fn summary(&self, now_ms: i64) -> Summary<'_> {
+        let of_group = Logged {
+            members_left: self.has_no_consumer(now_ms),
+            was_active: self.membership_changed_ms.is_some() || self.all_commits().any(|commits| commits.len() > 1),
+            rebalance_loop: self.rebalance_loop(now_ms),
+            job_period_ms: self.job_period_ms(),
+            ..Logged::default()
+        };
+        let longest_interval_ms = self.all_commits().filter_map(|all| intervals(since_reset(all)).pop()).max();
+        Summary { history: self, now_ms, of_group, longest_interval_ms }
+    }
+
+    fn all_commits(&self) -> impl Iterator<Item = &[Commit]> {
+        self.commits.values().flat_map(BTreeMap::values).map(Vec::as_slice)
+    }
+
+    /// Returns whether a group that is empty now has had only offset resets since its members left. A reset commits a
+    /// partition once, or moves it back. A consumer that uses `assign()` keeps committing.
+    fn has_no_consumer(&self, now_ms: i64) -> bool {
+        let Some(covered_from_ms) = self.covered_from_ms else { return false };
+        // The members may have left before the history begins.
+        let is_long = now_ms - covered_from_ms >= MAX_INTERVAL_MS && self.all_commits().next().is_some();
+        let Some(left_ms) = self.left_ms.or(is_long.then_some(covered_from_ms)) else { return false };
+        let keeps_committing = |commits: &[Commit]| {
+            let latest = &commits[commits.len().saturating_sub(3)..];
+            matches!(latest, [.., previous, _] if previous.time_ms > left_ms) && latest.is_sorted_by_key(|c| c.offset)
+        };
+        !self.all_commits().any(keeps_committing)
+    }
+
+    fn job_period_ms(&self) -> Option<i64> {
+        let &[.., (_, Some(first_end)), (second, Some(second_end)), (third, Some(third_end))] = &self.runs[..] else {
+            return None;
+        };
+        let period_ms = (second - first_end).min(third - second_end);
+        is_job((second_end - second).max(third_end - third), period_ms).then_some(period_ms)
+    }
+}
+
+/// A history at one time.
+#[derive(Clone, Copy, Debug)]
+pub struct Summary<'a> {
+    history: &'a GroupHistory,
+    now_ms: i64,
+    of_group: Logged,
+    longest_interval_ms: Option<i64>,
+}
+
+impl Summary<'_> {
+    /// Returns the evidence about a partition with this committed offset.
+    pub fn of_partition(&self, topic: &str, partition: i32, committed: Option<i64>) -> Logged {
+        let Some(committed) = committed else {
+            return Logged { resumed_ms: self.assigned_ms().map(|time| self.now_ms - time), ..self.of_group };
+        };
+        let commits = self.commits(topic, partition, committed);
+        let reached_ms = commits.map(|commits| self.now_ms - commits.unchanged_ms);
+        let resumed = self.history.runs.iter().find(|(start, _)| Some(*start) > reached_ms);
+        Logged { commits, resumed_ms: resumed.map(|(start, _)| self.now_ms - start), ..self.of_group }
+    }
+
+    /// Returns the time from which the group must read every record, whatever its `auto.offset.reset`.
+    pub fn new_records_from(&self) -> Option<i64> {
+        self.assigned_ms().map(|time| time + POSITION_MS)
+    }
+
+    fn assigned_ms(&self) -> Option<i64> {
+        let GroupHistory { covered_from_ms, membership_changed_ms, rebalanced_ms, .. } = *self.history;
+        covered_from_ms.and(covered_from_ms.max(membership_changed_ms).max(rebalanced_ms))
+    }
+
+    fn commits(&self, topic: &str, partition: i32, committed: i64) -> Option<Commits> {
+        let (now_ms, of_group) = (self.now_ms, self.longest_interval_ms);
+        let covered_ms = now_ms - self.history.covered_from_ms?;
+        let Some(all) = self.history.commits.get(topic).and_then(|of_topic| of_topic.get(&partition)) else {
+            let (unchanged_ms, silent_ms) = (covered_ms, covered_ms);
+            let commits = Commits { unchanged_ms, silent_ms, longest_interval_ms: of_group, ..Commits::default() };
+            return (covered_ms >= MIN_COVERAGE_MS || of_group.is_some()).then_some(commits);
+        };
+        let silent_ms = (now_ms - all.last()?.time_ms).max(0);
+        // Later records are newer than the offsets that were fetched, or belong to transactions that did not commit.
+        let commits = since_reset(&all[..=all.iter().rposition(|commit| commit.offset == committed)?]);
+        let (last, reached) = (commits.last()?, commits.iter().find(|commit| commit.offset == committed)?);
+        let intervals = intervals(commits);
+        let usual_interval_ms = intervals.get(intervals.len().saturating_sub(1) / 2).copied();
+        let window_ms = usual_interval_ms.map_or(0, |interval| interval * 5 / 2).max(RATE_WINDOW_MS);
+        let first = commits.iter().find(|commit| last.time_ms - commit.time_ms <= window_ms)?;
+        let progress = (last.offset.saturating_sub(first.offset), last.time_ms - first.time_ms);
+        Some(Commits {
+            unchanged_ms: (now_ms - reached.time_ms).max(0),
+            silent_ms,
+            usual_interval_ms,
+            longest_interval_ms: intervals.last().copied().or(of_group),
+            progress: (progress.0 > 0 && progress.1 >= 1_000).then_some(progress),
+            has_advanced: commits[0].offset < committed,
+        })
+    }
+}
+
+/// Returns the commits from the last move backward on. What came before says nothing about the consumer that runs now.
+fn since_reset(commits: &[Commit]) -> &[Commit] {
+    &commits[commits.windows(2).rposition(|pair| pair[1].offset < pair[0].offset).map_or(0, |at| at + 1)..]
+}
+
+/// Returns the latest intervals between commits in ascending order, or none if they do not establish a schedule.
+fn intervals(commits: &[Commit]) -> Vec<i64> {
+    let latest = commits.windows(2).rev().take(INTERVALS).map(|pair| pair[1].time_ms - pair[0].time_ms);
+    let mut intervals: Vec<i64> = latest.filter(|ms| (0..=MAX_INTERVAL_MS).contains(ms)).collect();
+    if matches!(*intervals, [only] if only > MAX_SINGLE_INTERVAL_MS) {
+        intervals.clear();
+    }
+    intervals.sort_unstable();
+    intervals
+}

@@ -1,0 +1,74 @@
+//! Evidence about a group that its offsets do not give. Its times count back from the poll that carries it.
+
+use serde::{Deserialize, Serialize};
+
+/// The evidence about one partition. The default is no evidence.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Logged {
+    /// Whether the group has no protocol type. Its consumers use `assign()`, so they never appear as members.
+    pub is_standalone: bool,
+    /// Whether a member subscribes to the topic.
+    pub is_subscribed: bool,
+    /// Whether the last member has left and no consumer has committed since. An offset reset does not count.
+    pub members_left: bool,
+    /// Whether the group had members or commits in the time that was read.
+    pub was_active: bool,
+    /// The rebalance loop that the group is in.
+    pub rebalance_loop: Option<RebalanceLoop>,
+    /// The recent commits for the partition.
+    pub commits: Option<Commits>,
+    /// The time since an empty group got a member: the first time after the last commit, or without one the last time
+    /// that its members changed.
+    pub resumed_ms: Option<i64>,
+    /// Without a commit: the age of the first record that was produced while the current members were there.
+    pub new_record_ms: Option<i64>,
+    /// The time between the runs of a job.
+    pub job_period_ms: Option<i64>,
+}
+
+/// Members that keep leaving a group and joining it again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RebalanceLoop {
+    /// How often a member joined after one had left.
+    pub rejoins: usize,
+    /// The time since the first of these rejoins.
+    pub seconds: u64,
+    /// The time since the last rejoin but one.
+    pub previous_rejoin_ms: i64,
+}
+
+/// A summary of the recent commits for one partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Commits {
+    /// The committed offset has been the same for at least this time.
+    pub unchanged_ms: i64,
+    /// Nothing was committed for at least this time, not even the same offset.
+    pub silent_ms: i64,
+    /// The median interval between commits.
+    pub usual_interval_ms: Option<i64>,
+    /// The longest interval between commits. A partition with too few commits takes that of the whole group.
+    pub longest_interval_ms: Option<i64>,
+    /// How many records the latest commits advanced by, and in how many milliseconds.
+    pub progress: Option<(i64, i64)>,
+    /// Whether the commit that led to this offset was read, so that `unchanged_ms` is exact.
+    #[doc(hidden)]
+    pub has_advanced: bool,
+}
+
+impl Commits {
+    /// Returns the records consumed per second, unless the offset has stopped advancing on schedule.
+    #[doc(hidden)]
+    pub fn rate(&self) -> Option<f64> {
+        let (records, ms) = self.progress?;
+        (self.unchanged_ms <= schedule_ms(self.usual_interval_ms?)).then(|| records as f64 * 1000.0 / ms as f64)
+    }
+}
+
+/// Returns how long after a commit the next one is still on schedule.
+pub(crate) const fn schedule_ms(interval_ms: i64) -> i64 {
+    interval_ms.saturating_add(interval_ms / 2 + 2_000)
+}

@@ -1,0 +1,109 @@
+//! Collects evidence about groups beyond their offsets: from the offsets topic, and from the timestamps of records.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::{Activity, RebalanceLoop, commit_log};
+use crate::groups::{DescribedGroup, PartitionLag};
+use crate::{OpsError, Refusal, Result};
+use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
+use logbus_lag::{GroupHistory, NextRecord};
+use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC, TimestampMs};
+
+/// The window over which the arrival rate is estimated. It is shorter if the traffic began within it.
+const ARRIVAL_WINDOW_MS: i64 = 60_000;
+const MIN_ARRIVAL_WINDOW_MS: i64 = 10_000;
+
+/// Returns whether a group's history can change its verdict: it has unread records, or no known partitions.
+pub(super) fn needs_history(rows: &[PartitionLag]) -> bool {
+    let has_unread = |row: &PartitionLag| row.lag > Some(0) || row.position().is_some_and(|p| p.deleted_unread() > 0);
+    rows.is_empty() || rows.iter().any(has_unread)
+}
+
+/// Returns the evidence about each group on each of its partitions, given the offsets that were fetched before.
+pub async fn activities(
+    cluster: &Cluster,
+    groups: &[DescribedGroup],
+    rows: &[Vec<PartitionLag>],
+) -> Vec<BTreeMap<At, Activity>> {
+    let wanted = groups.iter().zip(rows).filter(|(group, rows)| !group.is_share() && needs_history(rows));
+    let histories = commit_log::read(cluster, &Vec::from_iter(wanted.map(|(group, _)| &*group.group))).await;
+    let all: Vec<_> = groups.iter().zip(rows).map(|(group, rows)| (group, rows.as_slice())).collect();
+    let by_partition = |(rows, activities): (&Vec<PartitionLag>, Vec<Activity>)| {
+        rows.iter().map(PartitionLag::at).zip(activities).collect()
+    };
+    rows.iter().zip(summarize(cluster, &histories, &all).await).map(by_partition).collect()
+}
+
+/// Returns the evidence for each row of each group.
+pub(super) async fn summarize(
+    cluster: &Cluster,
+    histories: &HashMap<String, GroupHistory>,
+    groups: &[(&DescribedGroup, &[PartitionLag])],
+) -> Vec<Vec<Activity>> {
+    let (now_ms, none) = (TimestampMs::now().0, GroupHistory::default());
+    let (mut all, mut lookups) = (Vec::with_capacity(groups.len()), Vec::new());
+    for (slot, (group, rows)) in groups.iter().enumerate() {
+        let summary = histories.get(&group.group).unwrap_or(&none).summary(now_ms);
+        let activity = |row: &PartitionLag| {
+            Activity::from(summary.of_partition(&row.topic, row.partition, row.committed))
+                .on_topic_of(group, &row.topic)
+        };
+        all.push(Vec::from_iter(rows.iter().map(activity)));
+        let Some(since) = summary.new_records_from().filter(|_| !group.protocol_type.is_empty()) else { continue };
+        let uncommitted = rows.iter().enumerate().filter(|(_, row)| row.committed.is_none() && row.lag > Some(0));
+        lookups.extend(uncommitted.map(|(index, row)| (row.at(), since, slot, index)));
+    }
+    while !lookups.is_empty() {
+        // A request has one time for each partition.
+        let round: BTreeMap<At, i64> = lookups.iter().map(|(at, since, ..)| (at.clone(), *since)).to_map();
+        let found = first_records_from(cluster, &round).await;
+        for (at, _, slot, index) in lookups.extract_if(.., |(at, since, ..)| round.get(at) == Some(since)) {
+            let activity = &mut all[slot][index];
+            match found.get(&at).map(|first| first.map(|first| NextRecord::written_at(first.timestamp, now_ms))) {
+                Some(Some(NextRecord::Age(ms))) => activity.new_record_ms = Some(ms),
+                Some(None) => {}
+                // Without a usable response, it is unknown what came after the members.
+                _ => activity.resumed_ms = None,
+            }
+        }
+    }
+    all
+}
+
+/// Returns the first record of each partition from a time on, or `None` if there is none. Failures are left out.
+async fn first_records_from(cluster: &Cluster, times: &BTreeMap<At, i64>) -> BTreeMap<At, Option<FoundOffset>> {
+    let wanted = Vec::from_iter(times.iter().map(|(at, time)| (at.clone(), OffsetAt::Time(TimestampMs(*time)))));
+    let found = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await.unwrap_or_default();
+    found.into_iter().filter_map(|(at, first)| Some((at, Some(first.ok()?).filter(|first| first.offset >= 0)))).to_map()
+}
+
+/// Estimates each partition's recent arrival rate from record timestamps. It misses backfilled records.
+pub(super) async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64> {
+    let now_ms = TimestampMs::now().0;
+    let ends: BTreeMap<At, i64> = rows.iter().filter_map(|row| Some((row.at(), row.end?))).to_map();
+    let times = ends.keys().map(|at| (at.clone(), now_ms - ARRIVAL_WINDOW_MS)).to_map();
+    let rate = |(at, first): (At, Option<FoundOffset>)| {
+        let Some(first) = first else { return Some((at, 0.0)) };
+        let NextRecord::Age(age_ms) = NextRecord::written_at(first.timestamp, now_ms) else { return None };
+        let arrived = (ends.get(&at)? - first.offset).max(0);
+        Some((at, arrived as f64 * 1000.0 / age_ms.clamp(MIN_ARRIVAL_WINDOW_MS, ARRIVAL_WINDOW_MS) as f64))
+    };
+    first_records_from(cluster, &times).await.into_iter().filter_map(rate).to_map()
+}
+
+/// Returns those of `groups` that are in a rebalance loop.
+pub(crate) async fn rebalance_loops(cluster: &Cluster, groups: &[&str]) -> BTreeMap<String, RebalanceLoop> {
+    let histories = commit_log::read(cluster, groups).await;
+    let now_ms = TimestampMs::now().0;
+    histories.into_iter().filter_map(|(group, history)| Some((group, history.rebalance_loop(now_ms)?))).to_map()
+}
+
+/// Reports partitions of the offsets topic without a leader. No broker lists their groups, and none returns an error.
+pub(crate) async fn missing_coordinators(cluster: &Cluster) -> Result<Option<(String, OpsError)>> {
+    let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await?;
+    let offline = metadata.topics.values().flat_map(|topic| &topic.partitions).filter(|p| p.leader < 0).count();
+    let subject = "some groups".to_owned();
+    let message = format!("their coordinator is unavailable (offline partitions of {OFFSETS_TOPIC}: {offline})");
+    let refusal = Refusal { code: ErrorCode::CoordinatorNotAvailable, message: Some(message) };
+    Ok((offline > 0).then(|| (subject.clone(), refusal.about(subject))))
+}

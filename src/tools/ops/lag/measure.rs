@@ -1,0 +1,286 @@
+//! Measures groups: polls them once, reads their history, and polls again those that need it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::{Duration, Instant};
+
+use super::sample::SampledGroup;
+use super::{AssessedLag, Lags, TopicDeliveries, commit_log, evidence, first_unread, held_back, missing_coordinators};
+use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, ReportedDeliveries};
+use crate::{OpsError, Result};
+use logbus_client::{At, BoxFuture, Cluster};
+use logbus_lag::GroupHistory;
+use logbus_model::TimestampMs;
+
+/// Maximum sample duration while some brokers do not respond.
+const MAX_DEGRADED_SAMPLE: Duration = Duration::from_secs(1);
+/// The pauses between polls grow from the first to the second.
+const MIN_PAUSE: Duration = Duration::from_millis(250);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// A pause is at least this many times as long as a poll takes.
+const IDLE_FACTOR: u32 = 2;
+/// Up to this many groups are described at every poll, and have their history read even if they have no lag.
+const FEW_GROUPS: usize = 10;
+/// After a longer sample, the history is read again.
+const MAX_HISTORY_AGE: Duration = Duration::from_secs(2);
+
+/// How long to poll.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sample {
+    /// All groups, for this time. Zero also omits the consume rates.
+    Fixed(Duration),
+    /// Each group until its verdict is decided, for at most this time.
+    UntilDecided(Duration),
+}
+
+/// What to measure.
+#[derive(Clone, Copy, Debug)]
+pub struct Query<'a> {
+    /// The groups, or `None` for all.
+    pub groups: Option<&'a [String]>,
+    /// The only topic to return rows for.
+    pub topic: Option<&'a str>,
+    /// How long to poll.
+    pub sample: Sample,
+    /// Whether to read `__consumer_offsets`.
+    pub reads_history: bool,
+}
+
+impl<'a> Query<'a> {
+    /// Returns the query for all topics of some groups, with their history.
+    pub const fn of(groups: Option<&'a [String]>, sample: Sample) -> Query<'a> {
+        Query { groups, topic: None, sample, reads_history: true }
+    }
+}
+
+/// The measured lags, and the errors for those that could not be measured.
+#[derive(Clone, Debug, Default)]
+pub struct Measurement {
+    /// One row per group and topic. The rows of a group are next to each other.
+    pub rows: Vec<AssessedLag>,
+    /// Each failed subject, such as `group billing` or `groups of broker 3`, with its error.
+    pub failures: Vec<(String, OpsError)>,
+}
+
+impl Measurement {
+    /// Returns the rows of each group.
+    pub fn by_group(&self) -> impl Iterator<Item = &[AssessedLag]> {
+        self.rows.chunk_by(|a, b| a.group == b.group)
+    }
+
+    /// Fetches the deliveries of the share groups.
+    pub async fn deliveries(&self, cluster: &Cluster) -> TopicDeliveries {
+        let (rows, mut wanted) = (self.rows.iter().filter(|row| row.is_share), Vec::new());
+        for row in rows.clone() {
+            wanted.extend(row.partitions.iter().map(|p| (&*row.group, &*row.topic, p.partition)));
+        }
+        let reported = ReportedDeliveries::fetch(cluster, wanted).await;
+        let total = |row: &AssessedLag| {
+            let parts = row.partitions.iter().map(|p| reported.get(&row.group, &row.topic, p.partition));
+            ((row.group.clone(), row.topic.clone()), Deliveries::total(parts))
+        };
+        rows.map(total).collect()
+    }
+}
+
+impl From<Measurement> for Lags {
+    fn from(measured: Measurement) -> Lags {
+        Lags { rows: measured.rows.into_iter().map(|row| row.topic_lag).collect(), untold: measured.failures }
+    }
+}
+
+/// Measures groups.
+///
+/// # Errors
+/// [`OpsError`] if the cluster is unreachable. A failure of one group, coordinator or partition does not hide the
+/// others.
+pub fn measure<'a>(cluster: &'a Cluster, query: Query<'a>) -> BoxFuture<'a, Result<Measurement>> {
+    Box::pin(async move {
+        let (failures, groups, histories, polled_members, arrival) = Default::default();
+        let mut run = Run { cluster, query, failures, groups, histories, polled_members, arrival };
+        let started = run.first_poll().await?;
+        run.sample(started).await?;
+        let Run { groups, failures, arrival, .. } = run;
+        let (is_fixed, now) = (matches!(query.sample, Sample::Fixed(_)), TimestampMs::now().0);
+        let rows = groups.into_iter().flat_map(|group| group.into_rows(&arrival, is_fixed, now));
+        Ok(Measurement {
+            rows: rows.filter(|row| query.topic.is_none_or(|topic| topic == row.topic)).collect(),
+            failures,
+        })
+    })
+}
+
+struct Run<'a> {
+    cluster: &'a Cluster,
+    query: Query<'a>,
+    failures: Vec<(String, OpsError)>,
+    groups: Vec<SampledGroup>,
+    histories: HashMap<String, GroupHistory>,
+    /// The membership changes that polls have seen, for clusters whose offsets topic cannot be read.
+    polled_members: HashMap<String, GroupHistory>,
+    /// The estimate of records produced per second, by partition.
+    arrival: BTreeMap<At, f64>,
+}
+
+impl Run<'_> {
+    /// Returns the time of the poll.
+    async fn first_poll(&mut self) -> Result<Instant> {
+        let described = self.describe().await?;
+        let (started, at) = (Instant::now(), TimestampMs::now().0);
+        let offsets = groups::offsets_of(self.cluster, &described).await?;
+        for (group, rows) in described.into_iter().zip(offsets) {
+            match rows {
+                Ok(rows)
+                    if rows.is_empty() || self.query.topic.is_none_or(|t| rows.iter().any(|row| row.topic == t)) =>
+                {
+                    self.groups.push(SampledGroup::new(group, rows, at));
+                }
+                Ok(_) => {}
+                Err(error) => self.fail(&group.group, error),
+            }
+        }
+        let all = Vec::from_iter(0..self.groups.len());
+        self.note_members(&all);
+        self.read_histories(&all).await;
+        self.add_uncommitted(&all).await?;
+        let rows: Vec<&PartitionLag> = self.groups.iter().flat_map(|group| &group.rows).collect();
+        self.arrival = evidence::arrival_rates(self.cluster, &rows).await;
+        self.gather(&all, true).await;
+        Ok(started)
+    }
+
+    async fn describe(&mut self) -> Result<Vec<DescribedGroup>> {
+        let described = match self.query.groups {
+            Some(names) => groups::describe_any(self.cluster, names).await?,
+            None => {
+                let (listed, silent) = groups::list_consuming(self.cluster).await?;
+                self.failures.extend(silent.into_iter().map(|(id, why)| {
+                    let subject = format!("groups of broker {id}");
+                    (subject.clone(), why.about(subject))
+                }));
+                self.failures.extend(missing_coordinators(self.cluster).await?);
+                let is_reader =
+                    |g: &ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | "");
+                groups::describe_listed(self.cluster, &Vec::from_iter(listed.into_iter().filter(is_reader))).await?
+            }
+        };
+        let found =
+            |(name, result): (String, Result<_, _>)| result.map_err(|e| self.fail(&name, OpsError::from(e))).ok();
+        Ok(described.into_iter().filter_map(found).collect())
+    }
+
+    fn fail(&mut self, group: &str, error: OpsError) {
+        self.failures.push((format!("group {group}"), error));
+    }
+
+    fn note_members(&mut self, slots: &[usize]) {
+        for group in slots.iter().map(|slot| &self.groups[*slot].group) {
+            let history = self.polled_members.entry(group.group.clone()).or_default();
+            history.subscribe(group.members.iter().flat_map(|member| &member.subscribed).cloned().collect());
+            history
+                .observe_members(TimestampMs::now().0, group.members.iter().map(|member| member.id.clone()).collect());
+        }
+    }
+
+    async fn read_histories(&mut self, slots: &[usize]) {
+        let is_wanted = |sampled: &&SampledGroup| {
+            let is_needed = self.groups.len() <= FEW_GROUPS || evidence::needs_history(&sampled.rows);
+            self.query.reads_history && is_needed && !sampled.group.is_share()
+        };
+        let wanted = slots.iter().map(|slot| &self.groups[*slot]).filter(is_wanted);
+        let read = commit_log::read(self.cluster, &Vec::from_iter(wanted.map(|sampled| &*sampled.group.group))).await;
+        self.histories.clone_from(&self.polled_members);
+        self.histories.extend(read);
+    }
+
+    /// Gives rows to the running groups that have neither a commit nor, during a rebalance, a subscription.
+    async fn add_uncommitted(&mut self, slots: &[usize]) -> Result<()> {
+        for slot in slots {
+            let (SampledGroup { group, rows, .. }, now) = (&self.groups[*slot], TimestampMs::now().0);
+            let Some(history) = self.histories.get(&group.group).filter(|_| rows.is_empty()) else { continue };
+            if !group.is_share() && (!group.members.is_empty() || history.rebalance_loop(now).is_some()) {
+                self.groups[*slot].rows = group.uncommitted_offsets(self.cluster, history.topics()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fetches the evidence about the current offsets, and applies both.
+    async fn gather(&mut self, slots: &[usize], has_new_history: bool) {
+        let rows: Vec<Vec<PartitionLag>> = slots.iter().map(|slot| self.groups[*slot].rows.clone()).collect();
+        let groups = slots.iter().zip(&rows).map(|(slot, rows)| (&self.groups[*slot].group, rows.as_slice()));
+        let groups = Vec::from_iter(groups.filter(|_| has_new_history));
+        let (activities, unread, held) = tokio::join!(
+            evidence::summarize(self.cluster, &self.histories, &groups),
+            first_unread(self.cluster, &rows),
+            held_back(self.cluster, rows.iter().flatten()),
+        );
+        let now = TimestampMs::now().0;
+        for (index, slot) in slots.iter().enumerate() {
+            self.groups[*slot].set_evidence(activities.get(index).map(Vec::as_slice), &unread[index], &held, now);
+            self.groups[*slot].observe(&self.arrival);
+        }
+    }
+
+    async fn sample(&mut self, started: Instant) -> Result<()> {
+        let (Sample::Fixed(limit) | Sample::UntilDecided(limit)) = self.query.sample;
+        // During an outage, a quick partial result matters more than consume rates.
+        let is_complete =
+            self.failures.is_empty() && !self.groups.iter().flat_map(|g| &g.rows).any(PartitionLag::is_unknown);
+        let limit = if is_complete { limit } else { limit.min(MAX_DEGRADED_SAMPLE) };
+        let (mut sampled, mut elapsed, mut pause) = (BTreeSet::new(), Duration::ZERO, MIN_PAUSE);
+        while elapsed < limit {
+            let is_open = |slot: &usize| match self.query.sample {
+                Sample::Fixed(_) => true,
+                Sample::UntilDecided(_) => self.groups[*slot].needs_sample(self.query.topic),
+            };
+            let open: Vec<usize> = (0..self.groups.len()).filter(is_open).collect();
+            if open.is_empty() {
+                break;
+            }
+            tokio::time::sleep_until((started + limit.min(elapsed + pause)).into()).await;
+            elapsed = started.elapsed();
+            self.poll(&open).await?;
+            pause = (elapsed / 2).clamp(MIN_PAUSE, MAX_PAUSE).max((started.elapsed() - elapsed) * IDLE_FACTOR);
+            sampled.extend(open);
+        }
+        let (sampled, is_stale) = (Vec::from_iter(sampled), elapsed >= MAX_HISTORY_AGE);
+        if is_stale {
+            self.read_histories(&sampled).await;
+            self.add_uncommitted(&sampled).await?;
+        }
+        self.gather(&sampled, is_stale).await;
+        Ok(())
+    }
+
+    async fn poll(&mut self, slots: &[usize]) -> Result<()> {
+        if slots.len() <= FEW_GROUPS {
+            let names: Vec<String> = slots.iter().map(|slot| self.groups[*slot].group.group.clone()).collect();
+            // If this fails, the last description stays. Fetching the offsets reports a lost coordinator.
+            let described = tokio::time::timeout(MAX_PAUSE, groups::describe_any(self.cluster, &names)).await;
+            for (slot, (_, latest)) in slots.iter().zip(described.ok().and_then(Result::ok).unwrap_or_default()) {
+                latest.into_iter().for_each(|latest| self.groups[*slot].group = latest);
+            }
+            self.note_members(slots);
+        }
+        let described: Vec<DescribedGroup> = slots.iter().map(|slot| self.groups[*slot].group.clone()).collect();
+        let at = TimestampMs::now().0;
+        for ((slot, group), rows) in
+            slots.iter().zip(&described).zip(groups::offsets_of(self.cluster, &described).await?)
+        {
+            let rows = match rows {
+                // A group without commits has no rows while it rebalances.
+                Ok(rows) if rows.is_empty() && self.groups[*slot].rows.iter().all(|row| row.committed.is_none()) => {
+                    continue;
+                }
+                Ok(rows) => rows,
+                Err(error) => {
+                    self.fail(&group.group, error);
+                    Vec::new()
+                }
+            };
+            self.groups[*slot].set_rows(rows, at);
+            self.groups[*slot].observe(&self.arrival);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,252 @@
+//! The result of a measurement: one row per group and topic.
+
+use std::ops::Deref;
+
+use serde::Serialize;
+
+use super::verdict::with_separators;
+use super::{Next, Verdict, lag_ms};
+use crate::OpsError;
+use crate::groups::{DescribedGroup, PartitionLag};
+use logbus_lag::{Assessment, Condition, is_rebalancing};
+use logbus_model::{SortRows as _, plural};
+
+/// A group's lag on one topic.
+#[derive(Clone, Debug, Serialize)]
+pub struct TopicLag {
+    /// The group.
+    pub group: String,
+    /// The topic.
+    pub topic: String,
+    /// The group's state.
+    pub state: String,
+    /// Number of members.
+    pub members: usize,
+    /// Number of records not yet consumed, including partitions without a committed offset. `None` if the lag of a
+    /// partition is unknown. In that case, [`TopicLag::min_unread`] gives a lower bound.
+    pub lag: Option<i64>,
+    /// Age of the oldest unread record, in milliseconds.
+    pub lag_ms: Option<i64>,
+    /// Number of records that were deleted before the group read them.
+    pub deleted_unread: i64,
+    /// Records produced per second, from the growth of the log end offsets during the sample. Without a sample, it is
+    /// an estimate from record timestamps.
+    pub in_rate: Option<f64>,
+    /// Records consumed per second, over the sample, or over the latest commits if the sample is too short.
+    pub out_rate: Option<f64>,
+    /// Seconds until the lag reaches zero at these rates.
+    pub drains_in_s: Option<f64>,
+    /// The verdict on the worst partition.
+    pub verdict: Verdict,
+    /// The partitions that the verdict applies to, largest lag first. Empty if it applies to all.
+    pub worst: Vec<i32>,
+    /// The lag and verdict of each partition.
+    pub partitions: Vec<PartitionVerdict>,
+}
+
+impl TopicLag {
+    /// Describes the verdict and the partitions that it applies to.
+    pub fn reason(&self) -> String {
+        let mut text = match (&self.verdict, places(&self.topic, &self.worst)) {
+            // Name the partitions: a plain "no commits" would contradict the consume rate of the others.
+            (Verdict::Stalled, Some(places)) => format!("stalled: no commits for {places}"),
+            (Verdict::Stalled, None) if self.members == 0 => "stalled: keeps committing the same offset".to_owned(),
+            (verdict, Some(places)) => format!("{verdict} ({places})"),
+            (verdict, None) => verdict.to_string(),
+        };
+        let unknown = self.unknown_partitions();
+        if unknown > 0 && !matches!(self.verdict, Verdict::Untold { .. }) {
+            text.push_str(&format!("; lag unknown in {unknown} of {} partitions", self.partitions.len()));
+        }
+        if self.lag > Some(0) && self.min_unread() == 0 {
+            text.push_str("; only markers or aborted records are left");
+        }
+        if self.verdict.is_standstill() || self.verdict == Verdict::NoCommits {
+            if is_rebalancing(&self.state) {
+                text.push_str("; rebalancing now");
+            } else if self.members == 0 && self.verdict != Verdict::Stalled {
+                text.push_str("; no members");
+            }
+        }
+        if self.deleted_unread > 0 {
+            text.push_str(&format!("; {} deleted unread", plural(with_separators(self.deleted_unread), "record")));
+        }
+        text
+    }
+
+    /// Returns the number of partitions whose lag is unknown, for example because they have no leader.
+    pub fn unknown_partitions(&self) -> usize {
+        self.partitions.iter().filter(|p| p.is_unknown()).count()
+    }
+
+    /// Returns the lag without the partitions whose lag is unknown, and without those in which only transaction markers
+    /// and aborted records are left.
+    pub fn min_unread(&self) -> i64 {
+        let has_records = |p: &&PartitionVerdict| p.lag_ms != Some(0) || p.waiting_since_ms.is_some();
+        self.partitions.iter().filter(has_records).filter_map(|p| p.lag).sum()
+    }
+
+    /// Returns whether a committed offset is past the log end offset, which makes the lag unreliable.
+    pub fn is_past_end(&self) -> bool {
+        self.partitions.iter().any(|p| matches!(p.verdict, Verdict::PastEnd { .. }))
+    }
+}
+
+/// A group's position in one partition, with its verdict.
+#[derive(Clone, Debug, Serialize)]
+pub struct PartitionVerdict {
+    /// The offsets and the lag.
+    #[serde(flatten)]
+    pub standing: PartitionLag,
+    /// Age of the oldest unread record, in milliseconds.
+    pub lag_ms: Option<i64>,
+    /// Timestamp of that record, in milliseconds since the Unix epoch. A live display uses it to keep the age current.
+    pub waiting_since_ms: Option<i64>,
+    /// Number of records that were deleted before the group read them.
+    pub deleted_unread: i64,
+    /// The verdict.
+    pub verdict: Verdict,
+}
+
+impl Deref for PartitionVerdict {
+    type Target = PartitionLag;
+
+    fn deref(&self) -> &PartitionLag {
+        &self.standing
+    }
+}
+
+/// The measured lags, and the errors for those that could not be measured.
+#[derive(Clone, Debug, Default)]
+pub struct Lags {
+    /// One row per group and topic.
+    pub rows: Vec<TopicLag>,
+    /// Each failed subject, such as `group billing` or `groups of broker 3`, with its error.
+    pub untold: Vec<(String, OpsError)>,
+}
+
+/// A row with the assessments behind its verdicts, which distinguish more cases than [`Verdict`] can.
+#[derive(Clone, Debug)]
+pub struct AssessedLag {
+    /// The row.
+    pub topic_lag: TopicLag,
+    /// The condition of the worst partition. One whose offsets are unavailable does not hide a problem in another.
+    pub condition: Condition,
+    /// One for each partition.
+    pub assessments: Vec<Assessment>,
+    /// Whether the group is a share group.
+    pub is_share: bool,
+}
+
+impl Deref for AssessedLag {
+    type Target = TopicLag;
+
+    fn deref(&self) -> &TopicLag {
+        &self.topic_lag
+    }
+}
+
+/// Everything that was measured in one partition.
+pub(super) struct Measured {
+    pub(super) row: PartitionLag,
+    pub(super) assessment: Assessment,
+    pub(super) next: Option<Next>,
+    pub(super) held_by: Option<String>,
+    pub(super) in_rate: Option<f64>,
+    pub(super) out_rate: Option<f64>,
+}
+
+impl Measured {
+    fn verdict(&self, now: i64) -> PartitionVerdict {
+        let (row, waiting_since_ms) = (&self.row, self.next.and_then(Next::written));
+        let has_nothing = self.next == Some(Next::Nothing) || row.lag == Some(0);
+        PartitionVerdict {
+            standing: row.clone(),
+            lag_ms: if has_nothing { Some(0) } else { waiting_since_ms.map(|since| lag_ms(since, now)) },
+            waiting_since_ms,
+            deleted_unread: row.position().map_or(0, |position| position.deleted_unread()),
+            verdict: Verdict::of(&self.assessment, row.offsets().ok(), row.reason(), self.held_by.as_deref()),
+        }
+    }
+
+    fn drains_in_s(&self) -> Option<f64> {
+        let (produced, consumed) = self.assessment.rates?;
+        (consumed > produced).then_some(self.row.lag? as f64 / (consumed - produced))
+    }
+}
+
+impl AssessedLag {
+    /// Sums up the partitions of one topic.
+    pub(super) fn new(group: &DescribedGroup, measured: &[Measured], now: i64) -> AssessedLag {
+        let partitions: Vec<PartitionVerdict> = measured.iter().map(|each| each.verdict(now)).collect();
+        let assessments: Vec<Assessment> = measured.iter().map(|each| each.assessment).collect();
+        let (condition, verdict, worst) = worst_verdict(&partitions, &assessments);
+        // A sum over some of the partitions would understate each figure just when it matters most.
+        let is_complete = partitions.iter().all(|p| !p.is_unknown());
+        let total = |rate: fn(&Measured) -> Option<f64>| {
+            let mut existing = measured.iter().filter(|each| each.row.error.is_none()).peekable();
+            existing.peek().filter(|_| is_complete)?;
+            existing.map(rate).sum::<Option<f64>>().map(f64::abs)
+        };
+        let topic_lag = TopicLag {
+            group: group.group.clone(),
+            topic: partitions[0].topic.clone(),
+            state: group.state.clone(),
+            members: group.members.len(),
+            lag: partitions.iter().filter_map(|p| p.lag).reduce(|a, b| a + b).filter(|_| is_complete),
+            lag_ms: partitions.iter().filter_map(|p| p.lag_ms).max().filter(|_| is_complete),
+            deleted_unread: partitions.iter().map(|p| p.deleted_unread).sum(),
+            in_rate: total(|each| each.in_rate),
+            out_rate: total(|each| each.out_rate),
+            // The topic is drained when its last partition is.
+            drains_in_s: measured.iter().filter_map(Measured::drains_in_s).reduce(f64::max).filter(|_| verdict.is_ok()),
+            verdict,
+            worst,
+            partitions,
+        };
+        AssessedLag { topic_lag, condition, assessments, is_share: group.is_share() }
+    }
+
+    /// Returns each partition with its assessment.
+    pub fn assessed(&self) -> impl Iterator<Item = (&PartitionVerdict, &Assessment)> {
+        self.partitions.iter().zip(&self.assessments)
+    }
+
+    /// Like [`TopicLag::reason`], with the cases that only the assessments show.
+    pub fn describe(&self) -> String {
+        let mut idle =
+            self.assessed().filter(|(_, verdict)| verdict.condition == Condition::Idle).map(|(p, _)| p.partition);
+        match (self.condition, idle.next()) {
+            (Condition::Unsubscribed, _) => self.condition.label().to_owned(),
+            (Condition::BetweenRuns, _) if self.deleted_unread == 0 => "ok: between two runs of a job".to_owned(),
+            (Condition::Idle, _) => "no offset committed, and no new records".to_owned(),
+            (Condition::Ok | Condition::CatchingUp, Some(first)) => {
+                let places = places(&self.topic, &Vec::from_iter([first].into_iter().chain(idle)));
+                format!("{}; no offset committed for {}", self.reason(), places.unwrap_or_default())
+            }
+            _ => self.reason(),
+        }
+    }
+}
+
+fn places(topic: &str, partitions: &[i32]) -> Option<String> {
+    match partitions {
+        [] => None,
+        [one] => Some(format!("{topic}-{one}")),
+        [first, more @ ..] => Some(format!("{topic}-{first} and {} more", more.len())),
+    }
+}
+
+/// Returns the worst condition and verdict among a topic's partitions, and the partitions that have it, largest lag
+/// first. The list is empty if the verdict applies to all, or is ok.
+fn worst_verdict(partitions: &[PartitionVerdict], assessments: &[Assessment]) -> (Condition, Verdict, Vec<i32>) {
+    let rank = |verdict: &Assessment| if verdict.condition.is_outage() { Condition::Unknown } else { verdict.shown() };
+    let condition = assessments.iter().map(rank).max().unwrap_or_default();
+    let alike = partitions.iter().zip(assessments).filter(|(_, verdict)| rank(verdict) == condition);
+    let mut alike: Vec<&PartitionVerdict> = alike.map(|(partition, _)| partition).collect();
+    alike.sort_rows_by_key(|p| std::cmp::Reverse(p.lag));
+    let verdict = alike.first().map_or(Verdict::Ok, |p| p.verdict.clone());
+    let is_general = alike.len() == partitions.len() && !(verdict.is_partition_specific() && partitions.len() > 1);
+    let worst = alike.iter().map(|p| p.partition).filter(|_| !is_general && !verdict.is_ok()).collect();
+    (condition, verdict, worst)
+}

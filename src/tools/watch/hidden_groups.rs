@@ -1,0 +1,79 @@
+//! Notices when ACLs hide groups that the poller used to see. In a listing, they look deleted.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use super::caveat::Caveat;
+use super::parts::Gap;
+use super::snapshot::ClusterSnapshot;
+use logbus_client::{Cluster, ErrorKind};
+use logbus_findings::{Finding, Kind, Severity, Subject};
+use logbus_lag::Policy;
+use logbus_ops::{Result, groups};
+
+/// The pause between checks of the same groups. A broker logs each denial.
+const RECHECK_PAUSE: Duration = Duration::from_secs(60);
+
+/// The groups of the last poll, and those that have become hidden.
+#[derive(Debug, Default)]
+pub(super) struct HiddenGroups {
+    visible: BTreeSet<String>,
+    hidden: BTreeSet<String>,
+    checked_at: Option<Instant>,
+}
+
+impl HiddenGroups {
+    /// Applies the sorted IDs of a poll, if every broker responded. Returns whether a group that was visible is hidden.
+    pub(super) async fn update(
+        &mut self,
+        cluster: &Cluster,
+        visible: Option<&[&str]>,
+        policy: &Policy,
+    ) -> Result<bool> {
+        let Some(visible) = visible else { return Ok(!self.hidden.is_empty()) };
+        let is_gone = |id: &&String| visible.binary_search(&id.as_str()).is_err() && !policy.ignores(id);
+        self.hidden.retain(|id| is_gone(&id));
+        let is_due = self.checked_at.is_none_or(|at| at.elapsed() >= RECHECK_PAUSE);
+        // One group that is still hidden is enough.
+        let again = self.hidden.first().filter(|_| is_due);
+        let suspects: Vec<String> = self.visible.iter().filter(is_gone).chain(again).cloned().collect();
+        if !suspects.is_empty() {
+            let (mut is_confirmed, mut is_settled) = (false, true);
+            for (id, response) in groups::describe_any(cluster, &suspects).await? {
+                match response.err().map(|error| error.kind()) {
+                    Some(ErrorKind::Denied) => is_confirmed |= self.hidden.insert(id) || is_due,
+                    Some(ErrorKind::Unreachable) => is_settled = false,
+                    _ => drop(self.hidden.remove(&id)),
+                }
+            }
+            self.checked_at = (is_confirmed || !is_settled).then(Instant::now);
+        }
+        if !self.visible.iter().map(String::as_str).eq(visible.iter().copied()) {
+            self.visible = visible.iter().map(|id| (*id).to_owned()).collect();
+        }
+        Ok(!self.hidden.is_empty())
+    }
+}
+
+/// Returns what a poll of the groups reports while some have become hidden.
+pub fn gaps() -> [Gap; 2] {
+    [Caveat::PartialView.into_gap(), Gap { broker: None, text: GAP.to_owned() }]
+}
+
+const GAP: &str = "groups that this principal may no longer describe";
+
+impl ClusterSnapshot {
+    /// Returns whether ACLs hide groups that earlier polls saw.
+    #[doc(hidden)]
+    pub fn has_lost_groups(&self) -> bool {
+        self.seen.gaps_of(super::parts::Part::Groups).iter().any(|gap| gap.text == GAP)
+    }
+
+    pub(super) fn hidden_groups_finding(&self) -> Option<Finding> {
+        self.has_lost_groups().then(|| {
+            let cause = "this principal has lost the Describe ACL on groups that it used to see".to_owned();
+            let finding = Finding::new(Kind::GroupsHidden, Subject::Cluster, Severity::Warn, cause, "logbus doctor");
+            Finding { effects: vec!["their problems are not reported".to_owned()], ..finding }
+        })
+    }
+}
