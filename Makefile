@@ -60,6 +60,7 @@ test-full: setup test test-release test-timing test-disk-failure $(SUITES:%=test
 test-full: ## Run both tiers, as root (several hours)
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	DAMAGED_LOGS=10000 LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it damaged_logs::
+	LOGBUS_LAG_DAYS=0..1000 cargo test --profile fast --package logbus-alerts --lib simulation::
 	CRASH_STATES=100000 cargo test --profile quick --lib crash_states::
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
 	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories a_thousand_sequences_of_unclean_elections

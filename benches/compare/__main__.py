@@ -20,6 +20,7 @@ BENCHMARKS = {
     "dump-log": ("scenarios.dump_log", "The check of a log, beside `kafka-dump-log --deep-iteration`"),
     "groups": ("scenarios.groups", "Consumer groups and share groups"),
     "growth": ("scenarios.growth", "The effect of ten times the partitions, groups, connections or bytes"),
+    "lag": ("scenarios.lag", "`lag` and `health`, beside `kafka-consumer-groups --describe`"),
     "large-cluster": ("scenarios.large_cluster", "`health` and `brokers rebalance` with 1,000 mock brokers"),
     "schemas": ("scenarios.schemas", "Avro decoding, key search and loading a registry"),
     "sql": ("scenarios.sql", "The speed and memory of `logbus sql`"),
