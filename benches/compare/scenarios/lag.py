@@ -28,6 +28,11 @@ GROUPS, HUNG, STOPPED, SLOW = 200, range(1, 21), range(21, 31), range(31, 41)
 MAX_LAG_SHARE, MAX_HEALTH_SHARE, MAX_INCIDENT_SECONDS = 0.2, 0.5, 2
 
 
+def assign_paused(consumer: Consumer, partitions: list[TopicPartition]) -> None:
+    consumer.assign(partitions)
+    consumer.pause(partitions)
+
+
 class Traffic:
     """Produces a record a second to each partition of topic `gN`, and commits it for the member of group `gN`."""
 
@@ -40,7 +45,7 @@ class Traffic:
 
     def add(self, number: int) -> None:
         consumer = Consumer(self._config | {"group.id": f"g{number}", "enable.auto.commit": False})
-        consumer.subscribe([f"g{number}"], on_assign=lambda it, assigned: (it.assign(assigned), it.pause(assigned)))
+        consumer.subscribe([f"g{number}"], on_assign=assign_paused)
         with self._lock:
             self._consumers[number], self._offsets[number] = consumer, [0, 0]
 

@@ -65,6 +65,9 @@ pub struct GroupVerdict {
     pub worst: Option<(String, i32)>,
     /// The number of partitions in this condition.
     pub partitions: usize,
+    /// Whether it has members, or that is unknown.
+    #[serde(skip)]
+    pub may_have_members: bool,
     /// Its own problems. The worst partition does not hide those of another kind.
     #[serde(skip)]
     pub findings: Vec<Finding>,
@@ -173,7 +176,17 @@ impl GroupVerdict {
     /// Returns the verdict on a group that could not be evaluated.
     pub fn unknown(group: &str, text: String) -> GroupVerdict {
         let (group, condition) = (group.to_owned(), Condition::Unknown);
-        GroupVerdict { group, condition, text, lag: 0, worst: None, partitions: 0, findings: Vec::new(), outage: None }
+        GroupVerdict {
+            group,
+            condition,
+            text,
+            lag: 0,
+            worst: None,
+            partitions: 0,
+            may_have_members: true,
+            findings: Vec::new(),
+            outage: None,
+        }
     }
 
     /// Evaluates a group from its rows of `ops::lag`.
@@ -213,6 +226,7 @@ impl GroupVerdict {
             lag,
             worst: Some((worst.example.topic.to_owned(), worst.example.partition)),
             partitions: worst.partitions,
+            may_have_members: worst.example.assessment.has_members || worst.condition == Condition::Unknown,
             findings,
             outage: finding(&|verdict| Some(verdict.condition).filter(|condition| condition.is_outage())),
         }

@@ -59,9 +59,16 @@ impl Report {
     /// broker that did not report its losses may hide a problem.
     pub fn level(&self) -> Level {
         let worst = self.checks.iter().map(|check| check.level).min().unwrap_or(Level::Unknown);
-        let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads, CheckId::LostRecords, CheckId::Groups];
-        let may_hide = may_hide.into_iter().any(|id| self.unknown_about(id).is_some());
+        let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads, CheckId::LostRecords];
+        let may_hide = may_hide.into_iter().any(|id| self.unknown_about(id).is_some()) || self.may_hide_stall();
         if worst == Level::Ok && may_hide { Level::Unknown } else { worst }
+    }
+
+    /// A group without members is not counted: scripts wait for `Ok` after they reset one, and it can only be stopped.
+    fn may_hide_stall(&self) -> bool {
+        let mut undecided = self.groups.iter().filter(|group| group.level() == Level::Unknown).peekable();
+        self.unknown_about(CheckId::Groups).is_some()
+            && (undecided.peek().is_none() || undecided.any(|group| group.may_have_members))
     }
 
     /// Adds a check that the caller could not run.

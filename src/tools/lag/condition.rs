@@ -126,7 +126,9 @@ pub struct Assessment {
     pub is_recovered: bool,
     /// Whether the consumer is busy with a backlog in its other partitions.
     pub awaits_turn: bool,
-    /// The time for which polls saw records wait without a commit.
+    /// Whether the group has members.
+    pub has_members: bool,
+    /// The time for which records are known to have waited without a commit.
     pub observed_ms: i64,
     /// The age of the oldest unread record, but no more than the time since it arrived, if that is known.
     pub age_ms: Option<i64>,

@@ -112,7 +112,8 @@ impl<'a> Case<'a> {
         };
         Assessment {
             is_recovered,
-            observed_ms: self.wait.observed_ms,
+            has_members: self.group.members > 0,
+            observed_ms: Some(self.waited_ms()).filter(|ms| *ms >= 1_000).unwrap_or(self.wait.observed_ms),
             age_ms: self.age_ms().max(self.state.wait.map(|wait| wait.observed_ms)).filter(|_| self.has_unread),
             rewound: self.state.recent_rewind(self.group.at),
             loss: self.loss(verdict.condition),

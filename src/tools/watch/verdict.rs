@@ -113,11 +113,11 @@ impl ClusterSnapshot {
 
     /// Returns whether the default limit in records does not apply to a lag.
     #[doc(hidden)]
-    pub fn is_lag_exempt(&self, lag: &GroupLag) -> bool {
+    pub fn is_lag_exempt(&self, lag: &GroupLag, reach: Reach) -> bool {
         let group = find_group(&self.snapshot.groups, &lag.group);
         let states = group.map(|group| partition_states(group, &self.history, self.now)).unwrap_or_default();
         let of_topic = states.iter().filter(|state| state.topic == lag.topic).map(|state| &state.assessment);
-        Reach::Failing.exempts(&lag.group, of_topic, &self.history.lag_policy)
+        reach.exempts(&lag.group, of_topic, &self.history.lag_policy)
     }
 
     /// Returns whether a problem that was last seen in `partition` is over, in a group that has no finding about it.

@@ -12,6 +12,7 @@ mod roles;
 mod rotation;
 mod scopes;
 mod streams;
+mod teams;
 mod tiers;
 
 use std::fs;

@@ -81,7 +81,7 @@ fn a_failure_gives_one_start_and_one_end_across_a_restart_and_an_outage_of_conne
     site.hook.expect(&["firing connector-failed:sink"]);
     let start = site.hook.requests().remove(0).body;
     assert_eq!(start["url"], format!("{}/#/c/c/connectors/sink", daemon.url()));
-    assert_eq!(start["next"], "logbus connect describe sink");
+    assert_eq!(start["next"], format!("logbus connect describe sink --connect-url {}", site.connect.url()));
     daemon.terminate();
     assert!(!format!("{start}{}", fs::read_to_string(site.path("data/c.alerts")).unwrap()).contains("4111-1111"));
 

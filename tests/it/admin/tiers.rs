@@ -103,7 +103,7 @@ fn a_cluster_without_tiered_storage_has_no_check_of_uploads() {
     let broker = Broker::start();
     let run = |words: &str| run_with_stdin(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]), "").out;
     run("topics create t");
-    let (health, described) = (run("health --sample 0s"), run("topics describe t -o json"));
+    let (health, described) = (run("health --sample 0s -o wide"), run("topics describe t -o json"));
     assert!(health.contains("offline partitions") && !health.contains("uploads"), "{health}");
     assert!(described.contains("extents") && !described.contains("\"tiers\""), "{described}");
 }

@@ -330,7 +330,7 @@ fn health_and_top_report_a_failed_task_and_never_pass_without_a_response() {
     let frame = || command_result(sandbox.command(&top).output().unwrap());
     assert_eq!(level(0), "ok");
     sandbox.mock.fail_task("orders");
-    assert_contains(&sandbox.exits(5, &health).out, &failure());
+    assert_contains(&sandbox.exits(5, &health).out.replace("\n      ", " "), &failure());
     assert_contains(&frame().out, &failure());
     sandbox.mock.state().is_down = true;
     assert_eq!(level(4), "unknown");

@@ -27,7 +27,7 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     let lines = "x\n".repeat(1_500);
     assert_eq!(run_with_stdin(&mut logbus(["produce", "orders", "-b", &broker.bootstrap()]), &lines).code, 0);
     // The test machine's disk may be nearly full.
-    let healthy = run(&broker, "health --sample 200ms --disk 100 --p99 10s");
+    let healthy = run(&broker, "health --sample 200ms --disk 100 --p99 10s -o wide");
     assert_eq!((healthy.code, healthy.err.as_str()), (0, ""), "{}", healthy.out);
     let fine = healthy.out.lines().any(|line| line.starts_with("ok") && line.contains("under-replicated partitions"));
     assert!(fine, "{}", healthy.out);
@@ -47,7 +47,7 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     assert_eq!(strict.code, 5);
     let failed = run(&broker, "health --sample 0 --disk 100 --p99 10s --lag 1000");
     assert_eq!(failed.code, 5);
-    assert_eq!(failed.out.lines().next().map(|line| &line[..18]), Some("FAIL  consumer lag"));
+    assert!(failed.out.starts_with("1 finding:\nFAIL  group billing lags"), "{}", failed.out);
     let expected = "error: the cluster is unhealthy: consumer lag\nhint: `logbus lag billing` shows more\n";
     assert_eq!(failed.err, expected);
 

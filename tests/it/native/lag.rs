@@ -51,7 +51,7 @@ fn trimmed_records_are_reported_but_do_not_count_as_lag() {
 
     let reported = lag(&broker);
     assert_eq!((&reported["lag"], &reported["deleted_unread"]), (&0.into(), &990.into()));
-    assert!(done(&broker, "lag g --sample 0 --max 0").contains("ok; 990 records deleted unread"));
+    assert!(done(&broker, "lag g --sample 0 --max 0").contains("; 990 records deleted unread"));
     done(&broker, "wait --until lag-below=0 g --timeout 5s");
     assert!(done(&broker, "groups describe g").ends_with("t-0: 990 records deleted before being consumed\n"));
     let checks: Value = serde_json::from_str(&run(&broker, "health --sample 0 -o json").out).unwrap();
@@ -116,4 +116,41 @@ fn a_transaction_marker_is_not_an_unread_record() {
     );
     commit(&broker, 2);
     assert_eq!(lag(&broker)["min_unread"], 2);
+}
+
+#[test]
+fn lag_of_a_topic_lists_the_groups_that_read_it() {
+    let broker = Broker::start();
+    for (group, topic) in [("g", "t"), ("h", "u")] {
+        done(&broker, &format!("topics create {topic} -p 1"));
+        done(&broker, &format!("groups reset-offsets {group} --topic {topic} --to-earliest --execute"));
+    }
+    done(&broker, "groups reset-offsets h --topic t --to-earliest --execute");
+    let rows = |topic: &str| done(&broker, &format!("lag --topic {topic} -o csv --columns group,topic --no-headers"));
+    assert_eq!([rows("t"), rows("u")], ["g,t\nh,t\n", "h,u\n"]);
+    assert_eq!(run(&broker, "lag --topic missing").code, run(&broker, "topics describe missing").code);
+}
+
+#[test]
+fn health_and_wait_agree_on_time_limits_and_ignored_groups() {
+    let broker = Broker::start();
+    done(&broker, "topics create t -p 1");
+    produce_records(&broker, 0, 10);
+    done(&broker, "groups reset-offsets g --topic t --to-earliest --execute");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let outcome = |properties: &str| {
+        std::fs::write(file.path(), properties).unwrap();
+        let with_file = |words: &str| run(&broker, &format!("{words} --command-config {}", file.path().display()));
+        let health = with_file("health --disk 100 --p99 10s");
+        assert!(health.out.lines().all(|line| line.chars().count() <= 80), "{}", health.out);
+        // `wait` has the default limits, which the test machine's disk may exceed.
+        let waited = with_file("wait --until healthy --timeout 3s");
+        assert_eq!(waited.err.contains("group g"), health.code == 5, "{properties}: {}", waited.err);
+        health
+    };
+    assert_eq!(outcome("logbus.lag.max.time=1ms,g=1h").code, 0);
+    let late = outcome("logbus.lag.max.time=1h,g=1ms");
+    assert!(late.code == 5 && late.out.starts_with("1 finding:\nFAIL  group g lags by"), "{}", late.out);
+    let ignored = outcome("logbus.lag.max.time=1ms\nlogbus.groups.ignore=g*");
+    assert!(ignored.code == 0 && ignored.out.contains("1 group ignored"), "{}", ignored.out);
 }

@@ -92,7 +92,9 @@ impl Daemon {
         let (mut facts, limits) =
             (Facts { lags: Some(offsets.map(lag).collect()), ..Facts::default() }, Limits::default());
         self.checks = vec![health::lag_check(facts.lags.as_deref(), &limits)];
-        group_lag::exempt(&mut facts, &mut self.checks, &limits, true, |lag| self.cluster.is_lag_exempt(lag));
+        group_lag::exempt(&mut facts, &mut self.checks, &limits, true, |lag| {
+            self.cluster.is_lag_exempt(lag, group_lag::Reach::Failing)
+        });
         self.sampled = sampled::evaluate(&facts, &self.checks, &limits);
     }
 }

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use logbus_client::Cluster;
+use logbus_findings::group_lag::Reach;
 use logbus_findings::{Finding, FindingId, Kind, group, group_lag, notices, notices_after_checks, sampled};
 use logbus_model::SortRows as _;
 use logbus_ops::health::{self, Check, Inspection, Limits, Sampling};
@@ -53,12 +54,22 @@ pub(crate) struct HealthReport {
 }
 
 impl HealthReport {
-    fn new(result: Result<Inspection, String>, before: Option<&HealthReport>, expires: Instant) -> HealthReport {
+    fn new(
+        result: Result<Inspection, String>,
+        snapshot: &ClusterSnapshot,
+        before: Option<&HealthReport>,
+        expires: Instant,
+    ) -> HealthReport {
         let (mut sampled, mut hanging) = (Vec::new(), Vec::new());
-        let checks = result.map(|Inspection { checks, facts, .. }| {
+        let checks = result.map(|inspection| {
+            let mut inspection = with_polled_checks(inspection, snapshot);
+            let shown = inspection.checks.clone();
+            // A finding can start an alert, so it waits for proof that the group does not keep up.
+            exempt_lags(&mut inspection, snapshot, Reach::Failing);
+            let Inspection { checks, facts, .. } = inspection;
             sampled = sampled::evaluate(&facts, &checks, &Limits::default());
             hanging.extend(facts.held_back.unwrap_or_default().held_back.into_iter().filter(HeldBack::is_hanging));
-            checks
+            shown
         });
         let seen = sampled.iter().map(|finding| finding.id.kind).collect();
         sampled.retain(|f| !sampled::is_noisy(f.id.kind) || before.is_some_and(|run| run.seen.contains(&f.id.kind)));
@@ -76,12 +87,16 @@ fn with_polled_checks(mut inspection: Inspection, snapshot: &ClusterSnapshot) ->
     let is_complete = inspection.covers_all_groups && snapshot.is_fresh(Part::Groups);
     let groups: Vec<_> = snapshot.group_verdicts().collect();
     inspection.checks.push(group::check(&groups, is_complete && inspection.facts.evidence.is_complete()));
-    let Inspection { facts, checks, covers_all_groups, .. } = &mut inspection;
-    group_lag::exempt(facts, checks, &Limits::default(), *covers_all_groups, |lag| snapshot.is_lag_exempt(lag));
-    group_lag::confirm_loops(checks, &groups);
+    exempt_lags(&mut inspection, snapshot, Reach::Unproven);
+    group_lag::confirm_loops(&mut inspection.checks, &groups);
     inspection.checks.extend(snapshot.tier_checks());
     inspection.checks.sort_rows_by_key(|check| check.level);
     inspection
+}
+
+fn exempt_lags(inspection: &mut Inspection, snapshot: &ClusterSnapshot, reach: Reach) {
+    let Inspection { facts, checks, covers_all_groups, .. } = inspection;
+    group_lag::exempt(facts, checks, &Limits::default(), *covers_all_groups, |lag| snapshot.is_lag_exempt(lag, reach));
 }
 
 /// The health checks of one cluster.
@@ -173,8 +188,7 @@ impl Shared {
             let partitions: usize = snapshots.borrow().snapshot.topics.iter().map(|t| t.partitions.len()).sum();
             let pause = MIN_PAUSE.max(Duration::from_secs((partitions / PARTITIONS_PER_SECOND) as u64));
             let expires = Instant::now() + pause + CHECK_TIMEOUT;
-            let result = result.map(|inspection| with_polled_checks(inspection, &snapshots.borrow()));
-            let report = HealthReport::new(result, self.report.lock().as_deref(), expires);
+            let report = HealthReport::new(result, &snapshots.borrow(), self.report.lock().as_deref(), expires);
             *self.report.lock() = Some(Arc::new(report));
             for _ in 0..HURRY {
                 sleep(pause / HURRY).await;

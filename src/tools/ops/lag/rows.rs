@@ -199,7 +199,11 @@ impl AssessedLag {
             in_rate: total(|each| each.in_rate),
             out_rate: total(|each| each.out_rate),
             // The topic is drained when its last partition is.
-            drains_in_s: measured.iter().filter_map(Measured::drains_in_s).reduce(f64::max).filter(|_| verdict.is_ok()),
+            drains_in_s: measured
+                .iter()
+                .filter_map(Measured::drains_in_s)
+                .reduce(f64::max)
+                .filter(|_| condition == Condition::CatchingUp),
             verdict,
             worst,
             partitions,
@@ -214,15 +218,12 @@ impl AssessedLag {
 
     /// Like [`TopicLag::reason`], with the cases that only the assessments show.
     pub fn describe(&self) -> String {
-        let mut idle =
-            self.assessed().filter(|(_, verdict)| verdict.condition == Condition::Idle).map(|(p, _)| p.partition);
-        match (self.condition, idle.next()) {
-            (Condition::Unsubscribed, _) => self.condition.label().to_owned(),
-            (Condition::BetweenRuns, _) if self.deleted_unread == 0 => "ok: between two runs of a job".to_owned(),
-            (Condition::Idle, _) => "no offset committed, and no new records".to_owned(),
-            (Condition::Ok | Condition::CatchingUp, Some(first)) => {
-                let places = places(&self.topic, &Vec::from_iter([first].into_iter().chain(idle)));
-                format!("{}; no offset committed for {}", self.reason(), places.unwrap_or_default())
+        match self.condition {
+            Condition::Unsubscribed => self.condition.label().to_owned(),
+            Condition::BetweenRuns if self.deleted_unread == 0 => "ok: between two runs of a job".to_owned(),
+            Condition::Idle if self.members > 0 => "no offset committed, and no new records".to_owned(),
+            Condition::Ok | Condition::CatchingUp if self.members > 0 && !self.verdict.is_ok() => {
+                format!("ok; {}", self.reason())
             }
             _ => self.reason(),
         }
@@ -242,7 +243,14 @@ fn places(topic: &str, partitions: &[i32]) -> Option<String> {
 fn worst_verdict(partitions: &[PartitionVerdict], assessments: &[Assessment]) -> (Condition, Verdict, Vec<i32>) {
     let rank = |verdict: &Assessment| if verdict.condition.is_outage() { Condition::Unknown } else { verdict.shown() };
     let condition = assessments.iter().map(rank).max().unwrap_or_default();
-    let alike = partitions.iter().zip(assessments).filter(|(_, verdict)| rank(verdict) == condition);
+    // Records without a commit count as lag, so the verdict names them even if the group keeps up elsewhere.
+    let has_idle = assessments.iter().any(|verdict| rank(verdict) == Condition::Idle);
+    let named = if has_idle && matches!(condition, Condition::Ok | Condition::CatchingUp) {
+        Condition::Idle
+    } else {
+        condition
+    };
+    let alike = partitions.iter().zip(assessments).filter(|(_, verdict)| rank(verdict) == named);
     let mut alike: Vec<&PartitionVerdict> = alike.map(|(partition, _)| partition).collect();
     alike.sort_rows_by_key(|p| std::cmp::Reverse(p.lag));
     let verdict = alike.first().map_or(Verdict::Ok, |p| p.verdict.clone());

@@ -75,11 +75,11 @@ impl Verdict {
         untold: Option<String>,
         held_by: Option<&str>,
     ) -> Verdict {
-        let seconds = verdict.observed_ms.unsigned_abs() / 1000;
+        let seconds = (verdict.observed_ms.unsigned_abs() / 1000).max(1);
         let Offsets { committed, end, .. } = offsets.unwrap_or_default();
         match verdict.shown() {
             Condition::Ok | Condition::CatchingUp | Condition::Unsubscribed | Condition::Ignored => Verdict::Ok,
-            Condition::Pending if seconds == 0 => Verdict::NotKnownYet,
+            Condition::Pending if verdict.observed_ms == 0 => Verdict::NotKnownYet,
             Condition::Pending if verdict.awaits_turn => Verdict::OthersFirst { seconds },
             Condition::Pending => Verdict::NoCommitSeen { seconds },
             Condition::Deleted | Condition::Unknown | Condition::LeaderUnreachable | Condition::Offline => {

@@ -45,7 +45,13 @@ export class Context {
     this.parts = parts;
     this.query = query;
     /** @type {Access} */
-    this.access = cluster.access ?? { role: "viewer", cluster_role: null, can_read_records: false, can_read_traces: false, can_produce: false };
+    this.access = cluster.access ?? {
+      role: "viewer",
+      cluster_role: null,
+      can_read_records: false,
+      can_read_traces: false,
+      can_produce: false,
+    };
     /** Whether the user's grants cover the whole cluster. */
     this.seesAll = this.access.cluster_role !== null;
     /** Whether to offer actions on topics, groups, subjects and connectors. The daemon checks each one. */
