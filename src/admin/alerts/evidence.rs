@@ -169,6 +169,9 @@ impl<'a> Evidence<'a> {
         if !self.has(Part::Groups) {
             return false;
         }
+        if problem.is_uncommitted && self.awaits_first_commit(problem, id) {
+            return false;
+        }
         let Some(group) = self.group(id).filter(|group| group.untold.is_some() || !group.offsets.is_empty()) else {
             // The group or its offsets were deleted, unless they could not be listed.
             let is_complete = self.cluster.seen.gaps_of(Part::Groups).is_empty();
@@ -194,6 +197,18 @@ impl<'a> Evidence<'a> {
             Kind::HighLag => self.cluster.has_recovered(group, None) && self.has_checked_lags(),
             _ => self.cluster.has_recovered(group, partition),
         }
+    }
+
+    /// Kafka keeps no trace of a group that never committed, so its absence does not show that it has recovered.
+    fn awaits_first_commit(&self, problem: &Problem, id: &str) -> bool {
+        let Some((topic, index)) = &problem.partition else { return false };
+        let offsets = self.group(id).map(|group| &*group.offsets).unwrap_or_default();
+        let has_moved_on = match offsets.iter().find(|offset| (&offset.topic, offset.partition) == (topic, *index)) {
+            Some(offset) => offset.committed.is_some(),
+            None => self.group(id).is_some_and(|group| group.members > 0 && !offsets.is_empty()),
+        };
+        let exists = self.cluster.snapshot.topics.iter().any(|known| known.name == *topic);
+        exists && !has_moved_on && !self.cluster.ignores_group(id)
     }
 
     /// A check that ran covers the groups that this principal sees, even if it is unknown for the others.

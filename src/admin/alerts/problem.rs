@@ -27,6 +27,9 @@ pub(crate) struct Problem {
     /// The topic and the partition in which a group has this problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) partition: Option<(String, i32)>,
+    /// Whether the group stands still there before its first commit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_uncommitted: bool,
 }
 
 impl Problem {
@@ -54,6 +57,8 @@ impl Problem {
             // A truncated command would name another resource.
             next: if finding.next.len() > MAX_CHARS { "logbus health".to_owned() } else { finding.next.clone() },
             min_watch_ms,
+            is_uncommitted: matches!(finding.id.kind, Kind::GroupStalled | Kind::GroupStopped)
+                && matches!(finding.evidence, Evidence::Group { is_uncommitted: true, .. }),
             partition: match &finding.evidence {
                 Evidence::Group { topic, partition, .. } | Evidence::DeletedUnread { topic, partition, .. } => {
                     Some((topic.clone(), *partition))

@@ -127,7 +127,11 @@ impl Report {
             let is_related = |found: &&Finding| continues((&alert.id, alert.level), (&found.id, found.severity));
             (alert.cause, alert.effects, alert.next) = match findings.iter().find(is_related).map(Problem::of) {
                 Some(Problem { cause, effects, next, .. }) => (cause, effects, next),
-                None => (alert.id.to_string(), Vec::new(), "logbus health".to_owned()),
+                None => (
+                    format!("{}; its cause is outside your grants, or has just ended", alert.id),
+                    Vec::new(),
+                    "logbus health".to_owned(),
+                ),
             };
         }
     }

@@ -76,7 +76,7 @@ fn every_incident_gives_one_start_and_one_end_and_healthy_consumers_give_none() 
         let (first, end) = text.split_once("..").expect("LOGBUS_LAG_DAYS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
     });
-    let (seeds, length) = selected.map_or((0..24, SHORT_DAY), |seeds| (seeds, DAY));
+    let (seeds, length) = selected.map_or((0..48, SHORT_DAY), |seeds| (seeds, DAY));
     let (mut counts, mut failures) = (BTreeMap::new(), Vec::new());
     for seed in seeds.clone() {
         let mut day = Day::new(seed);
@@ -91,5 +91,5 @@ fn every_incident_gives_one_start_and_one_end_and_healthy_consumers_give_none() 
     println!("{} days of {length} s: {counts:?}", seeds.end - seeds.start);
     assert!(failures.is_empty(), "{} days failed:\n{}", failures.len(), failures.join("\n"));
     let missing: Vec<_> = steps::NAMES.iter().filter(|name| !counts.contains_key(**name)).collect();
-    assert!(missing.is_empty() || seeds.end - seeds.start < 24, "these steps never ran: {missing:?}");
+    assert!(missing.is_empty() || seeds.end - seeds.start < 48, "these steps never ran: {missing:?}");
 }

@@ -168,7 +168,9 @@ impl Tracker {
         self.update_pending(seen, &index, uncovered, step_ms, now);
         let explained: BTreeSet<&Subject> = seen.effects.iter().map(|finding| &finding.id.subject).collect();
         for alert in self.firing.iter_mut().chain(&mut self.pending).filter(|alert| alert.reading == Reading::Present) {
-            alert.is_effect = explained.contains(&alert.problem.id.subject);
+            // A group that was only stopped before the outage is no failure for the others after it.
+            let is_left_over = alert.is_effect && alert.latest().severity > alert.problem.severity;
+            alert.is_effect = is_left_over || explained.contains(&alert.problem.id.subject);
             alert.explained_at_ms = alert.is_effect.then_some(self.uptime_ms).or(alert.explained_at_ms);
         }
         let is_due = |alert: &mut Alert| {

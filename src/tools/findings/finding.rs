@@ -183,6 +183,8 @@ pub enum Evidence {
         partitions: usize,
         /// Whether a healthy consumer that commits rarely could still look the same.
         is_presumed: bool,
+        /// Whether the group has no committed offset for the worst partition.
+        is_uncommitted: bool,
     },
     /// Records that were deleted before a group read them.
     DeletedUnread {

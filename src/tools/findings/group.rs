@@ -119,7 +119,14 @@ impl<'a> Worst<'a> {
         let (kind, severity) = (kind_of(self.condition)?, Severity::of(level_of(self.condition))?);
         let Worst { example, partitions, is_presumed, .. } = *self;
         let (topic, partition) = (example.topic.to_owned(), example.partition);
-        let evidence = Evidence::Group { lag, topic, partition, partitions, is_presumed };
+        let evidence = Evidence::Group {
+            lag,
+            topic,
+            partition,
+            partitions,
+            is_presumed,
+            is_uncommitted: example.assessment.is_uncommitted,
+        };
         let doubt = "it is stuck on its first record, or skipped the old ones with auto.offset.reset=latest";
         let effects = Vec::from_iter((kind == Kind::GroupNoCommits).then(|| doubt.to_owned()));
         Some(Finding {

@@ -128,6 +128,8 @@ pub struct Assessment {
     pub awaits_turn: bool,
     /// Whether the group has members.
     pub has_members: bool,
+    /// Whether the partition is known to have no committed offset.
+    pub is_uncommitted: bool,
     /// The time for which records are known to have waited without a commit.
     pub observed_ms: i64,
     /// The age of the oldest unread record, but no more than the time since it arrived, if that is known.

@@ -4,13 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crate::logged::schedule_ms;
-use crate::partition::{Membership, PartitionState};
+use crate::partition::PartitionState;
+use crate::readers::{DEPLOYMENT_MS, Membership, Readers};
 use crate::rhythm::Rhythm;
 use crate::rules::{Case, Consumer, Context};
 use crate::{Assessment, Condition, GroupPoll, PartitionPoll, SavedRhythm, is_rebalancing};
 
-/// A number of members that has lasted this long is not just a stage of a deployment.
-const USUAL_MEMBERS_MS: i64 = 10 * 60_000;
 /// A commit without members that records waited longer for may be an offset reset, or the run of a job.
 const MAX_STANDALONE_WAIT_MS: i64 = 60_000;
 
@@ -24,6 +23,8 @@ pub struct GroupState {
     members: Option<(usize, i64)>,
     usual_members: usize,
     had_members: bool,
+    /// The topics whose consumers had stopped before a restart, until they are polled again.
+    restored_abandoned: Vec<String>,
     /// The number of polls that saw a prompt commit since the last member left.
     commits_without_members: u8,
 }
@@ -42,6 +43,9 @@ impl GroupState {
             let topic = partitions[0].topic;
             let (topic, mut states) = earlier.remove_entry(topic).unwrap_or_else(|| (topic.to_owned(), Vec::new()));
             align(&mut states, partitions);
+            if self.restored_abandoned.extract_if(.., |name| *name == topic).count() > 0 {
+                states.iter_mut().for_each(|(_, state)| state.readers = Readers::Abandoned);
+            }
             let observed = states.iter_mut().zip(partitions);
             commits.extend(observed.filter_map(|((_, state), seen)| state.observe(seen, group, poll.at)));
             self.topics.insert(topic, states);
@@ -60,7 +64,7 @@ impl GroupState {
 
     fn observe_members(&mut self, poll: &GroupPoll<'_>) {
         let unchanged_since = self.members.filter(|(count, _)| *count == poll.members).map(|(_, since)| since);
-        if self.members.is_none() || unchanged_since.is_some_and(|since| poll.at - since >= USUAL_MEMBERS_MS) {
+        if self.members.is_none() || unchanged_since.is_some_and(|since| poll.at - since >= DEPLOYMENT_MS) {
             self.usual_members = poll.members;
         }
         self.members = Some((poll.members, unchanged_since.unwrap_or(poll.at)));
@@ -137,12 +141,19 @@ impl GroupState {
 
     /// Returns what is worth keeping across a restart.
     pub fn saved(&self) -> SavedRhythm {
-        self.rhythm.saved()
+        let has_stopped =
+            |states: &[(i32, PartitionState)]| states.iter().any(|(_, state)| state.readers.have_stopped());
+        let abandoned = self.topics.iter().filter(|(_, states)| has_stopped(states)).map(|(topic, _)| topic);
+        SavedRhythm {
+            abandoned_topics: abandoned.chain(&self.restored_abandoned).cloned().collect(),
+            ..self.rhythm.saved()
+        }
     }
 
     /// Restores the result of [`GroupState::saved`].
     pub fn restore(&mut self, saved: &SavedRhythm) {
         self.rhythm.restore(saved);
+        self.restored_abandoned.clone_from(&saved.abandoned_topics);
     }
 }
 
@@ -152,7 +163,7 @@ fn has_final_assignment(poll: &GroupPoll<'_>) -> bool {
 }
 
 fn reads_topic(partitions: &[PartitionPoll<'_>], is_final: bool) -> Option<bool> {
-    let is_read = partitions.iter().any(|p| p.owner.is_some() || p.logged.is_subscribed);
+    let is_read = partitions.iter().any(|p| p.owner.is_some() || p.logged.subscription.is_current());
     (is_read || is_final).then_some(is_read)
 }
 

@@ -1,9 +1,11 @@
 //! Collects the recent commits and membership changes of a group, and sums them up.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::readers::DEPLOYMENT_MS;
 use crate::rhythm::{MAX_INTERVAL_MS, is_job};
-use crate::{Commits, Logged, RebalanceLoop};
+use crate::{Commits, FIRST_COMMIT_MS, Logged, RebalanceLoop, Subscription};
 
 /// How many of the latest intervals between commits are considered.
 const INTERVALS: usize = 5;
@@ -19,6 +21,8 @@ const LONG_LOOP_MS: i64 = 20 * 60_000;
 const SHORT_LOOP_MS: i64 = 2 * 60_000;
 /// A loop has ended after two of its cycles without a membership change, but no sooner than this.
 const MIN_QUIET_MS: i64 = 30_000;
+/// Members that join within this time have started together, so that one does not replace the other.
+const TOGETHER_MS: i64 = 2_000;
 /// The time that a member may need after a rebalance to look up the log end offset.
 const POSITION_MS: i64 = 5_000;
 
@@ -28,14 +32,33 @@ struct Commit {
     offset: i64,
 }
 
+#[derive(Clone, Debug, Default)]
+struct Member {
+    /// When it joined or changed its topics, unless that may have been before the history begins.
+    changed_ms: Option<i64>,
+    topics: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Departed {
+    joined_ms: Option<i64>,
+    was_dedicated: bool,
+}
+
 /// The events of one group, added in the order in which they happened.
 #[derive(Clone, Debug, Default)]
 pub struct GroupHistory {
     /// The time from which all commits are known; `None` if the offsets topic was not read.
     covered_from_ms: Option<i64>,
     commits: BTreeMap<String, BTreeMap<i32, Vec<Commit>>>,
-    members: BTreeSet<String>,
+    members: BTreeMap<String, Member>,
     topics: Vec<String>,
+    /// The last member of each topic that has left.
+    departed: BTreeMap<String, Departed>,
+    /// Whether a member that is not among `members` is new.
+    knows_members: bool,
+    /// When the members last got their partitions.
+    assigned_ms: Option<i64>,
     /// Whether a member has left since the last join.
     awaits_rejoin: bool,
     /// When a member last left.
@@ -44,7 +67,6 @@ pub struct GroupHistory {
     /// When the group got its first member, and when it was empty again.
     runs: Vec<(i64, Option<i64>)>,
     membership_changed_ms: Option<i64>,
-    rebalanced_ms: Option<i64>,
 }
 
 impl GroupHistory {
@@ -73,13 +95,19 @@ impl GroupHistory {
         self.commits.get_mut(topic).and_then(|of_topic| of_topic.remove(&partition));
     }
 
+    /// Records that the history includes the group's first generation.
+    pub const fn create(&mut self) {
+        self.knows_members = true;
+    }
+
     /// Adds a member, unless it is known.
     pub fn join(&mut self, time_ms: i64, member: String) {
         if self.members.is_empty() {
             self.runs.push((time_ms, None));
         }
-        if self.members.insert(member) {
-            self.membership_changed_ms = Some(time_ms);
+        if let Entry::Vacant(slot) = self.members.entry(member) {
+            slot.insert(Member { changed_ms: Some(time_ms), topics: Vec::new() });
+            (self.membership_changed_ms, self.assigned_ms) = (Some(time_ms), Some(time_ms));
             if std::mem::take(&mut self.awaits_rejoin) {
                 self.rejoins_ms.push(time_ms);
             }
@@ -88,22 +116,64 @@ impl GroupHistory {
 
     /// Removes a member.
     pub fn leave(&mut self, time_ms: i64, member: &str) {
-        self.members.remove(member);
+        self.remove_members(|id| id == member);
         self.note_departure(time_ms);
     }
 
     /// Records the members of a new generation. An empty generation means that the last member has left.
     pub fn set_members(&mut self, time_ms: i64, members: BTreeSet<String>) {
-        if members.is_empty() || !self.members.is_subset(&members) {
-            self.members.retain(|member| members.contains(member));
+        let is_first = !std::mem::replace(&mut self.knows_members, true);
+        if members.is_empty() || self.members.keys().any(|member| !members.contains(member)) {
+            self.remove_members(|id| !members.contains(id));
             self.note_departure(time_ms);
         }
-        self.rebalanced_ms = Some(time_ms);
+        if !members.is_empty() {
+            self.assigned_ms = Some(time_ms);
+        }
         members.into_iter().for_each(|member| self.join(time_ms, member));
+        if is_first {
+            self.members.values_mut().for_each(|member| member.changed_ms = None);
+        }
+    }
+
+    fn subscription(&self, topic: &str) -> Subscription {
+        Subscription::of(topic, self.members.values().map(|member| &*member.topics))
+    }
+
+    fn remove_members(&mut self, has_left: impl Fn(&str) -> bool) {
+        let leaving = self.members.iter().filter(|(id, _)| has_left(id));
+        let departed: Vec<_> = leaving
+            .flat_map(|(_, member)| member.topics.iter().map(|topic| (topic, member.changed_ms)))
+            .map(|(topic, joined_ms)| {
+                (
+                    topic.clone(),
+                    Departed { joined_ms, was_dedicated: self.subscription(topic) == Subscription::Dedicated },
+                )
+            })
+            .collect();
+        self.departed.extend(departed);
+        self.members.retain(|id, _| !has_left(id));
+        // The generation before may have been the one in which their replacements joined.
+        self.members.values_mut().for_each(|member| member.changed_ms = member.changed_ms.or(self.assigned_ms));
+    }
+
+    /// Returns whether a topic that no member subscribes to has lost its consumer, and not to a deployment.
+    fn is_abandoned(&self, topic: &str) -> bool {
+        // A single commit may be an offset reset.
+        let consumed = self.commits.get(topic).into_iter().flat_map(BTreeMap::values).filter(|all| all.len() > 1);
+        let last_commit_ms = consumed.filter_map(|all| Some(all.last()?.time_ms)).max();
+        let departed = self.departed.get(topic);
+        let joined_ms = departed.and_then(|member| member.joined_ms).map_or(i64::MIN, |ms| ms + TOGETHER_MS);
+        let is_replaced =
+            |ms: i64| self.members.values().any(|member| member.changed_ms >= Some(joined_ms.max(ms - DEPLOYMENT_MS)));
+        departed.is_some_and(|member| member.was_dedicated) || last_commit_ms.is_some_and(|ms| !is_replaced(ms))
     }
 
     fn note_departure(&mut self, time_ms: i64) {
         (self.awaits_rejoin, self.left_ms, self.membership_changed_ms) = (true, Some(time_ms), Some(time_ms));
+        if !self.members.is_empty() {
+            self.assigned_ms = Some(time_ms);
+        }
         if let Some((_, end)) = self.runs.last_mut().filter(|_| self.members.is_empty()) {
             end.get_or_insert(time_ms);
         }
@@ -111,16 +181,32 @@ impl GroupHistory {
 
     /// Records the members of a poll, for clusters whose offsets topic cannot be read.
     pub fn observe_members(&mut self, time_ms: i64, members: BTreeSet<String>) {
-        if members != self.members {
+        if !members.iter().eq(self.members.keys()) {
             self.set_members(time_ms, members);
         }
     }
 
-    /// Records the members' topics, unless there are none.
-    pub fn subscribe(&mut self, topics: Vec<String>) {
-        if !topics.is_empty() {
-            self.topics = topics;
+    /// Records the topics of members. A member without any is in a rebalance, and keeps those that it had.
+    pub fn subscribe(&mut self, time_ms: i64, members: impl IntoIterator<Item = (String, Vec<String>)>) {
+        let mut all = BTreeSet::new();
+        for (id, mut topics) in members.into_iter().filter(|(_, topics)| !topics.is_empty()) {
+            topics.sort_unstable();
+            all.extend(topics.iter().cloned());
+            if let Some(member) = self.members.get_mut(&id) {
+                if !member.topics.is_empty() && member.topics != topics {
+                    member.changed_ms = Some(time_ms);
+                }
+                member.topics = topics;
+            }
         }
+        if !all.is_empty() {
+            self.topics = Vec::from_iter(all);
+        }
+    }
+
+    /// Returns whether the last members stayed long enough to commit.
+    pub fn had_time_to_commit(&self) -> bool {
+        self.runs.last().is_some_and(|(start, end)| end.is_some_and(|end| end - start >= FIRST_COMMIT_MS))
     }
 
     /// Returns the latest known subscription. A group does not report one while it is empty or rebalancing.
@@ -152,7 +238,9 @@ impl GroupHistory {
             ..Logged::default()
         };
         let longest_interval_ms = self.all_commits().filter_map(|all| intervals(since_reset(all)).pop()).max();
-        Summary { history: self, now_ms, of_group, longest_interval_ms }
+        let topics = self.commits.keys().chain(self.departed.keys()).map(String::as_str);
+        let abandoned = topics.filter(|topic| self.is_abandoned(topic)).collect();
+        Summary { abandoned, history: self, now_ms, of_group, longest_interval_ms }
     }
 
     fn all_commits(&self) -> impl Iterator<Item = &[Commit]> {
@@ -183,8 +271,9 @@ impl GroupHistory {
 }
 
 /// A history at one time.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Summary<'a> {
+    abandoned: BTreeSet<&'a str>,
     history: &'a GroupHistory,
     now_ms: i64,
     of_group: Logged,
@@ -194,13 +283,15 @@ pub struct Summary<'a> {
 impl Summary<'_> {
     /// Returns the evidence about a partition with this committed offset.
     pub fn of_partition(&self, topic: &str, partition: i32, committed: Option<i64>) -> Logged {
+        let subscription = if self.abandoned.contains(topic) { Subscription::Abandoned } else { Subscription::None };
+        let of_topic = Logged { subscription, ..self.of_group };
         let Some(committed) = committed else {
-            return Logged { resumed_ms: self.assigned_ms().map(|time| self.now_ms - time), ..self.of_group };
+            return Logged { resumed_ms: self.assigned_ms().map(|time| self.now_ms - time), ..of_topic };
         };
         let commits = self.commits(topic, partition, committed);
         let reached_ms = commits.map(|commits| self.now_ms - commits.unchanged_ms);
         let resumed = self.history.runs.iter().find(|(start, _)| Some(*start) > reached_ms);
-        Logged { commits, resumed_ms: resumed.map(|(start, _)| self.now_ms - start), ..self.of_group }
+        Logged { commits, resumed_ms: resumed.map(|(start, _)| self.now_ms - start), ..of_topic }
     }
 
     /// Returns the time from which the group must read every record, whatever its `auto.offset.reset`.
@@ -209,8 +300,8 @@ impl Summary<'_> {
     }
 
     fn assigned_ms(&self) -> Option<i64> {
-        let GroupHistory { covered_from_ms, membership_changed_ms, rebalanced_ms, .. } = *self.history;
-        covered_from_ms.and(covered_from_ms.max(membership_changed_ms).max(rebalanced_ms))
+        let GroupHistory { covered_from_ms, assigned_ms, left_ms, .. } = *self.history;
+        covered_from_ms.and(covered_from_ms.max(assigned_ms.or(left_ms)))
     }
 
     fn commits(&self, topic: &str, partition: i32, committed: i64) -> Option<Commits> {

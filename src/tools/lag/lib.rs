@@ -8,6 +8,7 @@
 //! | `poll` | The input: offsets and members at one time |
 //! | `history`, `logged` | What `__consumer_offsets` shows of the time before and between polls |
 //! | `group`, `partition` | The state, and how a poll changes it |
+//! | `readers` | Whether the group has left a topic, or its consumer has stopped |
 //! | `rhythm` | How long the group takes to commit, and how often a job runs |
 //! | `trend` | Whether a backlog grows |
 //! | `rules`, `condition` | The verdict that follows from the state |
@@ -20,6 +21,7 @@ mod logged;
 mod partition;
 mod policy;
 mod poll;
+mod readers;
 mod rhythm;
 mod rules;
 mod trend;
@@ -30,7 +32,9 @@ pub use history::{GroupHistory, Summary};
 pub use logged::{Commits, Logged, RebalanceLoop};
 pub use policy::Policy;
 pub use poll::{GroupPoll, NextRecord, Offsets, Outage, PartitionPoll, is_rebalancing};
+pub use readers::Subscription;
 pub use rhythm::SavedRhythm;
+pub use rules::FIRST_COMMIT_MS;
 
 #[cfg(test)]
 mod tests;

@@ -2,13 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::Subscription;
+
 /// The evidence about one partition. The default is no evidence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Logged {
     /// Whether the group has no protocol type. Its consumers use `assign()`, so they never appear as members.
     pub is_standalone: bool,
-    /// Whether a member subscribes to the topic.
-    pub is_subscribed: bool,
+    /// How the members subscribe to the topic.
+    pub subscription: Subscription,
     /// Whether the last member has left and no consumer has committed since. An offset reset does not count.
     pub members_left: bool,
     /// Whether the group had members or commits in the time that was read.

@@ -1,5 +1,6 @@
 //! What is remembered about a group in one partition, and how a poll changes it.
 
+use crate::readers::{Membership, Readers};
 use crate::rhythm::SeenCommit;
 use crate::trend::{Sample, Trend};
 use crate::{Assessment, Condition, Loss, NextRecord, Offsets, PartitionPoll};
@@ -39,18 +40,6 @@ impl Wait {
     }
 }
 
-/// What a poll shows of the partition's consumer.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Membership {
-    pub(crate) members: usize,
-    /// The number of members outside of deployments.
-    pub(crate) usual_members: usize,
-    /// Whether the group was empty at the previous poll, and has members now.
-    pub(crate) has_returned: bool,
-    /// Whether the topic has a member. `None` while the assignment is not final or not known.
-    pub(crate) reads_topic: Option<bool>,
-}
-
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PartitionState {
     /// The last poll with offsets, and the committed offset then.
@@ -63,10 +52,10 @@ pub(crate) struct PartitionState {
     was_overdue: bool,
     /// The offsets from the committed one up to this are transaction markers or aborted records.
     markers_until: i64,
-    /// The usual number of members when the topic last had one.
-    members_when_read: usize,
+    /// Without a commit: an offset that the group has to read, whatever its `auto.offset.reset`.
+    first_new: Option<i64>,
     was_assigned: bool,
-    pub(crate) is_unsubscribed: bool,
+    pub(crate) readers: Readers,
     /// Whether it was added to a topic of which the group read every partition.
     pub(crate) is_added: bool,
     events: Option<Box<Events>>,
@@ -93,7 +82,9 @@ impl PartitionState {
 
     /// Applies a poll. Returns the commit that it shows.
     pub(crate) fn observe(&mut self, seen: &PartitionPoll<'_>, group: Membership, at: i64) -> Option<SeenCommit> {
-        self.observe_subscription(group);
+        let had_stopped = self.readers.have_stopped();
+        self.readers = self.readers.after(group, seen.logged.subscription, at);
+        let has_returned = group.has_returned || had_stopped && !self.readers.have_stopped();
         let Ok(offsets) = seen.offsets else {
             self.is_interrupted = true;
             return None;
@@ -109,6 +100,7 @@ impl PartitionState {
         let is_new_owner = seen.owner.is_some() && !std::mem::replace(&mut self.was_assigned, true);
         let Some((before, committed)) = self.last.replace((now, offsets.committed)).filter(is_comparable) else {
             self.begin(seen, offsets, now);
+            self.observe_first_new(seen, offsets, group);
             return None;
         };
         let step_ms = if is_interrupted { 0 } else { (at - before.at).max(0) };
@@ -123,33 +115,26 @@ impl PartitionState {
             (_, None) if self.wait.is_none() => {
                 let start = if before.position < before.end { Start::Unseen } else { Start::Seen };
                 self.wait = (now.end > before.end).then(|| Wait::new(start));
+                self.first_new = self.first_new.or((now.end > before.end).then_some(before.end));
             }
             _ => self.wait.iter_mut().for_each(|wait| wait.observed_ms += step_ms),
         }
+        self.observe_first_new(seen, offsets, group);
         match (self.has_unread(seen, offsets), offsets.committed) {
             (true, Some(_)) => _ = self.wait.get_or_insert(Wait::new(Start::Seen)),
             // Without a commit, only this poll shows that records have arrived. What is known of them may be older.
-            (_, None) if offsets.lag > 0 => {}
+            (has_unread, None) if has_unread || offsets.lag > 0 => {}
             _ => {
                 self.wait = None;
                 self.trend.add_idle(now);
             }
         }
         // A consumer that has just started gets its full time, but one in a crash loop only once.
-        if commit.is_none() && (group.has_returned || is_new_owner && offsets.committed.is_none()) {
+        if commit.is_none() && (has_returned || is_new_owner && offsets.committed.is_none()) {
             self.wait =
                 self.wait.map(|wait| if wait.start == Start::Restarted { wait } else { Wait::new(Start::Restarted) });
         }
         commit
-    }
-
-    fn observe_subscription(&mut self, group: Membership) {
-        match group.reads_topic {
-            Some(true) => (self.is_unsubscribed, self.members_when_read) = (false, group.usual_members),
-            // If members are missing too, it is the topic's consumer that has stopped.
-            Some(false) => self.is_unsubscribed |= group.members >= self.members_when_read,
-            None => {}
-        }
     }
 
     fn begin(&mut self, seen: &PartitionPoll<'_>, offsets: Offsets, now: Sample) {
@@ -157,12 +142,20 @@ impl PartitionState {
         let is_marker = offsets.committed.is_some_and(|committed| offsets.start.saturating_sub(committed) == 1);
         (self.trend, self.wait, self.markers_until) =
             (Trend::new(now), None, if is_marker { offsets.start } else { 0 });
+        self.first_new = self.is_added.then_some(offsets.start);
         self.observe_markers(seen, offsets, false);
         if !self.has_unread(seen, offsets) {
             self.trend.add_idle(now);
         } else if offsets.committed.is_some() || self.is_added {
             self.wait = Some(Wait::new(Start::Unseen));
         }
+    }
+
+    fn observe_first_new(&mut self, seen: &PartitionPoll<'_>, offsets: Offsets, group: Membership) {
+        let logged = seen.logged.new_record_ms.filter(|_| offsets.lag > 0).map(|_| offsets.end - 1);
+        // With `assign()`, a consumer may read only some partitions.
+        let is_expected = self.is_added || matches!(self.readers, Readers::Present { .. }) || group.members > 0;
+        self.first_new = self.first_new.or(logged).filter(|_| offsets.committed.is_none() && is_expected);
     }
 
     fn observe_markers(&mut self, seen: &PartitionPoll<'_>, offsets: Offsets, has_moved: bool) {
@@ -189,7 +182,8 @@ impl PartitionState {
 
     /// Returns the number of records that are gone, and that the group has not committed.
     pub(crate) fn deleted(&self, offsets: Offsets) -> i64 {
-        offsets.committed.map_or(0, |committed| offsets.start.saturating_sub(committed.max(self.markers_until)).max(0))
+        let next = offsets.committed.or(self.first_new);
+        next.map_or(0, |next| offsets.start.saturating_sub(next.max(self.markers_until)).max(0))
     }
 
     /// Returns whether the group has yet to move past some record. Deleting the record does not change that.

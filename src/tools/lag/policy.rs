@@ -42,7 +42,9 @@ impl Policy {
 
     /// Returns whether a group gets no findings.
     pub fn ignores(&self, group: &str) -> bool {
-        self.ignored.iter().any(|glob| glob_matches(glob, group))
+        // Without `--group`, kafka-console-consumer makes up such a name, and never commits.
+        let is_console = group.strip_prefix("console-consumer-").is_some_and(|number| number.parse::<u32>().is_ok());
+        is_console || self.ignored.iter().any(|glob| glob_matches(glob, group))
     }
 
     /// Returns the maximum age of a group's unread records. The longest glob that matches decides.

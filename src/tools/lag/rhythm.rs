@@ -22,6 +22,8 @@ pub struct SavedRhythm {
     pub waits_ms: Vec<i64>,
     /// The time between the runs of a job.
     pub job_period_ms: Option<i64>,
+    /// The topics whose consumers have stopped, while the group reads others.
+    pub abandoned_topics: Vec<String>,
 }
 
 /// One commit that polls have seen.
@@ -121,7 +123,7 @@ impl Rhythm {
 
     pub(crate) fn saved(&self) -> SavedRhythm {
         let waits_ms = self.waits_ms.iter().copied().filter(|_| self.longest_wait_ms() >= MIN_NOTABLE_MS).collect();
-        SavedRhythm { waits_ms, job_period_ms: self.job_period_ms() }
+        SavedRhythm { waits_ms, job_period_ms: self.job_period_ms(), abandoned_topics: Vec::new() }
     }
 
     pub(crate) fn restore(&mut self, saved: &SavedRhythm) {

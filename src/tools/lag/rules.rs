@@ -6,9 +6,10 @@ use std::borrow::Cow;
 
 use crate::logged::schedule_ms;
 use crate::partition::{PartitionState, Start, Wait};
+use crate::readers::Readers;
 use crate::rhythm::{RARE_INTERVAL_MS, Rhythm};
 use crate::trend::{MIN_WINDOW_MS, Rates};
-use crate::{Assessment, Condition, Loss, NextRecord, Offsets, Outage, PartitionPoll};
+use crate::{Assessment, Condition, Loss, NextRecord, Offsets, Outage, PartitionPoll, Subscription};
 
 /// Time that a record may always stay uncommitted: twice the default `auto.commit.interval.ms`.
 const TWO_COMMITS_MS: i64 = 10_000;
@@ -18,6 +19,8 @@ const MISSED_COMMITS: i64 = 3;
 const MIN_STOPPED_MS: i64 = 45_000;
 /// When a member's commit is overdue if its interval is unknown.
 const MEMBER_TIMEOUT_MS: i64 = 60_000;
+/// The time within which a member that gets records is expected to commit for the first time.
+pub const FIRST_COMMIT_MS: i64 = MEMBER_TIMEOUT_MS;
 /// A wait that outlasts a rare commit, and the default `metadata.max.age.ms`.
 const CERTAIN_MS: i64 = RARE_INTERVAL_MS + MEMBER_TIMEOUT_MS;
 /// A job is overdue after this many of its periods.
@@ -113,6 +116,7 @@ impl<'a> Case<'a> {
         Assessment {
             is_recovered,
             has_members: self.group.members > 0,
+            is_uncommitted: self.seen.offsets.is_ok() && self.offsets.committed.is_none(),
             observed_ms: Some(self.waited_ms()).filter(|ms| *ms >= 1_000).unwrap_or(self.wait.observed_ms),
             age_ms: self.age_ms().max(self.state.wait.map(|wait| wait.observed_ms)).filter(|_| self.has_unread),
             rewound: self.state.recent_rewind(self.group.at),
@@ -122,7 +126,13 @@ impl<'a> Case<'a> {
     }
 
     fn classify(&self, consumer: &Consumer) -> Assessment {
-        let is_unsubscribed = self.state.is_unsubscribed && !self.seen.logged.is_subscribed;
+        let subscription = self.seen.logged.subscription;
+        let is_unsubscribed = match self.state.readers {
+            Readers::Unsubscribed { was_seen } => {
+                subscription == Subscription::None || was_seen && !subscription.is_current()
+            }
+            _ => false,
+        };
         match self.seen.offsets {
             Err(Outage::Deleted) => of(Condition::Deleted),
             _ if is_unsubscribed => of(Condition::Unsubscribed),
@@ -156,7 +166,10 @@ impl<'a> Case<'a> {
     fn has_new_records(&self) -> bool {
         // With `assign()`, a consumer may read only some partitions.
         let is_expected = self.state.is_added || self.group.members > 0 || self.has_lost_its_members();
-        is_expected && (self.state.wait.is_some() || self.seen.logged.new_record_ms.is_some())
+        is_expected
+            && (self.state.wait.is_some()
+                || self.seen.logged.new_record_ms.is_some()
+                || self.state.deleted(self.offsets) > 0)
     }
 
     fn without_commit(&self) -> Assessment {
@@ -269,14 +282,17 @@ impl<'a> Case<'a> {
     fn is_probably_overdue(&self, commits_others: bool) -> bool {
         let is_sampled = self.wait.observed_ms >= MIN_WINDOW_MS;
         let is_old = |limit_ms: i64| self.unread_age_ms().is_some_and(|age| age >= limit_ms);
+        let has_waited = is_old(TWO_COMMITS_MS) || self.wait.observed_ms >= TWO_COMMITS_MS;
         let is_unknown = self.interval_ms.or(self.group.rhythm.job_period_ms()).is_none()
             && self.wait.start == Start::Unseen
             && self.offsets.committed.is_some();
+        // A share group has no history, but acknowledges each record before its lock expires.
+        let old_ms = if self.group.is_share { MEMBER_TIMEOUT_MS } else { RARE_INTERVAL_MS };
         // One that uses `assign()` and works off a backlog looks the same between its commits.
-        let has_old_records = self.seen.logged.commits.is_none() && !self.is_standalone() && is_old(RARE_INTERVAL_MS);
+        let has_old_records = self.seen.logged.commits.is_none() && !self.is_standalone() && is_old(old_ms);
         is_unknown
             && match self.is_read() {
-                true => is_sampled && (has_old_records || commits_others && is_old(TWO_COMMITS_MS)),
+                true => is_sampled && (has_old_records || commits_others && has_waited),
                 false => has_old_records,
             }
     }

@@ -208,3 +208,29 @@ fn deleted_records_are_a_loss_unless_they_were_a_marker_or_the_group_keeps_up() 
     assert_eq!(deleted(&regular(5, 200, 100), 1), (Ok, None));
     assert_eq!(deleted(&regular(300, 200, 100), 65), (Ok, None));
 }
+
+/// Returns the condition of topic `t`, which no member reads, after generations with these members and their topics.
+fn after_generations(is_complete: bool, generations: &[(i64, &[(&str, &str)])]) -> Condition {
+    let mut history = regular(5, 60, 100);
+    if is_complete {
+        history.create();
+    }
+    for (ago, members) in generations {
+        history.set_members(-ago * 1000, members.iter().map(|(id, _)| (*id).to_owned()).collect());
+        let topics = |(id, topics): &(&str, &str)| ((*id).to_owned(), topics.split(',').map(str::to_owned).collect());
+        history.subscribe(-ago * 1000, members.iter().map(topics));
+    }
+    let other = PartitionPoll { topic: "u", ..partition(Group::Member, &history, 0) };
+    GroupState::default().observe(&poll(0, vec![partition(Group::Empty, &history, 60), other]))[0].condition
+}
+
+#[test]
+fn a_topic_that_lost_its_member_is_stopped_unless_a_deployment_replaced_it() {
+    let (old, new, own) = (("old", "t,u"), ("new", "u"), ("own", "t"));
+    assert_eq!(after_generations(false, &[(58, &[new])]), Stopped, "no member has joined");
+    assert_eq!(after_generations(true, &[(300, &[old, new]), (58, &[new])]), Stopped, "they started together");
+    assert_eq!(after_generations(true, &[(300, &[own]), (90, &[own, new]), (58, &[new])]), Stopped);
+    assert_eq!(after_generations(false, &[(90, &[old, new]), (58, &[new])]), Condition::Unsubscribed);
+    assert_eq!(after_generations(false, &[(58, &[]), (40, &[new])]), Condition::Unsubscribed);
+    assert_eq!(after_generations(true, &[(300, &[old]), (58, &[("old", "u")])]), Condition::Unsubscribed);
+}

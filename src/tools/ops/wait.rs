@@ -198,7 +198,7 @@ fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> 
         None => row.committed.is_none() && row.end > row.start && lag > limit,
     };
     let past = rows.iter().find_map(|row| Some((row, row.position().filter(GroupPosition::is_past_end)?)));
-    if !rows.iter().any(|row| row.committed.is_some() && row.lag.is_some()) {
+    if !rows.iter().any(|row| row.committed.is_some() && (row.lag.is_some() || is_unknown(&row))) {
         return Some(format!("{name} has no committed offsets"));
     }
     if let Some((row, standing)) = past {
@@ -219,7 +219,7 @@ fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> 
 async fn lag_below(cluster: &Cluster, names: &[String], limit: u64) -> Result<Result<(), String>> {
     let mut above = Vec::new();
     for name in names {
-        let described = match groups::describe_one(cluster, name).await {
+        let described = match groups::describe_any_type(cluster, name).await {
             Ok(described) => described,
             Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => {
                 above.push(format!("group {name} does not exist"));

@@ -66,7 +66,7 @@ impl CommitRhythms {
 
     /// Restores the result of [`CommitRhythms::export`] at time `now`.
     pub fn import(&mut self, waits: BTreeMap<String, Vec<i64>>, now: i64) {
-        let saved = |(id, waits_ms)| (id, SavedRhythm { waits_ms, job_period_ms: None });
+        let saved = |(id, waits_ms)| (id, SavedRhythm { waits_ms, ..SavedRhythm::default() });
         self.restore(waits.into_iter().map(saved).to_map(), now);
     }
 

@@ -40,6 +40,7 @@ pub mod search;
 pub mod snapshot;
 pub mod source;
 mod tiers;
+mod uncommitted;
 pub mod verdict;
 mod waiting;
 

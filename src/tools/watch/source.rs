@@ -20,6 +20,7 @@ use super::poller::{Source, now_ms};
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
 use super::search::{self, Progress, SearchRequest};
 use super::tiers::TierPoller;
+use super::uncommitted::UncommittedGroups;
 use super::waiting::WaitingPoller;
 use logbus_client::{BoxFuture, ClientConfig, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
@@ -114,6 +115,7 @@ pub struct ClusterSource {
     min_isr: Mutex<MinIsrCache>,
     group_listing: GroupListing,
     hidden_groups: tokio::sync::Mutex<HiddenGroups>,
+    uncommitted_groups: Mutex<UncommittedGroups>,
     lag_policy: Policy,
     inventory: tokio::sync::Mutex<InventoryPoller>,
     /// The topics that left the metadata since the last inventory.
@@ -153,6 +155,7 @@ impl ClusterSource {
             min_isr: Mutex::default(),
             group_listing: GroupListing::default(),
             hidden_groups: tokio::sync::Mutex::default(),
+            uncommitted_groups: Mutex::default(),
             lag_policy: Policy::default(),
             inventory: tokio::sync::Mutex::default(),
             vanished_topics: Mutex::default(),
@@ -319,7 +322,11 @@ impl ClusterSource {
         }
         for (group, result) in described.into_iter().zip(results) {
             match result {
-                Ok(rows) => {
+                Ok(mut rows) => {
+                    let former_topics = self.uncommitted_groups.lock().update(&group.group, &rows, now_ms());
+                    if !former_topics.is_empty() && !group.is_share() {
+                        rows = group.uncommitted_offsets(&self.cluster, &former_topics).await?;
+                    }
                     samples.push(sample(&group, &rows));
                     positions.0.push(group);
                     positions.1.push(rows);
@@ -329,6 +336,7 @@ impl ClusterSource {
         }
         samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
         self.groups.set(Arc::new(positions));
+        self.uncommitted_groups.lock().retain(|id| samples.binary_search_by(|group| group.id.as_str().cmp(id)).is_ok());
         let lacks_configs = self.min_isr.lock().known.values().any(|min_isr| *min_isr == 0);
         let caveats =
             Caveat::all_of(&self.cluster).await?.chain((lacks_configs || has_denied).then_some(Caveat::PartialView));

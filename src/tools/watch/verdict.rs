@@ -105,6 +105,12 @@ impl ClusterSnapshot {
         self.history.lag_policy = policy;
     }
 
+    /// Returns whether the operator ignores a group.
+    #[doc(hidden)]
+    pub fn ignores_group(&self, id: &str) -> bool {
+        self.history.lag_policy.ignores(id)
+    }
+
     /// Returns the number of groups that the operator ignores.
     #[doc(hidden)]
     pub fn ignored_groups(&self) -> usize {

@@ -2,10 +2,12 @@
 //! end.
 
 use logbus::client::{ClientConfig, Cluster};
+use logbus::model::TimestampMs;
 use serde_json::Value;
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
 use crate::support::http::{cluster, get};
+use crate::support::test_client::{TestClient, batch_of};
 
 fn run(broker: &Broker, words: &str) -> CommandResult {
     command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
@@ -116,6 +118,17 @@ fn a_transaction_marker_is_not_an_unread_record() {
     );
     commit(&broker, 2);
     assert_eq!(lag(&broker)["min_unread"], 2);
+}
+
+#[test]
+fn a_timestamp_in_the_future_gives_no_lag_in_time() {
+    let broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    assert_eq!(client.produce("t", 0, batch_of(b"x", TimestampMs::now() + 1_800_000)).error_code, 0);
+    commit(&broker, 0);
+    assert_eq!(lag(&broker)["lag_ms"], Value::Null);
+    assert_ne!(run(&broker, "lag g --max-time 20s").code, 0);
 }
 
 #[test]

@@ -57,12 +57,12 @@ class Receivers(ThreadingHTTPServer):
 class Application:
     """Produces to partition 0 of a topic, and consumes it in a group of the same name."""
 
-    def __init__(self, config, name, *, records=5, commit_seconds=1, age_ms=0, assigns=False, reset="earliest"):
+    def __init__(self, config, name, *, records=5, commit_seconds=1, age_ms=0, assigns=False, reset="earliest", group=None):
         self.name, self.is_hung, self.is_quiet, self.limit, self.position = name, False, False, None, None
         self.partitions, self._done = [0], threading.Event()
         self._settings = records, commit_seconds, age_ms
         self.producer = Producer(config)
-        own = {"group.id": name, "enable.auto.commit": False, "auto.offset.reset": reset}
+        own = {"group.id": group or name, "enable.auto.commit": False, "auto.offset.reset": reset}
         self._config, self._assigns, self._consumer, self.is_down = config | own, assigns, None, False
 
     def start(self, stack):
@@ -101,16 +101,18 @@ class Application:
         elif not self.is_down and self._consumer is None:
             self._consumer = Consumer(self._config)
             if self._assigns:
-                self._consumer.assign([TopicPartition(self.name, 0)])
+                self._consumer.assign([TopicPartition(self.name, 0, 0)])
             else:
                 self._consumer.subscribe([self.name])
 
     def _commit(self):
+        # librdkafka's own choice of offsets never moves back.
+        positions = [place for place in self._consumer.position(self._consumer.assignment()) if place.offset >= 0]
         try:
-            self._consumer.commit(asynchronous=False)
+            if positions:
+                self._consumer.commit(offsets=positions, asynchronous=False)
         except KafkaException as error:
-            if error.args[0].name() != "_NO_OFFSET":
-                log(f"  group {self.name} could not commit: {error}")
+            log(f"  group {self.name} could not commit: {error}")
 
 
 class Scenarios:
@@ -181,8 +183,25 @@ class Scenarios:
         self._expect("firing group-stalled:first")
         assert self._condition("first") == "stalled"
         assert self._tool("wait", "--until", "healthy", "--timeout", "15s", check=False).returncode == 5
-        application.is_hung = False
+        application.is_down = True
+        time.sleep(4 * DELAY_SECONDS)
+        assert self._condition("first") == "stopped"
+        assert "resolved group-stalled:first" not in self._receivers.messages["/all"]
+        application.is_down = application.is_hung = False
         self._expect("resolved group-stalled:first")
+
+    def split(self):
+        """Each member reads a topic of its own."""
+        self._running(self._application("split"))
+        application = self._application("refunds", group="split")
+        application.start(self._stack)
+        wait_for("split reads refunds", lambda: self._condition("split", "refunds") == "ok")
+        time.sleep(20)
+        application.is_down = True
+        self._expect("firing group-stopped:split")
+        assert self._condition("split", "refunds") == "stopped"
+        application.is_down = False
+        self._expect("resolved group-stopped:split")
 
     def grown(self):
         """Its consumer does not refresh its metadata for five minutes, unless it is restarted."""
@@ -209,6 +228,8 @@ class Scenarios:
 
     def replay(self):
         application = self._running(self._application("replay"))
+        # The replay has to outlast the alert's delay.
+        time.sleep(60)
         application.position, application.limit = 0, 7
         self._expect("firing group-rewound:replay")
         application.limit = None
@@ -266,7 +287,8 @@ class Scenarios:
             self._tool("acls", "add", "--allow", "User:monitor", *resource)
 
 
-TOGETHER = ["sink", "flink", "backfill", "moved", "latest", "first", "grown", "short", "replay", "crashed", "slow", "held"]
+TOGETHER = ["sink", "flink", "backfill", "moved", "latest", "first", "split", "grown", "short", "replay", "crashed"]
+TOGETHER += ["slow", "held"]
 
 
 def run(logbus, cluster, stack):

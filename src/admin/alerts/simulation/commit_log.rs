@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::daemon::ms;
 use super::world::{Style, World};
-use logbus_lag::GroupHistory;
+use logbus_lag::{GroupHistory, Subscription};
 use logbus_ops::lag::Activity;
 
 /// The limits of a scan. On a busy cluster, the number of records ends it first.
@@ -77,7 +77,11 @@ impl Scan {
         };
         activity.is_standalone = style == Style::Assign;
         activity.members_left = world.members == 0 && (style == Style::Share || activity.members_left);
-        activity.is_subscribed = world.members > 0 && partition.is_subscribed;
+        activity.subscription = match (world.members > 0 && partition.is_subscribed, activity.subscription) {
+            (true, _) if world.has_own_member && slot == 0 => Subscription::Dedicated,
+            (true, _) => Subscription::Shared,
+            (false, logged) => logged,
+        };
         activity
     }
 }

@@ -6,9 +6,12 @@ use super::oracle::Expected;
 use super::world::{Partition, Process, Style};
 use logbus_findings::Kind;
 
-pub(super) const NAMES: [&str; 19] = [
+pub(super) const NAMES: [&str; 22] = [
     "hang before the first commit",
+    "be evicted before the first commit",
+    "expire before the first commit",
     "deploy",
+    "lose the member of one topic",
     "spike",
     "quiet",
     "long transaction",
@@ -41,14 +44,14 @@ const VICTIM: usize = 2;
 impl Day {
     pub(super) fn live(&mut self, length: i64) {
         match self.world.setup.style {
-            Style::Subscribe if self.dice.one_in(3) => self.hang_before_the_first_commit(),
+            Style::Subscribe if self.dice.one_in(2) => self.hang_before_the_first_commit(),
             Style::Job(period) => self.show_the_schedule(period),
             _ => {}
         }
         // The first commits are the hardest to tell from a stall, and the oracle expects silence there too.
         self.calm();
         while self.world.now < length {
-            let name = self.dice.pick(&NAMES[1..]);
+            let name = self.dice.pick(&NAMES[3..]);
             if self.fits(name) {
                 self.note(name);
                 self.take(name);
@@ -65,6 +68,9 @@ impl Day {
             ("restart the daemon" | "lose the ACL", _) | ("skip runs", Style::Job(_)) => true,
             ("skip runs", _) | (_, Style::Job(_)) => false,
             ("long transaction" | "open transaction", _) => setup.is_transactional,
+            ("lose the member of one topic", _) => {
+                is_member && partitions[0].is_subscribed && setup.batch < 1_000 && setup.may_read_records
+            }
             ("leave a topic", _) => is_member && partitions[0].is_subscribed,
             ("add a partition", _) => is_member && partitions.len() < 6,
             ("ignore a new partition", style) => {
@@ -106,8 +112,10 @@ impl Day {
                 self.world.set_members(3);
                 self.run_for_up_to(60);
                 (self.world.partitions[0].is_assigned, self.world.partitions[0].is_subscribed) = (false, false);
+                self.world.first_member += 1;
                 self.world.set_members(2);
             }
+            "lose the member of one topic" => self.lose_member(),
             "add a partition" => {
                 let slot = self.add_partition();
                 // The default of `metadata.max.age.ms`.
@@ -140,7 +148,7 @@ impl Day {
                 });
             }
             "rewind" => self.rewind(),
-            "expire" => self.expire(),
+            "expire" => self.expire(self.overdue()),
             "go offline" => self.go_offline(),
             "open transaction" => {
                 self.open_transaction();
@@ -227,8 +235,36 @@ impl Day {
     fn hang_before_the_first_commit(&mut self) {
         self.note(NAMES[0]);
         self.world.process = Process::Hung;
-        let kinds = &[Kind::GroupStalled];
-        self.incident(EVERYONE, kinds, self.world.setup.period + PRESUMED, |day| day.world.process = Process::Running);
+        let name = self.dice.pick(&NAMES[..3]);
+        if name == NAMES[2] {
+            self.note(name);
+            return self.expire(self.world.setup.period + PRESUMED);
+        }
+        self.incident(EVERYONE, STALLED, self.world.setup.period + PRESUMED, |day| {
+            if name == NAMES[1] {
+                day.note(name);
+                day.world.stop();
+                day.run_for_up_to(1_800);
+                day.world.start();
+            }
+            day.world.process = Process::Running;
+        });
+    }
+
+    /// The other members keep reading their topic, and may be scaled up.
+    fn lose_member(&mut self) {
+        self.world.has_own_member = true;
+        self.world.set_members(3);
+        self.run(60);
+        (self.world.partitions[0].is_assigned, self.world.partitions[0].is_subscribed) = (false, false);
+        self.world.set_members(2);
+        self.incident(WARNED, &[Kind::GroupStopped], self.world.setup.period, |day| {
+            day.world.set_members(3);
+            day.run_for_up_to(400);
+            (day.world.partitions[0].is_assigned, day.world.partitions[0].is_subscribed) = (true, true);
+            day.world.has_own_member = false;
+            day.world.set_members(2);
+        });
     }
 
     /// A job looks stopped until the daemon has seen three of its runs. It misses the one at time 0.
@@ -306,10 +342,10 @@ impl Day {
         });
     }
 
-    fn expire(&mut self) {
+    fn expire(&mut self, within: i64) {
         self.world.process = Process::Hung;
         let mut lost_at = 0;
-        self.incident(EVERYONE, STALLED, self.overdue(), |day| {
+        self.incident(EVERYONE, STALLED, within, |day| {
             // A restarted daemon first has to see the stall again.
             day.run(day.overdue().max(PRESUMED));
             (day.world.is_quiet, lost_at) = (true, day.world.now);

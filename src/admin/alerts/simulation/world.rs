@@ -137,9 +137,12 @@ pub(super) struct World {
     pub(super) is_scheduled: bool,
     /// Whether the daemon has lost the Describe ACL on the group.
     pub(super) is_hidden: bool,
+    /// Whether one member reads the topic `old`, and nothing else.
+    pub(super) has_own_member: bool,
     pub(super) log: CommitLog,
     next_commit: i64,
-    generation: usize,
+    /// The ID of the oldest member. The others follow it.
+    pub(super) first_member: usize,
 }
 
 impl World {
@@ -162,7 +165,8 @@ impl World {
             is_hidden: false,
             log: CommitLog::default(),
             next_commit: 0,
-            generation: 0,
+            first_member: 0,
+            has_own_member: false,
         };
         world.speed = world.full_speed();
         world.start();
@@ -195,9 +199,9 @@ impl World {
 
     pub(super) fn set_members(&mut self, members: usize) {
         if self.setup.style != Style::Assign {
-            self.generation += usize::from(self.members == 0);
+            self.first_member += 10 * usize::from(self.members == 0);
             self.members = members;
-            self.log.push(self.now, Event::Members { first: self.generation * 10, count: members });
+            self.log.push(self.now, Event::Members { first: self.first_member, count: members });
         }
     }
 

@@ -319,7 +319,14 @@ fn a_stored_file_with_partitions_connect_clusters_and_a_teams_mute_opens() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/data/fixtures/admin-alerts/teams.alerts");
     let mut daemon = Daemon::new();
     let (topic, subject) = ("orders".to_owned(), Subject::ConnectCluster("cdc".into()));
-    let evidence = logbus_findings::Evidence::Group { lag: 9, topic, partition: 1, partitions: 1, is_presumed: false };
+    let evidence = logbus_findings::Evidence::Group {
+        lag: 9,
+        topic,
+        partition: 1,
+        partitions: 1,
+        is_presumed: false,
+        is_uncommitted: false,
+    };
     let outage =
         Finding::new(Kind::ConnectUnreachable, subject, Severity::Fail, "refused".into(), "logbus connect list");
     let findings =

@@ -39,6 +39,8 @@ struct Header {
     commit_waits_ms: BTreeMap<String, Vec<i64>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     job_periods_ms: BTreeMap<String, i64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    abandoned_topics: BTreeMap<String, Vec<String>>,
     events: VecDeque<Incident>,
     series: Vec<SeriesHeader>,
 }
@@ -67,12 +69,14 @@ pub(crate) fn encode(
         samples: series.samples,
     };
     let series = history.series.iter().map(describe).collect();
+    let abandoned = rhythms.iter().filter(|(_, saved)| !saved.abandoned_topics.is_empty());
     let mut out = zstd::Encoder::new(format!("{MAGIC}{VERSION}\n").into_bytes(), 1)?;
     out.include_checksum(true)?;
     out.write_all(&serde_json::to_vec(&Header {
         cluster_id,
         commit_waits_ms: rhythms.iter().map(|(id, saved)| (id.clone(), saved.waits_ms.clone())).collect(),
         job_periods_ms: rhythms.iter().filter_map(|(id, saved)| Some((id.clone(), saved.job_period_ms?))).collect(),
+        abandoned_topics: abandoned.map(|(id, saved)| (id.clone(), saved.abandoned_topics.clone())).collect(),
         events: history.events.clone(),
         series,
     })?)?;
@@ -115,7 +119,8 @@ fn decode(file: impl Read) -> io::Result<Saved> {
     }
     let rhythm = |(id, waits_ms): (String, Vec<i64>)| {
         let job_period_ms = header.job_periods_ms.get(&id).copied();
-        (id, SavedRhythm { waits_ms, job_period_ms })
+        let abandoned_topics = header.abandoned_topics.get(&id).cloned().unwrap_or_default();
+        (id, SavedRhythm { waits_ms, job_period_ms, abandoned_topics })
     };
     Ok(Saved {
         cluster_id: header.cluster_id,
@@ -163,7 +168,8 @@ mod tests {
             );
         }
         history.add_event(&Incident { at: START, text: "broker 3 is fenced".into(), bad: true });
-        let rhythms = [("billing".to_owned(), SavedRhythm { waits_ms: vec![60_000; 3], job_period_ms: None })].into();
+        let rhythms =
+            [("billing".to_owned(), SavedRhythm { waits_ms: vec![60_000; 3], ..SavedRhythm::default() })].into();
         Saved { cluster_id: Some("MkU3OEVBNTcwNTJENDM2Qg".into()), rhythms, history }
     }
 
@@ -187,10 +193,14 @@ mod tests {
     fn a_stored_file_with_the_period_of_a_job_opens() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/admin-history/job.history");
         let mut saved = example();
-        saved.rhythms.insert("nightly".into(), SavedRhythm { waits_ms: Vec::new(), job_period_ms: Some(86_000_000) });
-        if !path.exists() {
-            write(&path, &encoded(&saved)).unwrap();
-        }
+        saved.rhythms.insert(
+            "nightly".into(),
+            SavedRhythm {
+                waits_ms: Vec::new(),
+                job_period_ms: Some(86_000_000),
+                abandoned_topics: vec!["refunds".into()],
+            },
+        );
         assert_eq!(read(&path).unwrap(), saved);
         assert_eq!(decode(&encoded(&saved)[..]).unwrap(), saved);
     }

@@ -148,7 +148,8 @@ pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<
 
 impl DescribedGroup {
     /// Returns the positions in all partitions of `topics`, for a group that has not committed any offset.
-    pub(crate) async fn uncommitted_offsets(&self, cluster: &Cluster, topics: &[String]) -> Result<Vec<PartitionLag>> {
+    #[doc(hidden)]
+    pub async fn uncommitted_offsets(&self, cluster: &Cluster, topics: &[String]) -> Result<Vec<PartitionLag>> {
         if topics.is_empty() {
             return Ok(Vec::new());
         }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::groups::{Deliveries, DescribedGroup};
-use logbus_lag::{Commits, Logged, RebalanceLoop, is_rebalancing};
+use logbus_lag::{Commits, Logged, RebalanceLoop, Subscription, is_rebalancing};
 
 /// Evidence about a group on one partition that its offsets do not give. The default is no evidence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub struct Activity {
     pub deliveries: Option<Deliveries>,
     /// This and the following are the fields of [`Logged`] with the same names.
     #[doc(hidden)]
-    pub is_subscribed: bool,
+    pub subscription: Subscription,
     #[doc(hidden)]
     pub was_active: bool,
     #[doc(hidden)]
@@ -54,8 +54,11 @@ impl Activity {
     #[doc(hidden)]
     #[must_use]
     pub fn on_topic_of(self, group: &DescribedGroup, topic: &str) -> Activity {
-        let is_subscribed = group.members.iter().flat_map(|member| &member.subscribed).any(|name| name == topic);
-        Activity { is_subscribed, ..self.in_state_of(group) }
+        let subscription = match Subscription::of(topic, group.members.iter().map(|member| &*member.subscribed)) {
+            Subscription::None if self.subscription == Subscription::Abandoned => Subscription::Abandoned,
+            current => current,
+        };
+        Activity { subscription, ..self.in_state_of(group) }
     }
 
     /// Returns the evidence that remains after the group has committed a new offset.
@@ -91,7 +94,7 @@ impl From<Logged> for Activity {
             members_left: logged.members_left,
             rebalance_loop: logged.rebalance_loop,
             commits: logged.commits,
-            is_subscribed: logged.is_subscribed,
+            subscription: logged.subscription,
             was_active: logged.was_active,
             resumed_ms: logged.resumed_ms,
             new_record_ms: logged.new_record_ms,
@@ -109,7 +112,7 @@ impl From<Activity> for Logged {
             members_left: activity.members_left,
             rebalance_loop: activity.rebalance_loop,
             commits: activity.commits,
-            is_subscribed: activity.is_subscribed,
+            subscription: activity.subscription,
             was_active: activity.was_active,
             resumed_ms: activity.resumed_ms,
             new_record_ms: activity.new_record_ms,

@@ -180,23 +180,29 @@ fn apply(groups: &mut HashMap<String, GroupHistory>, time_ms: i64, key: &[u8], v
             // A tombstone also marks the switch to the consumer protocol, which the members survive.
             let (Some(history), Some(value)) = (groups.get_mut(&key.group), value) else { return Some(()) };
             let GroupMetadataValue { generation, members, .. } = decode(value)?;
+            if generation <= 1 {
+                history.create();
+            }
             // Generation 0 is the empty group that the first JoinGroup creates. No member has left it.
             if generation == 0 {
                 return Some(());
             }
-            let topics = members.iter().flat_map(|m| assignor::decode_subscription(m.subscription.clone())).flatten();
-            history.subscribe(topics.collect());
-            history.set_members(time_ms, members.into_iter().map(|member| member.member_id).collect());
+            history.set_members(time_ms, members.iter().map(|member| member.member_id.clone()).collect());
+            let members = members.into_iter().map(|member| {
+                (member.member_id, assignor::decode_subscription(member.subscription).into_iter().flatten().collect())
+            });
+            history.subscribe(time_ms, members);
         }
         kind @ (CONSUMER_MEMBER | STREAMS_MEMBER) => {
             let key = MemberKey::read(&mut key, 0).ok()?;
             let Some(history) = groups.get_mut(&key.group_id) else { return Some(()) };
-            if let Some(value) = value.filter(|_| kind == CONSUMER_MEMBER) {
-                history.subscribe(decode::<ConsumerGroupMemberMetadataValue>(value)?.subscribed_topic_names);
-            }
             match value {
-                Some(_) => history.join(time_ms, key.member_id),
+                Some(_) => history.join(time_ms, key.member_id.clone()),
                 None => history.leave(time_ms, &key.member_id),
+            }
+            if let Some(value) = value.filter(|_| kind == CONSUMER_MEMBER) {
+                let topics = decode::<ConsumerGroupMemberMetadataValue>(value)?.subscribed_topic_names;
+                history.subscribe(time_ms, [(key.member_id, topics)]);
             }
         }
         _ => {}

@@ -3,6 +3,9 @@
 use super::{Activity, GroupPosition, Verdict};
 use logbus_lag::{Assessment, Condition, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll};
 
+const REPLAY_INTERVAL_MS: i64 = 10_000;
+const MAX_REPLAYED_POLLS: i64 = 12;
+
 /// The measurements for a group in one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Facts {
@@ -42,6 +45,13 @@ impl Facts {
         Some(Offsets { committed, start, end, lag: self.lag()? })
     }
 
+    /// Returns the age of the next record. Without a timestamp, it follows from the lag of a group that is sampled.
+    fn next(&self) -> NextRecord {
+        let rate = self.in_rate.filter(|rate| *rate > 0.0 && self.watched.is_some_and(|watched| watched.moved == 0));
+        let estimate = self.lag().zip(rate).map(|(lag, rate)| (lag as f64 * 1000.0 / rate) as i64);
+        self.waits_ms.or(estimate).map_or(NextRecord::Unknown, NextRecord::Age)
+    }
+
     /// Returns the offsets at the start of the sample.
     fn offsets_before(&self) -> Option<Offsets> {
         let (now, Watched { moved, lag_before: lag, .. }) = (self.offsets()?, self.watched?);
@@ -72,18 +82,15 @@ impl Reader {
         self.add(facts);
     }
 
-    /// Returns the offsets of its other partitions as those of one, at the start and at the end of the sample.
-    fn others(&self, facts: &Facts) -> Option<[Offsets; 2]> {
+    /// Returns the offsets of its other partitions as those of one, after this share of the sample.
+    fn others(&self, facts: &Facts, share: f64) -> Option<Offsets> {
         let mut own = Reader::default();
         own.add(facts);
-        let at = |committed: i64, lag: i64| Offsets {
-            committed: Some(committed),
-            start: 0,
-            end: committed.saturating_add(lag),
-            lag,
-        };
-        (self.moved > own.moved)
-            .then(|| [at(0, self.lag_before - own.lag_before), at(self.moved - own.moved, self.lag - own.lag)])
+        let between = |first: i64, last: i64| (first as f64 + (last as f64 - first as f64) * share) as i64;
+        let committed = between(0, self.moved - own.moved);
+        let lag = between(self.lag_before - own.lag_before, self.lag - own.lag);
+        let offsets = Offsets { committed: Some(committed), start: 0, end: committed.saturating_add(lag), lag };
+        (self.moved > own.moved).then_some(offsets)
     }
 }
 
@@ -116,27 +123,29 @@ fn assess(facts: &Facts, reader: &Reader, activity: &Activity) -> Assessment {
         partition: 0,
         offsets: facts.offsets().ok_or(Outage::Other),
         owner: facts.is_read.then_some(0),
-        next: facts.waits_ms.map_or(NextRecord::Unknown, NextRecord::Age),
+        next: facts.next(),
         is_held: false,
         estimated_in_rate: facts.in_rate,
         logged,
     };
-    let poll = |at: i64, own: PartitionPoll<'static>, stage: usize| {
-        let other = |both: [Offsets; 2]| PartitionPoll {
-            partition: 1,
-            offsets: Ok(both[stage]),
-            next: NextRecord::Unknown,
-            ..own
-        };
-        let partitions = [own].into_iter().chain(reader.others(facts).map(other)).collect();
+    let sample_ms = facts.watched.map_or(0, |watched| (watched.seconds * 1000.0) as i64);
+    let poll = |at: i64, own: PartitionPoll<'static>| {
+        let other = |offsets| PartitionPoll { partition: 1, offsets: Ok(offsets), next: NextRecord::Unknown, ..own };
+        let others = reader.others(facts, at as f64 / sample_ms.max(1) as f64);
+        let partitions = [own].into_iter().chain(others.map(other)).collect();
         let state = if activity.is_rebalancing { "PreparingRebalance" } else { "Stable" };
         GroupPoll { at, members: facts.is_read.into(), state, is_share: false, partitions }
     };
-    let (mut state, sample_ms) = (GroupState::default(), facts.watched.map_or(0, |w| (w.seconds * 1000.0) as i64));
+    let mut state = GroupState::default();
     if let Some(before) = facts.offsets_before() {
-        state.observe(&poll(0, PartitionPoll { offsets: Ok(before), ..own }, 0));
+        // While this partition waits, the others are taken to have advanced steadily.
+        let is_waiting = before.committed == facts.offsets().and_then(|now| now.committed);
+        let polls = if is_waiting { (sample_ms / REPLAY_INTERVAL_MS).clamp(1, MAX_REPLAYED_POLLS) } else { 1 };
+        for number in 0..polls {
+            state.observe(&poll(sample_ms / polls * number, PartitionPoll { offsets: Ok(before), ..own }));
+        }
     }
-    state.observe(&poll(sample_ms, own, 1))[0]
+    state.observe(&poll(sample_ms, own))[0]
 }
 
 #[cfg(test)]

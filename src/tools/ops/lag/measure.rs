@@ -175,9 +175,9 @@ impl Run<'_> {
     fn note_members(&mut self, slots: &[usize]) {
         for group in slots.iter().map(|slot| &self.groups[*slot].group) {
             let history = self.polled_members.entry(group.group.clone()).or_default();
-            history.subscribe(group.members.iter().flat_map(|member| &member.subscribed).cloned().collect());
-            history
-                .observe_members(TimestampMs::now().0, group.members.iter().map(|member| member.id.clone()).collect());
+            let now = TimestampMs::now().0;
+            history.observe_members(now, group.members.iter().map(|member| member.id.clone()).collect());
+            history.subscribe(now, group.members.iter().map(|member| (member.id.clone(), member.subscribed.clone())));
         }
     }
 
@@ -192,12 +192,13 @@ impl Run<'_> {
         self.histories.extend(read);
     }
 
-    /// Gives rows to the running groups that have neither a commit nor, during a rebalance, a subscription.
+    /// Gives rows to the groups that have no commit, and no subscription because they rebalance or have lost their members.
     async fn add_uncommitted(&mut self, slots: &[usize]) -> Result<()> {
         for slot in slots {
             let (SampledGroup { group, rows, .. }, now) = (&self.groups[*slot], TimestampMs::now().0);
             let Some(history) = self.histories.get(&group.group).filter(|_| rows.is_empty()) else { continue };
-            if !group.is_share() && (!group.members.is_empty() || history.rebalance_loop(now).is_some()) {
+            let has_run = history.had_time_to_commit() || history.rebalance_loop(now).is_some();
+            if !group.is_share() && (!group.members.is_empty() || has_run) {
                 self.groups[*slot].rows = group.uncommitted_offsets(self.cluster, history.topics()).await?;
             }
         }

@@ -5,10 +5,10 @@ use std::ops::Deref;
 use serde::Serialize;
 
 use super::verdict::with_separators;
-use super::{Next, Verdict, lag_ms};
+use super::{Next, Verdict};
 use crate::OpsError;
 use crate::groups::{DescribedGroup, PartitionLag};
-use logbus_lag::{Assessment, Condition, is_rebalancing};
+use logbus_lag::{Assessment, Condition, NextRecord, is_rebalancing};
 use logbus_model::{SortRows as _, plural};
 
 /// A group's lag on one topic.
@@ -160,11 +160,16 @@ impl Measured {
     fn verdict(&self, now: i64) -> PartitionVerdict {
         let (row, waiting_since_ms) = (&self.row, self.next.and_then(Next::written));
         let has_nothing = self.next == Some(Next::Nothing) || row.lag == Some(0);
+        let age_ms = |since| match NextRecord::written_at(since, now) {
+            NextRecord::Age(ms) => Some(ms),
+            NextRecord::Unknown | NextRecord::Nothing => None,
+        };
+        let lost = self.assessment.loss.filter(|_| row.committed.is_none()).map_or(0, |loss| loss.records);
         PartitionVerdict {
             standing: row.clone(),
-            lag_ms: if has_nothing { Some(0) } else { waiting_since_ms.map(|since| lag_ms(since, now)) },
+            lag_ms: if has_nothing { Some(0) } else { waiting_since_ms.and_then(age_ms) },
             waiting_since_ms,
-            deleted_unread: row.position().map_or(0, |position| position.deleted_unread()),
+            deleted_unread: row.position().map_or(0, |position| position.deleted_unread()).max(lost),
             verdict: Verdict::of(&self.assessment, row.offsets().ok(), row.reason(), self.held_by.as_deref()),
         }
     }

@@ -7,7 +7,7 @@ use super::{Activity, Next, Unread};
 use crate::groups::{DescribedGroup, PartitionLag};
 use crate::transactions::HeldBack;
 use logbus_client::At;
-use logbus_lag::{Assessment, Condition, GroupPoll, GroupState, NextRecord, PartitionPoll};
+use logbus_lag::{Assessment, Condition, GroupPoll, GroupState, NextRecord, PartitionPoll, Status};
 
 /// The default `auto.commit.interval.ms`. A shorter sample says nothing about the consume rate, unless it was requested.
 const MIN_RATE_SAMPLE_MS: i64 = 5_000;
@@ -113,8 +113,14 @@ impl SampledGroup {
 
     /// Returns whether further polls may change the verdict on `topic`, or on any topic.
     pub(super) fn needs_sample(&self, topic: Option<&str>) -> bool {
-        let is_wanted = |row: &PartitionLag| topic.is_none_or(|topic| topic == row.topic);
-        self.rows.iter().zip(&self.verdicts).any(|(row, verdict)| verdict.needs_sample && is_wanted(row))
+        let is_decided = |verdict: &Assessment| verdict.condition.status() == Status::Fail && !verdict.needs_sample;
+        let all = Vec::from_iter(self.rows.iter().zip(&self.verdicts));
+        let mut wanted =
+            all.chunk_by(|a, b| a.0.topic == b.0.topic).filter(|rows| topic.is_none_or(|t| t == rows[0].0.topic));
+        // On a large cluster, only one partition of a topic may have an age. Its failure is enough.
+        wanted.any(|rows| {
+            rows.iter().any(|(_, verdict)| verdict.needs_sample) && !rows.iter().any(|(_, verdict)| is_decided(verdict))
+        })
     }
 
     /// Returns one row per topic. `is_fixed` is whether the caller chose the length of the sample.

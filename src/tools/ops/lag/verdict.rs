@@ -79,6 +79,7 @@ impl Verdict {
         let Offsets { committed, end, .. } = offsets.unwrap_or_default();
         match verdict.shown() {
             Condition::Ok | Condition::CatchingUp | Condition::Unsubscribed | Condition::Ignored => Verdict::Ok,
+            Condition::Pending if offsets.is_some() && committed.is_none() => Verdict::NoCommits,
             Condition::Pending if verdict.observed_ms == 0 => Verdict::NotKnownYet,
             Condition::Pending if verdict.awaits_turn => Verdict::OthersFirst { seconds },
             Condition::Pending => Verdict::NoCommitSeen { seconds },

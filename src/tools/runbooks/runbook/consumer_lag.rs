@@ -132,7 +132,10 @@ impl ConsumerLag {
             return Ok(Outcome::Unresolved.because(format!("groups that need attention: {}", list(behind))));
         }
         let view = run.cluster().visibility().await?.ignoring_cluster();
-        let gap = unmeasured(lags, &self.groups).or(view.gap().filter(|_| self.groups.is_empty()));
+        let undecided = lags.rows.iter().find(|row| row.members > 0 && row.condition == Condition::Pending);
+        let gap = unmeasured(lags, &self.groups)
+            .or(undecided.map(describe))
+            .or(view.gap().filter(|_| self.groups.is_empty()));
         let scope = if view.all_topics { "" } else { " on the topics that this principal may describe" };
         let groups = plural(BTreeSet::from_iter(lags.rows.iter().map(|row| &row.group)).len(), "group");
         Ok(match gap {

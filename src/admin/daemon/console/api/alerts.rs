@@ -47,8 +47,9 @@ async fn visible_report(state: &ClusterContext) -> ApiResult<Option<Report>> {
         state.data.monitor.read(|snapshot| {
             report.retain(|id| is_visible(snapshot, id));
             if state.grants.is_partial() {
-                let findings =
+                let mut findings =
                     findings(snapshot, &rows::groups(snapshot), state.data.monitor.health.latest().as_deref());
+                findings.extend(snapshot.group_verdicts().filter_map(|verdict| verdict.outage));
                 report.retain_own(|subject| allows(state, Privilege::See, subject), &findings);
             }
         });
