@@ -265,15 +265,13 @@ class Scenarios:
 
     def lose_sight(self):
         """Runs alone, because it hides a group from the daemon."""
-        rule = ["--deny", "User:monitor", "--group", "flink"]
-        self._tool("acls", "add", *rule)
+        self._tool("acls", "add", "--deny", "User:monitor", "--group", "flink")
         self._expect("firing groups-hidden")
-        self._tool("acls", "remove", *rule, "--yes")
+        self._tool("acls", "remove", "--denying", "--group", "flink", "--yes")
         self._expect("resolved groups-hidden")
 
     def go_offline(self):
         """Runs alone, because it stops a broker."""
-        self._tool("partitions", "reassign", "move", "grown:1", "--replicas", "1", "--execute", check=False)
         self._running(self._application("billing", assignment="1,2"))
         self._cluster.nodes[2].kill()
         self._expect("firing broker-down:2")
