@@ -159,6 +159,10 @@ impl GroupHistory {
 
     /// Returns whether a topic that no member subscribes to has lost its consumer, and not to a deployment.
     fn is_abandoned(&self, topic: &str) -> bool {
+        // The members that come next may be the replacement.
+        if self.members.is_empty() && self.left_ms.is_some() {
+            return false;
+        }
         // A single commit may be an offset reset.
         let consumed = self.commits.get(topic).into_iter().flat_map(BTreeMap::values).filter(|all| all.len() > 1);
         let last_commit_ms = consumed.filter_map(|all| Some(all.last()?.time_ms)).max();

@@ -231,6 +231,7 @@ fn a_topic_that_lost_its_member_is_stopped_unless_a_deployment_replaced_it() {
     assert_eq!(after_generations(true, &[(300, &[old, new]), (58, &[new])]), Stopped, "they started together");
     assert_eq!(after_generations(true, &[(300, &[own]), (90, &[own, new]), (58, &[new])]), Stopped);
     assert_eq!(after_generations(false, &[(90, &[old, new]), (58, &[new])]), Condition::Unsubscribed);
+    assert_eq!(after_generations(false, &[(58, &[])]), Condition::Unsubscribed, "read while the group restarted");
     assert_eq!(after_generations(false, &[(58, &[]), (40, &[new])]), Condition::Unsubscribed);
     assert_eq!(after_generations(true, &[(300, &[old]), (58, &[("old", "u")])]), Condition::Unsubscribed);
 }
