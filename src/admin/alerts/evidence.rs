@@ -32,7 +32,7 @@ pub(crate) struct Evidence<'a> {
     impacts: Vec<(Subject, Impact)>,
 }
 
-/// Returns a finding for each Connect cluster whose polls fail. Nobody looks at the console's "status unknown" at night.
+/// Returns a finding for each Connect cluster whose polls fail. "Status unknown" in the console sends no alert.
 fn connect_outages(cluster: &ClusterSnapshot) -> impl Iterator<Item = Finding> {
     let states = || cluster.connectors().into_iter().flat_map(|state| state.by_cluster());
     let is_failing = move |outage: &Outage| {

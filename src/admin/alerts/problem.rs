@@ -27,7 +27,7 @@ pub(crate) struct Problem {
     /// The topic and the partition in which a group has this problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) partition: Option<(String, i32)>,
-    /// Whether the group stands still there before its first commit.
+    /// Whether the group is stuck there before its first commit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_uncommitted: bool,
 }

@@ -153,7 +153,7 @@ fn loss(group: &str, states: &[PartitionState<'_>]) -> Option<(Finding, String)>
     let (example, _) = affected().rev().max_by_key(|(_, loss)| loss.records)?;
     let (records, partitions) =
         (affected().fold(0, |sum, (_, loss)| loss.records.saturating_add(sum)), affected().count());
-    // Abandoned groups are common, and nobody misses their records.
+    // Abandoned groups are common, and no consumer needs their records.
     let severity = if affected().any(|(_, loss)| loss.is_in_use) { Severity::Fail } else { Severity::Warn };
     let (topic, partition, lost) = (example.topic.to_owned(), example.partition, count(records as usize, "record"));
     let more = if partitions > 1 { format!(" and {} more", partitions - 1) } else { String::new() };

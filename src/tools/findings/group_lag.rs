@@ -2,6 +2,7 @@
 
 use logbus_lag::{Assessment, Condition, Policy, Status};
 use logbus_ops::health::{self, Check, CheckId, Facts, GroupLag, Level, Limits};
+use logbus_ops::lag::AssessedLag;
 
 /// The lags that a limit in records applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +33,32 @@ impl Reach {
         let has_own_limit = self != Reach::All && policy.max_lag_ms(group).is_some();
         let mut partitions = partitions.into_iter().peekable();
         policy.ignores(group) || partitions.peek().is_some() && (has_own_limit || partitions.all(is_exempt))
+    }
+
+    /// Returns whether the records of a partition without a commit count. A consumer may have skipped old ones.
+    fn counts_uncommitted(self, verdict: &Assessment) -> bool {
+        let may_be_skipped = verdict.condition == Condition::NoCommits && self != Reach::All;
+        verdict.is_uncommitted && verdict.condition.status() >= Status::Warn && !may_be_skipped
+    }
+}
+
+/// Adds the unread records of partitions without a commit. The lag check starts from committed offsets, and misses them.
+pub fn add_uncommitted(facts: &mut Facts, checks: &mut [Check], limits: &Limits, rows: &[AssessedLag], reach: Reach) {
+    let check = checks.iter_mut().find(|check| check.id() == Some(CheckId::Lag));
+    let Some((check, lags)) = check.zip(facts.lags.as_mut()) else { return };
+    for row in rows {
+        let counted = row.assessed().filter(|(_, verdict)| reach.counts_uncommitted(verdict));
+        let lag @ 1.. = counted.filter_map(|(partition, _)| partition.lag).sum::<i64>().unsigned_abs() else {
+            continue;
+        };
+        match lags.iter_mut().find(|known| known.group == row.group && known.topic == row.topic) {
+            Some(known) => known.lag += lag,
+            None => lags.push(GroupLag { group: row.group.clone(), topic: row.topic.clone(), lag, is_past_end: false }),
+        }
+    }
+    let revised = health::lag_check(Some(lags), limits);
+    if revised.level <= check.level.min(Level::Warn) && revised.value > check.value {
+        *check = revised;
     }
 }
 
@@ -66,4 +93,20 @@ pub fn exempt(
 pub fn confirm_loops(checks: &mut Vec<Check>, groups: &[crate::GroupVerdict]) {
     let has_loop = groups.is_empty() || groups.iter().any(|group| group.condition == Condition::Rebalancing);
     checks.retain(|check| has_loop || check.id() != Some(CheckId::RebalanceLoops));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_without_a_commit_count_unless_the_consumer_may_have_skipped_them() {
+        let counts = |condition| {
+            let verdict = Assessment { condition, is_uncommitted: true, ..Assessment::default() };
+            [Reach::Unproven, Reach::All].map(|reach| reach.counts_uncommitted(&verdict))
+        };
+        assert_eq!([counts(Condition::Stopped), counts(Condition::Stalled)], [[true; 2]; 2]);
+        assert_eq!([counts(Condition::Idle), counts(Condition::Pending)], [[false; 2]; 2]);
+        assert_eq!(counts(Condition::NoCommits), [false, true]);
+    }
 }

@@ -91,21 +91,40 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
     Ok(Report { findings, unknown, checks, groups, facts, connect_errors })
 }
 
-/// Runs the default checks of `logbus health`. The inner error says why the cluster is not known to be healthy.
-///
-/// # Errors
-/// [`logbus_ops::OpsError`] if the cluster is unreachable, or ACLs hide a part of it.
-pub async fn is_healthy(cluster: &Cluster, policy: &Policy) -> Result<Result<(), String>> {
-    // This is quicker, and does not wait for nodes that are down.
-    let missing = Evidence::gather(cluster).await?.missing;
-    if !missing.is_empty() {
-        return Ok(wait::summarize(missing.iter().map(ToString::to_string).collect()));
+/// Repeats the default checks of `logbus health`, for a caller that waits until they pass.
+#[derive(Debug, Default)]
+pub struct HealthPoller {
+    /// The groups that were healthy when last decided. Groups that commit rarely are seldom all decided at once.
+    healthy_groups: BTreeSet<String>,
+}
+
+impl HealthPoller {
+    /// Runs the checks once. The inner error says why the cluster is not known to be healthy.
+    ///
+    /// # Errors
+    /// [`logbus_ops::OpsError`] if the cluster is unreachable, or ACLs hide a part of it.
+    pub async fn poll(&mut self, cluster: &Cluster, policy: &Policy) -> Result<Result<(), String>> {
+        // This is quicker, and does not wait for nodes that are down.
+        let missing = Evidence::gather(cluster).await?.missing;
+        if !missing.is_empty() {
+            return Ok(wait::summarize(missing.iter().map(ToString::to_string).collect()));
+        }
+        let options = Options { policy: policy.clone(), ..Options::default() };
+        let report = Box::pin(inspect(cluster, None, &options)).await?;
+        let mut reasons = wait::failures(&report.checks)?;
+        let unknown = report.unknown_about(CheckId::LostRecords);
+        reasons.extend(unknown.map(|unknown| format!("it is unknown whether records were lost: {}", unknown.reason)));
+        for group in &report.groups {
+            match group.level() {
+                Level::Ok => _ = self.healthy_groups.insert(group.group.clone()),
+                Level::Warn | Level::Fail => _ = self.healthy_groups.remove(&group.group),
+                Level::Unknown => {}
+            }
+        }
+        let undecided = report.undecided_groups().filter(|group| !self.healthy_groups.contains(&group.group));
+        reasons.extend(undecided.map(GroupVerdict::sentence));
+        Ok(wait::summarize(reasons))
     }
-    let report = Box::pin(inspect(cluster, None, &Options { policy: policy.clone(), ..Options::default() })).await?;
-    let failures = wait::failures(&report.checks)?;
-    let unknown = report.unknown_about(CheckId::LostRecords);
-    let unknown = unknown.map(|unknown| format!("it is unknown whether records were lost: {}", unknown.reason));
-    Ok(wait::summarize(failures.into_iter().chain(unknown).collect()))
 }
 
 /// Returns the checks of the tiered topics and adds their findings, if the cluster uses tiered storage.
@@ -147,6 +166,7 @@ async fn evaluate_groups(
     let is_complete = *covers_all_groups && measured.failures.is_empty();
     checks
         .push(failure.map_or_else(|| group::check(&groups, is_complete), |why| Check::unknown(CheckId::Groups, &why)));
+    group_lag::add_uncommitted(facts, checks, &options.limits, &measured.rows, options.lag_reach);
     let rows: BTreeMap<_, _> = measured.rows.iter().map(|row| ((&row.group, &row.topic), &row.assessments)).collect();
     group_lag::exempt(facts, checks, &options.limits, *covers_all_groups, |lag| {
         let partitions = rows.get(&(&lag.group, &lag.topic)).copied().into_iter().flatten();

@@ -40,6 +40,8 @@ pub mod uploads;
 pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
-pub use inspect::{GROUP_SAMPLE, Options, expiring_backlogs, fetch_notices, inspect, is_healthy, notices_after_checks};
+pub use inspect::{
+    GROUP_SAMPLE, HealthPoller, Options, expiring_backlogs, fetch_notices, inspect, notices_after_checks,
+};
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};

@@ -64,11 +64,15 @@ impl Report {
         if worst == Level::Ok && may_hide { Level::Unknown } else { worst }
     }
 
-    /// A group without members is not counted: scripts wait for `Ok` after they reset one, and it can only be stopped.
     fn may_hide_stall(&self) -> bool {
-        let mut undecided = self.groups.iter().filter(|group| group.level() == Level::Unknown).peekable();
-        self.unknown_about(CheckId::Groups).is_some()
-            && (undecided.peek().is_none() || undecided.any(|group| group.may_have_members))
+        let is_unchecked = self.groups.iter().all(|group| group.level() != Level::Unknown);
+        self.unknown_about(CheckId::Groups).is_some() && (is_unchecked || self.undecided_groups().next().is_some())
+    }
+
+    /// Returns the groups that may be stalled. One without members can only be stopped, and scripts wait for `Ok` after
+    /// they reset it.
+    pub fn undecided_groups(&self) -> impl Iterator<Item = &GroupVerdict> {
+        self.groups.iter().filter(|group| group.level() == Level::Unknown && group.may_have_members)
     }
 
     /// Adds a check that the caller could not run.

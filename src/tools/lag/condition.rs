@@ -64,7 +64,7 @@ conditions! {
     Pending = "pending", "unknown", Unknown;
     /// The offsets are unavailable or stale.
     Unknown = "unknown", "unknown", Unknown;
-    /// The group has members and has never committed. The records are older than they are, so they may have skipped them.
+    /// The group has never committed. The records are older than its members, so they may have skipped them.
     NoCommits = "no-commits", "no commits", Warn;
     /// The group has a lag and no consumer.
     Stopped = "stopped", "stopped", Warn;

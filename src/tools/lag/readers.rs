@@ -1,4 +1,4 @@
-//! Tells a topic that a group has left from one whose consumer has stopped. In both, no member reads it any more.
+//! Distinguishes a topic that a group has left from one whose consumer has stopped. In both, no member reads it any more.
 
 /// A member that joins within this time of another's departure may be its replacement.
 pub(crate) const DEPLOYMENT_MS: i64 = 10 * 60_000;

@@ -176,6 +176,8 @@ impl<'a> Case<'a> {
         let (sampled_ms, logged_ms) = (self.sampled().map_or(0, |(_, ms)| ms), self.seen.logged.resumed_ms);
         let is_known = |limit_ms: i64| sampled_ms >= limit_ms || logged_ms >= Some(limit_ms);
         match (self.is_read(), self.group.has_commits) {
+            // That its consumers have left does not show that they read anything.
+            (false, false) if !self.is_dropped && self.has_lost_its_members() => of(Condition::NoCommits),
             (false, _) => of(Condition::Idle),
             (true, true) if is_known(MIN_WINDOW_MS) => of(Condition::Idle),
             (true, false) if is_known(MEMBER_TIMEOUT_MS) => of(Condition::NoCommits),

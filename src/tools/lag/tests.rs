@@ -185,6 +185,30 @@ fn a_partition_without_a_commit_is_stalled_only_by_records_that_came_after_its_c
 }
 
 #[test]
+fn a_group_that_never_committed_does_not_become_healthy_when_its_members_leave() {
+    let offsets = Result::Ok(Offsets { committed: None, start: 0, end: 20, lag: 20 });
+    let seen = |group, left| {
+        let history = with_runs(history([]), &[(90, left)]);
+        let logged = history.summary(0).of_partition("t", 0, None);
+        poll(0, vec![PartitionPoll { offsets, logged, ..partition(group, &history, HOUR) }])
+    };
+    let mut state = GroupState::default();
+    assert_eq!(state.observe(&seen(Group::Member, -1))[0].condition, NoCommits);
+    assert_eq!(state.observe(&seen(Group::Empty, 5))[0].condition, NoCommits);
+    assert_eq!(GroupState::default().observe(&seen(Group::Empty, 5))[0].condition, NoCommits);
+}
+
+#[test]
+fn a_share_group_is_presumed_stalled_by_a_record_that_outlasts_its_lock() {
+    let verdict = |age| {
+        let (seen, mut state) = (partition(Group::Member, &GroupHistory::default(), age), GroupState::default());
+        state.observe(&GroupPoll { is_share: true, ..poll(0, vec![seen]) });
+        state.observe(&GroupPoll { is_share: true, ..poll(6_000, vec![seen]) })[0].condition
+    };
+    assert_eq!([verdict(40), verdict(70)], [Pending, Stalled]);
+}
+
+#[test]
 fn a_topic_without_a_member_was_left_unless_its_member_is_missing() {
     let (read, unread) = (partition(Group::Member, &history([]), 1), partition(Group::Empty, &history([]), 900));
     let with =

@@ -5,8 +5,9 @@ use logbus::client::{ClientConfig, Cluster};
 use logbus::model::TimestampMs;
 use serde_json::Value;
 
-use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin, wait_until};
 use crate::support::http::{cluster, get};
+use crate::support::share_member::ShareMember;
 use crate::support::test_client::{TestClient, batch_of};
 
 fn run(broker: &Broker, words: &str) -> CommandResult {
@@ -166,4 +167,28 @@ fn health_and_wait_agree_on_time_limits_and_ignored_groups() {
     assert!(late.code == 5 && late.out.starts_with("1 finding:\nFAIL  group g lags by"), "{}", late.out);
     let ignored = outcome("logbus.lag.max.time=1ms\nlogbus.groups.ignore=g*");
     assert!(ignored.code == 0 && ignored.out.contains("1 group ignored"), "{}", ignored.out);
+}
+
+#[test]
+fn no_gate_passes_a_running_group_that_has_no_verdict_yet() {
+    let broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    let mut member = ShareMember::join(&broker.bootstrap(), "m");
+    assert!(wait_until(|| member.try_fetch(1).is_empty() && lag(&broker)["lag"] == 0));
+    // The record is too old for a consumer that keeps up, and too young for a stall.
+    assert_eq!(client.produce("t", 0, batch_of(b"x", TimestampMs(TimestampMs::now().0 - 15_000))).error_code, 0);
+    let gates = [
+        ("health --strict --disk 100 --p99 10s", 4, "not known yet"),
+        ("wait --until healthy --timeout 9s", 5, "group g is not known yet"),
+        ("wait --until lag-below=0 g --timeout 1s", 5, "1 record behind"),
+        ("runbook consumer-lag g", 4, ""),
+    ];
+    let broker = &broker;
+    let results = std::thread::scope(|scope| {
+        gates.map(|(words, ..)| scope.spawn(move || run(broker, words))).map(|gate| gate.join().unwrap())
+    });
+    for ((words, code, reason), ran) in gates.iter().zip(results) {
+        assert!(ran.code == *code && ran.err.contains(reason), "{words}: {}\n{}{}", ran.code, ran.out, ran.err);
+    }
 }

@@ -186,6 +186,8 @@ class Scenarios:
         application.is_down = True
         time.sleep(4 * DELAY_SECONDS)
         assert self._condition("first") == "stopped"
+        checks = json.loads(self._tool("health", "--lag", "100", "-o", "json", check=False).stdout)["data"]
+        assert "high-lag:first" in [finding["id"] for check in checks for finding in check["findings"]], checks
         assert "resolved group-stalled:first" not in self._receivers.messages["/all"]
         application.is_down = application.is_hung = False
         self._expect("resolved group-stalled:first")

@@ -48,7 +48,7 @@ impl Day {
             Style::Job(period) => self.show_the_schedule(period),
             _ => {}
         }
-        // The first commits are the hardest to tell from a stall, and the oracle expects silence there too.
+        // The first commits look most like a stall, and the oracle expects silence there too.
         self.calm();
         while self.world.now < length {
             let name = self.dice.pick(&NAMES[3..]);

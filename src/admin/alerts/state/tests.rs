@@ -339,4 +339,7 @@ fn a_stored_file_with_partitions_connect_clusters_and_a_teams_mute_opens() {
     daemon.restart();
     assert_eq!(State::decode(&std::fs::read(path).unwrap(), &daemon.policy).unwrap(), daemon.state);
     assert!(daemon.state.tracker.firing.iter().any(|alert| alert.is_effect && alert.problem.partition.is_some()));
+    let uncommitted = std::fs::read(path.replace("teams", "uncommitted")).unwrap();
+    let firing = State::decode(&uncommitted, &daemon.policy).unwrap().tracker.firing;
+    assert!(firing.iter().any(|alert| alert.problem.is_uncommitted));
 }

@@ -73,7 +73,7 @@ pub struct Args {
     /// How long to sample ISRs, latency and traffic; 0 skips the checks that need a sample
     #[arg(long, value_name = "TIME", default_value = "500ms", value_parser = display::parse_duration)]
     sample: Duration,
-    /// Treat warnings as failures
+    /// Treat warnings as failures; exit code 4 if a running group has no verdict yet
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
@@ -139,6 +139,10 @@ impl Args {
             if let Some(unknown) = report.unknown_about(CheckId::LostRecords) {
                 let error = CliError::failed(format!("it is unknown whether records were lost: {}", unknown.reason));
                 return Err(error.with_exit(Exit::Partly).with_hint("`logbus doctor` checks each broker"));
+            }
+            if let Some(group) = report.undecided_groups().next().filter(|_| self.strict) {
+                let hint = "`logbus wait --until healthy` waits for its verdict";
+                return Err(CliError::failed(group.sentence()).with_exit(Exit::Partly).with_hint(hint));
             }
             return Ok(if report.connect_errors.is_empty() { Exit::Done } else { Exit::Partly });
         }

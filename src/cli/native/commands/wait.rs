@@ -10,7 +10,7 @@ use crate::error::{CliError, Exit};
 use crate::output::print_out;
 use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
-use logbus_findings::is_healthy;
+use logbus_findings::HealthPoller;
 use logbus_lag::Policy;
 use logbus_ops::OpsError;
 use logbus_ops::wait::{self, Condition};
@@ -20,7 +20,8 @@ use logbus_runbooks::restart::{Failure, Status, Witness};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Conditions:
-  healthy                no check of `logbus health` fails
+  healthy                no check of `logbus health` fails, and every running
+                         group has a verdict
   topic-ready TOPIC…     the topics exist and every partition has a leader
   topic-gone TOPIC…      the topics no longer exist
   in-sync [TOPIC…]       every replica is in sync
@@ -192,6 +193,7 @@ impl Args {
         cluster: &Cluster,
         condition: &Condition,
         witness: &mut Option<Witness>,
+        health: &mut HealthPoller,
         policy: &Policy,
     ) -> Result<Result<(), String>, OpsError> {
         if let (Condition::Recovered(id), true) = (condition, self.needs_new_process()) {
@@ -214,7 +216,7 @@ impl Args {
             }
         }
         match condition {
-            Condition::Healthy => is_healthy(cluster, policy).await,
+            Condition::Healthy => health.poll(cluster, policy).await,
             _ => wait::holds(cluster, condition).await,
         }
     }
@@ -232,11 +234,12 @@ impl Args {
         let line = StatusLine(bar);
         let deadline = started + self.connect.timeout();
         let mut last: Option<WaitError> = None;
-        let mut witness = None;
+        let (mut witness, mut health) = (None, HealthPoller::default());
         loop {
             // Give the last poll, at the deadline, some time to complete.
             let left = deadline.saturating_duration_since(Instant::now()).max(LAST_POLL_TIMEOUT);
-            let polled = tokio::time::timeout(left, self.check(cluster, condition, &mut witness, policy)).await;
+            let check = self.check(cluster, condition, &mut witness, &mut health, policy);
+            let polled = tokio::time::timeout(left, check).await;
             match polled {
                 Ok(Ok(Ok(()))) => return Ok(()),
                 Ok(Ok(Err(reason))) => {
