@@ -37,6 +37,7 @@ pub(super) enum Action {
     PreviousEvent,
     SeekToTime,
     ToggleHelp,
+    NextProfile,
     Quit,
 }
 
@@ -124,9 +125,9 @@ pub(super) const BINDINGS: &[Binding] = &[
     },
     Binding {
         mode: Mode::Live,
-        label: "a",
-        description: "actions: elect leaders, reset offsets, cancel moves, drain, delete",
-        keys: &[(Key::Char('a'), Action::OpenMenu)],
+        label: "a P",
+        description: "actions: elect, reset, cancel moves, drain, delete; next profile",
+        keys: &[(Key::Char('a'), Action::OpenMenu), (Key::Char('P'), Action::NextProfile)],
     },
     Binding {
         mode: Mode::Live,

@@ -112,4 +112,16 @@ pub trait Operator: Send + Sync + 'static {
 
     /// Executes a previewed operation. Returns lines that describe the outcome, the most important first.
     fn carry_out(&self, foreseen: Preview) -> impl Future<Output = OperationResult<Vec<String>>> + Send;
+
+    /// Returns the name of the cluster's profile.
+    #[doc(hidden)]
+    fn profile(&self) -> Option<String> {
+        None
+    }
+
+    /// Arranges for `top` to start again on the next profile after it has quit, or returns why it cannot.
+    #[doc(hidden)]
+    fn select_next_profile(&self) -> Result<(), String> {
+        Err("there is no other profile".to_owned())
+    }
 }

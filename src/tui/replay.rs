@@ -56,7 +56,7 @@ pub(super) fn handle_action(model: &mut Model, action: Action) -> bool {
             replay.speed = speed.clamp(1, MAX_SPEED);
             return true;
         }
-        Action::OpenMenu | Action::Records | Action::FromOffset | Action::Search => {
+        Action::OpenMenu | Action::Records | Action::FromOffset | Action::Search | Action::NextProfile => {
             reject_live_action(model);
             return true;
         }
@@ -95,7 +95,7 @@ pub(super) fn seek_to_text(model: &mut Model, text: &str) {
     }
 }
 
-fn notify(model: &mut Model, text: String, is_bad: bool) {
+pub(super) fn notify(model: &mut Model, text: String, is_bad: bool) {
     model.notice = Some(Notice { at: model.picture.now, text, is_bad });
 }
 

@@ -112,7 +112,8 @@ pub async fn run_view(
     options: Options,
     opens_clients: bool,
 ) -> Result<Vec<MissingData>, TopError> {
-    let model = live_model(&source, &options, opens_clients);
+    let mut model = live_model(&source, &options, opens_clients);
+    model.picture.set_profile(operator.profile());
     let source = Arc::new(source);
     if options.once {
         return once::print(&source, model, &options).await;
@@ -244,9 +245,20 @@ async fn run_live(
     let keys = events.clone();
     std::thread::spawn(move || read_keys(&keys));
     let mut stop = std::pin::pin!(stop_signal());
+    let operator = Arc::clone(&tasks.operator);
     let handle = |model: Model, event: Option<Event>| {
         tape.iter().zip(&event).for_each(|(tape, event)| tape.record(event));
-        apply(model, event)
+        let is_next = |key| crate::keys::action(key, false) == Some(crate::keys::Action::NextProfile);
+        let may_switch = !model.quit && matches!(event, Some(Event::Key(key)) if is_next(key));
+        let mut model = apply(model, event);
+        if may_switch
+            && model.quit
+            && let Err(reason) = operator.select_next_profile()
+        {
+            model.quit = false;
+            crate::replay::notify(&mut model, reason, true);
+        }
+        model
     };
     model.tape = tape.map(|_| true);
     let mut searcher = Searcher::default();

@@ -200,7 +200,8 @@ fn handle_action(model: &mut Model, action: Action) {
         Action::ToggleHelp => ui.help = true,
         // These apply only to recordings.
         Action::Step(_) | Action::Minutes(_) | Action::NextEvent | Action::PreviousEvent | Action::SeekToTime => {}
-        Action::Quit => model.quit = true,
+        // The event loop asks the operator for the next profile.
+        Action::Quit | Action::NextProfile => model.quit = true,
     }
 }
 

@@ -32,6 +32,7 @@ mod profiles;
 mod rebalance;
 mod reports;
 mod rest;
+mod risks;
 mod routes;
 mod schemas;
 mod security;

@@ -151,7 +151,11 @@ impl ScramServer {
         let (binding, rest) = without_proof.split_once(',').ok_or(malformed)?;
         binding.strip_prefix("c=").and_then(base64_decode).ok_or(malformed)?;
         let nonce = rest.split(',').next().and_then(|part| part.strip_prefix("r=")).ok_or(malformed)?;
-        if nonce != self.nonce {
+        if nonce != self.nonce && nonce.ends_with(&self.nonce) {
+            return Err(
+                "the client-final message has the wrong nonce, as with librdkafka before 2.6.1: upgrade the client",
+            );
+        } else if nonce != self.nonce {
             return Err("the client-final message has the wrong nonce");
         }
         let message = format!("{},{without_proof}", self.transcript);

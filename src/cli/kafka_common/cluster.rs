@@ -296,7 +296,7 @@ const UNRESOLVABLE: &str = "No resolvable bootstrap urls given in bootstrap.serv
 /// # Errors
 /// Fails if the config is invalid or no server resolves.
 pub fn resolved(list: Option<&str>, properties: &Properties) -> Result<ClientConfig, ClientError> {
-    let config = ClientConfig::from_properties(list, properties)?;
+    let config = crate::profile::client_config(list, properties)?;
     let started = Instant::now();
     config.route().prepare(config.connect_timeout);
     let targets: Vec<String> = config.bootstrap.iter().map(|server| config.route().target(server)).collect();

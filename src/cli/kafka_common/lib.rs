@@ -6,4 +6,5 @@ pub mod cluster;
 mod compat;
 pub mod grammar;
 pub mod java;
+pub mod profile;
 pub mod report;

@@ -119,10 +119,11 @@ pub fn find(name: &str) -> Option<&'static Tool> {
     TOOLS.iter().copied().find(|tool| tool.name == base_name(name))
 }
 
-/// Uses the profile named by LOGBUS_PROFILE as the base config, which the tool's own config overrides.
+/// Loads the profile that LOGBUS_PROFILE names.
 fn use_profile() -> Result<(), ProfileError> {
     if let Some(name) = std::env::var("LOGBUS_PROFILE").ok().filter(|name| !name.is_empty()) {
-        logbus_client::set_base(Profiles::of_user()?.load(&name)?);
+        let properties = Profiles::of_user()?.load(&name)?;
+        logbus_kafka_common::profile::select(name, properties);
     }
     Ok(())
 }

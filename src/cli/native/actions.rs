@@ -115,6 +115,9 @@ impl<'a> Actions<'a> {
     /// Records and prints the report of an action.
     pub fn report(&mut self, report: &Report) -> Result<(), CliError> {
         report.items.iter().for_each(|item| self.record(&item.name, None, item.error.clone().map(|e| e.message)));
+        if !report.has_changes && !report.items.is_empty() && report.errors().next().is_none() {
+            self.detail("changed", false.into());
+        }
         report.lines.iter().try_for_each(|line| self.print(line))?;
         self.has_problems |= !report.problems.is_empty();
         print_notes(report);
@@ -154,7 +157,7 @@ pub async fn ensure<A: logbus_actions::Action>(
     action: A,
     dry_run: bool,
 ) -> Result<(Report, A::Output), CliError> {
-    let is_read_only = context.cluster.config().guard.check_change("this action").is_err();
+    let is_read_only = context.cluster.config().guard.is_read_only();
     let (report, output) = preview_or_run(context, action, dry_run || is_read_only).await?;
     match report.denied {
         Some(denied) if report.has_changes && !dry_run => Err(denied.into()),
@@ -170,7 +173,11 @@ pub fn print_notes(report: &Report) -> Exit {
         note!("warning: {}", warning.split("\n  ").map(line_for_err).collect::<Vec<_>>().join("\n  "));
     }
     report.errors().for_each(|error| CliError::from(error.clone()).print());
-    report.undo.iter().filter_map(Undo::hint).for_each(|hint| note!("{hint}"));
+    // Scripts read the line that names an undo file. The other changes are in the list of `logbus undo`.
+    let from_journal = report.journal_id.filter(|_| std::io::IsTerminal::is_terminal(&std::io::stderr()));
+    let hint =
+        report.undo.as_ref().and_then(Undo::hint).or_else(|| Some(format!("to undo: logbus undo {}", from_journal?)));
+    hint.into_iter().for_each(|hint| note!("{hint}"));
     match report.errors().next() {
         None => Exit::Done,
         Some(_) if report.failure().is_some() => Exit::Failed,

@@ -6,17 +6,17 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use super::commands::{
     acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, docs, doctor,
     dump_log, explain, features, groups, health, isr, lag, links, log_dirs, manifest, metadata, metrics, migrate,
     offsets, partitions, produce, producers, profiles, quorum, quotas, report, runbook, schemas, sim, sql, storage,
-    tokens, top, topics, transactions, users, wait,
+    tokens, top, topics, transactions, undo, users, wait,
 };
 use super::error::{CliError, Exit};
-use super::{examples, kafka, overview, watch};
+use super::{examples, kafka, nearest, overview, watch};
 
 const WELCOME: &str = "\
 logbus: a Kafka-compatible broker and the operator's toolbox, in one binary
@@ -50,7 +50,7 @@ enum Command {
     #[command(subcommand)]
     Cluster(cluster::Verb),
     /// Manage topics
-    #[command(subcommand)]
+    #[command(subcommand, alias = "topic")]
     Topics(topics::Verb),
     /// Produce records from the lines of stdin or a file
     Produce(produce::Args),
@@ -66,7 +66,7 @@ enum Command {
     #[command(subcommand)]
     Backup(backup::Verb),
     /// Manage consumer groups and their offsets
-    #[command(subcommand)]
+    #[command(subcommand, alias = "group")]
     Groups(groups::Verb),
     /// Show consumer lag and the estimated time to catch up
     Lag(lag::Args),
@@ -82,6 +82,8 @@ enum Command {
     Plan(manifest::PlanArgs),
     /// Apply a manifest to the cluster
     Apply(manifest::ApplyArgs),
+    /// List the recent changes to a cluster, and revert one
+    Undo(undo::Args),
     /// Check cluster health; exit code 5 if a check fails
     Health(health::Args),
     /// Wait for a condition; exit code 5 on timeout
@@ -109,7 +111,7 @@ enum Command {
     #[command(subcommand)]
     Clients(clients::Verb),
     /// Show log directories and their replicas
-    #[command(subcommand)]
+    #[command(subcommand, hide = true)]
     LogDirs(log_dirs::Verb),
     /// Show broker metrics and client metrics subscriptions
     #[command(subcommand)]
@@ -166,6 +168,7 @@ enum Command {
     #[command(subcommand)]
     Bench(bench::Verb),
     /// Run a deterministic cluster simulation with fault injection
+    #[command(hide = true)]
     Sim(sim::Args),
     /// Print a shell completion script
     Completions(docs::CompletionsArgs),
@@ -193,6 +196,7 @@ impl Command {
             Command::Export(args) => args.run(),
             Command::Plan(args) => args.run(),
             Command::Apply(args) => args.run(),
+            Command::Undo(args) => args.run(),
             Command::Health(args) => args.run(),
             Command::Wait(args) => args.run(),
             Command::Runbook(args) => args.run(),
@@ -237,10 +241,12 @@ pub fn command() -> clap::Command {
 
 /// Runs the command line and returns the exit code. The program name or the first argument may name a Kafka tool.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let args: Vec<OsString> = args.into_iter().collect();
+    let mut args: Vec<OsString> = args.into_iter().collect();
+    args.iter_mut().skip(1).take(1).filter(|word| *word == "version").for_each(|word| *word = "--version".into());
     // A tool may connect to a thousand brokers. If it runs out of files after all, that error names the cause.
     let _ = logbus_platform::process::raise_file_limit();
     logbus_client::set_warning_handler(super::note::warn_from_client);
+    logbus_client::set_notice_handler(super::note::name_cluster);
     // Kafka's tools have their own option syntax, so dispatch to them before clap parses anything.
     for at in 0..2 {
         if let Some(name) = args.get(at).and_then(|arg| arg.to_str()).filter(|name| kafka::is_tool(name)) {
@@ -276,10 +282,14 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             },
         });
     }
-    match command.run() {
+    let exit = match command.run() {
         Ok(exit) => exit.into(),
         Err(e) => e.or_help_of(&command_path(&args)).report(),
+    };
+    if exit != ExitCode::SUCCESS {
+        nearest::suggest(&self::command(), &matches);
     }
+    exit
 }
 
 /// Parses a valid `logbus broker` command line without defining the other commands, which would stay in the
@@ -303,6 +313,11 @@ fn report_parse_error(args: &[OsString], error: &clap::Error) -> ExitCode {
         let _ = error.print();
         return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
     }
+    if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
+        && error.kind() == ErrorKind::InvalidSubcommand
+    {
+        return unknown_command(&command_path(args), word).report();
+    }
     let (message, mut tip) = condense_clap_error(&error.render().to_string());
     let names_broker = ["'-b'", "'--bootstrap-server'"].iter().any(|option| message.contains(option));
     if names_broker && command_path(args).starts_with("logbus schemas") {
@@ -310,6 +325,16 @@ fn report_parse_error(args: &[OsString], error: &clap::Error) -> ExitCode {
     }
     let error = CliError::usage(message);
     tip.into_iter().fold(error, CliError::with_hint).or_help_of(&command_path(args)).report()
+}
+
+fn unknown_command(path: &str, word: &str) -> CliError {
+    let root = command();
+    let parent = path.split(' ').skip(1).try_fold(&root, |command, name| command.find_subcommand(name));
+    let error = CliError::usage(format!("`{path} {word}` is not a command"));
+    match parent.and_then(|parent| nearest::subcommand(parent, word)) {
+        Some(nearest) => error.with_hint(format!("did you mean `{path} {nearest}`?")),
+        None => error.with_hint(format!("`{path} --help` lists the commands")),
+    }
 }
 
 /// Extracts clap's message and optional tip as one line each. Drops the usage line, which `--help` also shows.

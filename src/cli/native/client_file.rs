@@ -5,12 +5,26 @@ use std::path::Path;
 use super::error::CliError;
 use super::note;
 use logbus_client::Properties;
-use logbus_client_files::{FileError, Problem, Translated};
+use logbus_client_files::{Draft, FileError, Problem, Translated};
+use logbus_settings::{Layer, Source};
 
 /// Loads a properties file of the Java client, librdkafka or kcat.
 pub fn load(path: &Path) -> Result<Properties, CliError> {
     let translated = logbus_client_files::load(path).map_err(|error| file_error(path, error))?;
     Ok(report(&path.display().to_string(), translated))
+}
+
+/// Like [`load`], for an optional source of settings.
+pub fn layer(path: Option<&Path>) -> Result<Option<Layer>, CliError> {
+    let Some(path) = path else { return Ok(None) };
+    Ok(Some(Layer { source: Source::File(path.display().to_string()), properties: load(path)?.partly_resolved() }))
+}
+
+/// Translates the values of an option such as `-X`, which may have the names of librdkafka.
+pub fn of_pairs(option: &str, pairs: &[(String, String)]) -> Result<Properties, CliError> {
+    let mut draft = Draft::default();
+    pairs.iter().for_each(|(key, value)| draft.set(key, value));
+    Ok(report(option, draft.translate().map_err(|problem| invalid(option, problem))?))
 }
 
 /// Warns about the settings that have no effect, and returns the properties.

@@ -46,5 +46,6 @@ pub(crate) mod tokens;
 pub(crate) mod top;
 pub(crate) mod topics;
 pub(crate) mod transactions;
+pub(crate) mod undo;
 pub(crate) mod users;
 pub(crate) mod wait;

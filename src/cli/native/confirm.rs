@@ -2,7 +2,43 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 
+use crate::actions::print_notes;
+use crate::connection::block_on;
 use crate::error::CliError;
+use crate::progress::with_spinner;
+use logbus_actions::{Action, Context, Report, Risk, prepare, preview_or_run};
+use logbus_cli_common::terminal::line_for_err;
+
+const ACTIVITY: &str = "waiting for the cluster";
+
+/// Runs or previews an action. Unless `yes`, a user at a terminal has to confirm one that is risky or has no undo.
+pub fn act<A: Action>(context: &Context, action: A, dry_run: bool, yes: bool) -> Result<(Report, A::Output), CliError> {
+    if dry_run || yes || !is_interactive() {
+        return Ok(block_on(with_spinner(ACTIVITY, preview_or_run(context, action, dry_run)))??);
+    }
+    block_on(async {
+        let pending = with_spinner(ACTIVITY, prepare(context, action)).await?;
+        let report = &pending.report;
+        if !report.has_changes || report.blocked.is_some() || report.risk == Risk::None && report.confirm_with.is_none()
+        {
+            return Ok(with_spinner(ACTIVITY, pending.run(context)).await?);
+        }
+        let show_and_ask = |report: &Report| {
+            report.lines.iter().for_each(|line| note!("{}", line_for_err(line)));
+            print_notes(report);
+            ask("Apply this change?")
+        };
+        pending.run_if(context, show_and_ask).await
+    })?
+}
+
+/// The flag of a command that acts at once.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Confirmation {
+    /// Do not ask before a risky change; logbus asks only on a terminal
+    #[arg(short, long, alias = "execute", conflicts_with = "dry_run")]
+    pub yes: bool,
+}
 
 /// Whether a user can see a question and answer it.
 pub fn is_interactive() -> bool {

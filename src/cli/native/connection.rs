@@ -11,10 +11,11 @@ use parking_lot::Mutex;
 use super::error::{CliError, Exit};
 use super::partial_result::PartialResult;
 use super::route::RouteOptions;
-use super::{client_file, display, note, progress};
-use logbus_actions::{Action, Context, Report, preview_or_run};
+use super::{client_file, confirm, display, nearest, note, progress};
+use logbus_actions::undo::Journal;
+use logbus_actions::{Action, Context, Report};
 use logbus_cli_common::run_future::run_future;
-use logbus_client::{ClientConfig, Cluster, Guard, Properties, parse_bootstrap};
+use logbus_client::{ClientConfig, Cluster, Guard, Properties};
 use logbus_connect::ConnectClusters;
 use logbus_lag::Policy;
 use logbus_machine::profiles::Profiles;
@@ -22,9 +23,9 @@ use logbus_model::{shell_quoted, shell_word};
 use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
 use logbus_registry::{self as registry, RegistryClient};
-
-/// The bootstrap server to use when none is configured.
-const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+use logbus_settings::{
+    BOOTSTRAP, BOOTSTRAP_VARIABLE, Inputs, Layer, PROFILE_VARIABLE, ProfileChoice, Settings, Source,
+};
 
 /// The options of every command that connects to a cluster.
 #[derive(Clone, Debug, Args)]
@@ -43,6 +44,9 @@ pub struct ConnectionArgs {
     timeout: Option<Duration>,
     #[command(flatten)]
     route: RouteOptions,
+    /// The values of `-X`, in the commands that have it.
+    #[arg(skip)]
+    extra: Vec<(String, String)>,
     /// The cluster that was queried since evidence was last gathered. Clones share it.
     #[arg(skip)]
     unverified: Arc<Mutex<Option<ClientConfig>>>,
@@ -60,6 +64,7 @@ impl ConnectionArgs {
             command_config,
             timeout: None,
             route: RouteOptions::default(),
+            extra: Vec::new(),
             unverified: Arc::default(),
         }
     }
@@ -69,32 +74,38 @@ impl ConnectionArgs {
         ConnectionArgs { route: route.clone(), ..self }
     }
 
-    /// Returns the client config and the effective properties. In order of precedence, the sources are the command
-    /// line, an explicitly named profile, LOGBUS_BOOTSTRAP_SERVER and the current profile.
+    /// Adds the values of `-X`.
+    pub(crate) fn set_extra(&mut self, properties: &[(String, String)]) {
+        self.extra = properties.to_vec();
+    }
+
+    /// Returns the client config and the effective properties.
     pub fn settings(&self) -> Result<(ClientConfig, Properties), CliError> {
-        let (config, properties) = self.settings_without_login()?;
+        self.settings_for(None)
+    }
+
+    /// Like [`ConnectionArgs::settings`], for other servers than the bootstrap servers.
+    pub(crate) fn settings_for(&self, servers: Option<&str>) -> Result<(ClientConfig, Properties), CliError> {
+        let (config, properties) = self.client_config(&self.resolve_for(servers)?)?;
         config.route().prepare(config.connect_timeout);
+        nearest::note_cluster(&config);
         Ok((config, properties))
     }
 
     /// Like [`ConnectionArgs::settings`], but does not start `ssh`.
     pub(crate) fn settings_without_login(&self) -> Result<(ClientConfig, Properties), CliError> {
-        self.read_settings(self.bootstrap.is_some() || self.profile.is_some())
+        self.client_config(&self.resolve()?)
     }
 
-    /// Unless the command line names the cluster, refuses a file that seems to name it in an unknown way.
-    fn read_settings(&self, is_cluster_named: bool) -> Result<(ClientConfig, Properties), CliError> {
-        let file = self.file_properties()?;
-        if let Some(path) = self.command_config.as_ref().filter(|_| !is_cluster_named) {
-            let is_in_environment = env_var("LOGBUS_BOOTSTRAP_SERVER").or_else(|| env_var("LOGBUS_PROFILE")).is_some();
-            logbus_client_files::check_names_cluster(&file, is_in_environment)
+    fn client_config(&self, settings: &Settings) -> Result<(ClientConfig, Properties), CliError> {
+        // A file may name its cluster in an unknown way, and another source must not take its place.
+        let is_named = settings.servers_source == Source::CommandLine || self.profile.is_some();
+        if let Some(path) = self.command_config.as_ref().filter(|_| !is_named) {
+            let is_in_environment = env_var(BOOTSTRAP_VARIABLE).or_else(|| env_var(PROFILE_VARIABLE)).is_some();
+            logbus_client_files::check_names_cluster(&self.file_properties()?, is_in_environment)
                 .map_err(|problem| client_file::invalid(&path.display().to_string(), problem))?;
         }
-        let properties = self.properties_with(file)?;
-        let known = properties.get("bootstrap.servers").map(str::to_owned);
-        let list = self.bootstrap.clone().or(known).or_else(|| env_var("LOGBUS_BOOTSTRAP_SERVER"));
-        let list = list.unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
-        let mut config = ClientConfig::from_properties(Some(&list), &properties)?;
+        let (mut config, properties) = client_config(settings)?;
         match self.timeout {
             Some(timeout) => config.wait_for(timeout),
             None => config.set_timeout(DEFAULT_TIMEOUT),
@@ -102,34 +113,40 @@ impl ConnectionArgs {
         Ok((config, properties))
     }
 
-    /// Returns the properties of the options, over those of `--command-config`, over those of the profile.
+    /// Reads all sources of settings, and resolves them.
+    pub(crate) fn resolve(&self) -> Result<Settings, CliError> {
+        self.resolve_for(None)
+    }
+
+    fn resolve_for(&self, other_servers: Option<&str>) -> Result<Settings, CliError> {
+        let mut typed = client_file::of_pairs("-X", &self.extra)?;
+        if let Some(servers) = &self.bootstrap {
+            if typed.get(BOOTSTRAP).is_some_and(|other| other != servers) {
+                return Err(CliError::usage(format!("-b and -X {BOOTSTRAP} differ")).with_hint("remove one of them"));
+            }
+            typed.set(BOOTSTRAP, servers);
+        }
+        self.route.apply(&mut typed)?;
+        let typed = Layer { source: Source::CommandLine, properties: typed };
+        resolve(Inputs {
+            layers: [typed].into_iter().chain(client_file::layer(self.command_config.as_deref())?).collect(),
+            typed_profile: self.profile.clone(),
+            profile_variable: env_var(PROFILE_VARIABLE),
+            bootstrap_variable: env_var(BOOTSTRAP_VARIABLE),
+            ignores_current_profile: false,
+            other_servers: other_servers.map(str::to_owned),
+        })
+    }
+
+    /// Returns the effective properties.
     pub(crate) fn properties(&self) -> Result<Properties, CliError> {
-        self.properties_with(self.file_properties()?)
+        Ok(self.resolve()?.properties.resolved()?)
     }
 
     /// Returns the groups that the profile ignores, and its lag limits.
     pub(crate) fn lag_policy(&self) -> Result<Policy, CliError> {
         let properties = self.properties()?;
         Policy::read(|key| properties.get(key)).map_err(CliError::usage)
-    }
-
-    fn properties_with(&self, file: Properties) -> Result<Properties, CliError> {
-        let mut properties = self.over_profile(file)?;
-        self.route.apply(&mut properties)?;
-        Ok(properties.resolved()?)
-    }
-
-    fn over_profile(&self, file: Properties) -> Result<Properties, CliError> {
-        let Some(name) = self.profile_name(&file)? else { return Ok(file) };
-        let mut profile = Profiles::of_user()?.load(&name)?;
-        note::warn_about_properties(&format!("profile {name}"), &profile);
-        // The profile's credentials for a service are for its own servers only.
-        logbus_connect::withhold_credentials(&mut profile, &file);
-        if file.get(registry::URL_CONFIG).is_some_and(|url| Some(url) != profile.get(registry::URL_CONFIG)) {
-            let keys: Vec<String> = profile.iter().map(|(key, _)| key.to_owned()).collect();
-            keys.iter().filter(|key| registry::is_credential(key)).for_each(|key| profile.remove(key));
-        }
-        Ok(file.over(&profile))
     }
 
     /// Returns the Connect cluster that a name or a URL selects, or else all that are configured.
@@ -162,16 +179,14 @@ impl ConnectionArgs {
         has_url: fn(&Properties) -> bool,
         properties: &Properties,
     ) -> Result<Option<String>, CliError> {
-        let is_profile_named = self.profile.is_some() || env_var("LOGBUS_PROFILE").is_some();
+        let is_profile_named = self.profile.is_some() || env_var(PROFILE_VARIABLE).is_some();
         let is_named = is_profile_named && has_url(properties) || has_url(&self.file_properties()?);
         Ok(env_var(variable).filter(|_| !is_named))
     }
 
     /// Returns whether nothing selects a cluster, so that the local broker is meant.
     pub(crate) fn is_default(&self) -> Result<bool, CliError> {
-        let is_named =
-            self.bootstrap.is_some() || self.command_config.is_some() || env_var("LOGBUS_BOOTSTRAP_SERVER").is_some();
-        Ok(!is_named && self.effective_profile()?.is_none())
+        Ok(self.command_config.is_none() && self.resolve()?.servers_source == Source::Default)
     }
 
     /// Returns `--timeout`, if it was given.
@@ -192,7 +207,7 @@ impl ConnectionArgs {
     pub fn script_options(&self) -> Result<String, CliError> {
         let (config, _) = self.settings()?;
         let mut words = format!(" -b {}", shell_quoted(&config.bootstrap.join(",")));
-        if let Some(name) = self.profile_name(&self.file_properties()?)? {
+        if let Some(name) = self.effective_profile()? {
             words.push_str(&format!(" -C {}", shell_quoted(&name)));
         }
         if let Some(path) = &self.command_config {
@@ -210,23 +225,10 @@ impl ConnectionArgs {
         given.collect::<String>() + &self.route.words()
     }
 
-    /// Returns the name of the profile that [`ConnectionArgs::settings`] uses.
+    /// Returns the name of the profile that [`ConnectionArgs::settings`] uses for its own cluster.
     pub fn effective_profile(&self) -> Result<Option<String>, CliError> {
-        self.profile_name(&self.file_properties()?)
-    }
-
-    /// Returns the name of the effective profile. The current profile applies only if no cluster is given in another
-    /// way, so that its credentials are never sent to a different cluster.
-    fn profile_name(&self, file: &Properties) -> Result<Option<String>, CliError> {
-        if let Some(name) = self.profile.clone().or_else(|| env_var("LOGBUS_PROFILE")) {
-            return Ok(Some(name));
-        }
-        let is_named = self.bootstrap.is_some()
-            || file.get("bootstrap.servers").is_some()
-            || env_var("LOGBUS_BOOTSTRAP_SERVER").is_some();
-        // Without a home directory there are no profiles, which is not an error.
-        let (false, Ok(profiles)) = (is_named, Profiles::of_user()) else { return Ok(None) };
-        Ok(profiles.current()?)
+        let settings = self.resolve()?;
+        Ok(settings.profile.filter(|_| !settings.is_other_cluster).map(|(name, _)| name))
     }
 
     /// Returns a cluster handle that connects on first use.
@@ -248,16 +250,29 @@ impl ConnectionArgs {
 }
 
 impl ConnectionArgs {
+    /// Returns the context of a command's actions.
+    pub fn context(&self) -> Result<Context, CliError> {
+        let (command_options, journal) = (self.typed_options(), Some(Journal::of_user()));
+        Ok(Context { command_options, journal, ..Context::new(self.cluster()?) })
+    }
+
     /// Runs an action, or previews it in a dry run.
     pub fn act<A: Action>(&self, action: A, dry_run: bool) -> Result<(Report, A::Output), CliError> {
-        let context = Context::new(self.cluster()?);
-        Ok(block_on(progress::with_spinner("waiting for the cluster", preview_or_run(&context, action, dry_run)))??)
+        confirm::act(&self.context()?, action, dry_run, true)
+    }
+
+    /// Like [`ConnectionArgs::act`], for a command that acts at once. On a terminal, it asks before a risky change.
+    pub fn act_or_ask<A: Action>(&self, action: A, dry_run: bool, yes: bool) -> Result<(Report, A::Output), CliError> {
+        confirm::act(&self.context()?, action, dry_run, yes)
     }
 
     /// Returns the context of an action that sends nothing to brokers. Only the profile's restrictions apply to it.
     pub fn context_without_brokers(&self) -> Result<Context, CliError> {
         let mut config = ClientConfig::new(Vec::new());
-        config.guard = Guard::from_properties(&self.properties()?)?;
+        let settings = self.resolve()?;
+        config.guard = Guard::from_properties(&settings.properties.resolved()?)?;
+        let hidden = settings.profile.filter(|(_, choice)| *choice != ProfileChoice::Typed);
+        config.guard.set_notice(hidden.map(|(name, choice)| format!("using {}", Source::Profile(name, choice))));
         Ok(Context { command_options: self.typed_options(), ..Context::new(Cluster::new(config)) })
     }
 
@@ -304,6 +319,38 @@ impl ConnectionArgs {
     }
 }
 
+/// Resolves settings with the user's profiles, and prints the warnings.
+pub(crate) fn resolve(inputs: Inputs) -> Result<Settings, CliError> {
+    let settings = inputs.resolve(|name| {
+        let name = match (name, Profiles::of_user()) {
+            (Some(name), _) => Some(name.to_owned()),
+            (None, Ok(profiles)) => profiles.current()?,
+            // Without a home directory there are no profiles, which is not an error.
+            (None, _) => None,
+        };
+        let Some(name) = name else { return Ok::<_, CliError>(None) };
+        let profile = Profiles::of_user()?.load(&name)?;
+        note::warn_about_properties(&format!("profile {name}"), &profile);
+        Ok(Some((name, profile.partly_resolved())))
+    })?;
+    note::warn_once("", &settings.warnings);
+    Ok(settings)
+}
+
+/// Returns the client config for resolved settings, and their properties.
+pub(crate) fn client_config(settings: &Settings) -> Result<(ClientConfig, Properties), CliError> {
+    let properties = settings.properties.resolved()?;
+    let Some(servers) = &settings.servers else {
+        let error = CliError::failed(format!("{} has no {BOOTSTRAP}", settings.servers_source));
+        return Err(error.with_hint("add it to the profile's file, or create the profile again with -b and --force"));
+    };
+    // The servers of a file or a profile may be a placeholder.
+    let is_in_properties = settings.properties.get(BOOTSTRAP) == Some(servers);
+    let mut config = ClientConfig::from_properties((!is_in_properties).then_some(servers.as_str()), &properties)?;
+    config.guard.set_notice(settings.cluster_notice());
+    Ok((config, properties))
+}
+
 fn has_registry(properties: &Properties) -> bool {
     properties.get(registry::URL_CONFIG).is_some()
 }
@@ -324,18 +371,9 @@ pub struct Controllers {
 impl ConnectionArgs {
     /// Returns a cluster handle, and whether it connects to brokers or controllers.
     pub fn cluster_or_controllers(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
-        let is_named = self.bootstrap.is_some() || self.profile.is_some() || controllers.bootstrap_controller.is_some();
-        let (mut config, _) = self.read_settings(is_named)?;
-        config.route().prepare(config.connect_timeout);
         match &controllers.bootstrap_controller {
-            None => {
-                *self.unverified.lock() = Some(config.clone());
-                Ok((Cluster::new(config), Side::Brokers))
-            }
-            Some(list) => {
-                config.bootstrap = parse_bootstrap(list)?;
-                Ok((Cluster::new(config), Side::Controllers))
-            }
+            None => Ok((self.cluster()?, Side::Brokers)),
+            Some(list) => Ok((Cluster::new(self.settings_for(Some(list))?.0), Side::Controllers)),
         }
     }
 }

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use logbus_actions::{ActionError, Failure};
 use logbus_cli_common::terminal::line_for_err;
 use logbus_client::ClientError;
+use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::workflows::offset_reset::OffsetsError;
 
@@ -24,7 +25,10 @@ pub struct CliError {
 impl CliError {
     /// Creates a general failure.
     pub fn failed(message: impl Into<String>) -> CliError {
-        CliError { exit: Exit::Failed, message: message.into(), details: Vec::new(), hint: None }
+        // Kafka's sentence sounds like a wrong broker, but the client has already found the leaders.
+        let unknown = ErrorCode::UnknownTopicOrPartition.message();
+        let message = message.into().replace(unknown, "there is no such topic or partition");
+        CliError { exit: Exit::Failed, message, details: Vec::new(), hint: None }
     }
 
     /// Appends a line to the details.
@@ -107,6 +111,7 @@ impl CliError {
 
     /// Prints the error to stderr.
     pub fn print(&self) {
+        crate::nearest::note_error(&self.message);
         // Escape newlines so that a resource name cannot forge a line of output.
         note!("error: {}", line_for_err(&self.message));
         for line in &self.details {

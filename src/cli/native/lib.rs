@@ -18,6 +18,7 @@ mod error;
 mod examples;
 mod follow_up;
 mod interrupt;
+mod nearest;
 mod output;
 mod overview;
 mod partial_result;

@@ -45,6 +45,14 @@ pub(crate) fn warn_from_client(message: &str) {
     }
 }
 
+/// Names the cluster before a command changes it. A full-screen view and a server show it in their own way.
+pub(crate) fn name_cluster(notice: &str) {
+    let is_server = tracing::dispatcher::get_default(|log| !log.is::<tracing::subscriber::NoSubscriber>());
+    if !is_server && DEFERRED.lock().is_none() {
+        note!("note: {}", terminal::line_for_err(notice));
+    }
+}
+
 /// Runs a full-screen view, and prints the client's warnings after it.
 pub(crate) fn with_client_warnings_deferred<T>(view: impl FnOnce() -> T) -> T {
     *DEFERRED.lock() = Some(Vec::new());
@@ -64,7 +72,7 @@ pub fn warn_about_properties(source: &str, properties: &Properties) {
 pub(crate) fn warn_once(source: &str, remarks: &[String]) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     for remark in remarks {
-        let remark = format!("warning: {source}: {remark}");
+        let remark = format!("warning: {source}{}{remark}", if source.is_empty() { "" } else { ": " });
         if PRINTED.lock().insert(remark.clone()) {
             note!("{remark}");
         }

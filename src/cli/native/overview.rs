@@ -14,11 +14,10 @@ const GROUPS: &[(&str, &[&str])] = &[
         "Monitoring and diagnosis",
         &["health", "top", "admin", "clients", "isr", "explain", "doctor", "runbook", "wait", "report", "metrics"],
     ),
-    ("Cluster administration", &["cluster", "brokers", "partitions", "log-dirs", "quorum", "features", "migrate"]),
-    ("Configuration", &["configs", "quotas", "export", "plan", "apply"]),
+    ("Cluster administration", &["cluster", "brokers", "partitions", "quorum", "features", "migrate"]),
+    ("Configuration", &["configs", "quotas", "export", "plan", "apply", "undo"]),
     ("Security", &["acls", "users", "tokens"]),
-    ("Running a broker and reading its files", &["broker", "storage", "dump-log", "metadata"]),
-    ("Testing", &["bench", "sim"]),
+    ("Running a broker and reading its files", &["broker", "storage", "dump-log", "metadata", "bench"]),
     ("Setup", &["profiles", "links", "completions", "man"]),
 ];
 
@@ -53,7 +52,8 @@ mod tests {
     #[test]
     fn every_command_is_under_exactly_one_heading() {
         let root = crate::app::command();
-        let mut commands: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
+        let mut commands: Vec<&str> =
+            root.get_subcommands().filter(|c| !c.is_hide_set()).map(Command::get_name).collect();
         let mut listed: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
         commands.sort_unstable();
         listed.sort_unstable();

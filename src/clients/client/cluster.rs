@@ -364,6 +364,7 @@ impl Cluster {
     /// Sends one Metadata request on `connection` and caches the result.
     async fn fetch_metadata_from(&self, connection: &Connection, topics: Topics<'_>) -> Result<Metadata> {
         let mut request: MetadataRequest = Metadata::request(topics);
+        request.allow_auto_topic_creation &= !self.inner.config.guard.is_read_only();
         let was_denied = |name: &String| self.was_denied(&Permission::DescribeTopic(name.clone()));
         let denied: Vec<MetadataRequestTopic> = match &mut request.topics {
             Some(named) if self.is_polling => {

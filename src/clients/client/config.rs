@@ -11,7 +11,7 @@ use super::unresponsive::{DEFAULT_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT};
 use super::{BoxFuture, ClientError, Guard, Properties, Result, Security};
 use logbus_config::is_provider_setting;
 use logbus_config::table::nearest_of;
-use logbus_route::Route;
+use logbus_route::{Route, Timeouts};
 
 /// Default time that a metadata change waits for an active controller. An election takes about three seconds.
 const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -138,9 +138,13 @@ impl ClientConfig {
             .or_else(|| properties.get("bootstrap.servers"))
             .ok_or_else(|| ClientError::Config("no bootstrap server is specified".into()))?;
         let mut config = ClientConfig::new(parse_bootstrap(list)?).impatient();
-        config.security = Security::from_properties(properties)?;
+        // An AWS token is signed for the region in the servers' names.
+        let mut with_servers = properties.clone();
+        with_servers.set("bootstrap.servers", config.bootstrap.join(","));
+        config.security = Security::from_properties(&with_servers)?;
         config.guard = Guard::from_properties(properties)?;
         config.guard.route = route(properties)?;
+        config.guard.has_setup_timeout = properties.get("socket.connection.setup.timeout.ms").is_some();
         if let Some(id) = properties.get("client.id").filter(|id| !id.is_empty()) {
             config.client_id = id.to_owned();
         }
@@ -161,6 +165,13 @@ impl ClientConfig {
     #[doc(hidden)]
     pub const fn route(&self) -> &Route {
         &self.guard.route
+    }
+
+    /// Returns the limits for opening a socket. A command gives up early, unless the user has set a limit.
+    pub(crate) fn socket_timeouts(&self, response_timeout: Option<Duration>) -> Timeouts {
+        let early = response_timeout.filter(|_| !self.guard.has_setup_timeout);
+        let step = early.map_or(self.connect_timeout, |timeout| timeout.min(self.connect_timeout));
+        Timeouts { lookup: self.connect_timeout, step }
     }
 
     /// Starts to track the cluster ID of the bootstrap servers, unless the config already does.

@@ -22,7 +22,7 @@ use self::versions::max_version_with_topic_names;
 use super::security::{Carrier, TlsFailure, speaks_plain_over};
 use super::{BoxFuture, ClientConfig, ClientError, Guard, Result, capabilities};
 use logbus_model::ErrorCode;
-use logbus_route::{Stream, Timeouts, io_error_text};
+use logbus_route::{Stream, io_error_text};
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::header::{RequestHeader, read_response_header};
@@ -136,14 +136,14 @@ impl Connection {
         let own = config.in_process.as_ref().filter(|own| own.address == address);
         if let Some(sasl) = config.security.sasl.as_ref().filter(|_| own.is_none()) {
             sasl.check_not_rejected(address)?;
+            sasl.prepare(address, config.api_timeout).await?;
         }
         let connector = config.in_process.as_ref().and_then(|own| own.reach.as_ref());
         let transport = match (own, connector) {
             (Some(own), _) => Transport::InProcess((own.connect)()),
             (None, Some(connector)) => Transport::InProcess(connector(address.to_owned()).await?),
             (None, None) => {
-                let timeouts = Timeouts { lookup: config.connect_timeout, step: step_timeout };
-                let opened = config.route().connect(address, timeouts).await;
+                let opened = config.route().connect(address, config.socket_timeouts(config.patience)).await;
                 Transport::Socket(
                     opened.map_err(|e| ClientError::Unreachable { tried: vec![(address.to_owned(), e.reason)] })?,
                 )
@@ -212,7 +212,7 @@ impl Connection {
             let _ = connection.shared.expires.set(Instant::now() + lifetime * 9 / 10);
         }
         if let Some(origin) = config.guard.origin.as_ref().filter(|_| config.in_process.is_none()) {
-            origin.check(&connection).await?;
+            origin.check(&connection, config).await?;
         }
         Ok(connection)
     }

@@ -56,11 +56,16 @@ const READ_ONLY_APIS: &[ApiKey] = &[
 pub struct Guard {
     profile: String,
     read_only: bool,
+    /// The reason why changes are refused, if it is not that the profile is read-only.
+    refusal: Option<String>,
     protected: Vec<String>,
     grants: Option<Arc<Grants>>,
-    // These two belong to `ClientConfig`, which has their accessors. It is released and can take no new field.
+    /// The text that is shown before the first change.
+    notice: Option<String>,
+    // These three belong to `ClientConfig`, which has their accessors. It is released and can take no new field.
     pub(crate) route: Route,
     pub(crate) origin: Option<Arc<Origin>>,
+    pub(crate) has_setup_timeout: bool,
 }
 
 impl Guard {
@@ -70,15 +75,21 @@ impl Guard {
     pub const READ_ONLY: &'static str = "logbus.read.only";
     /// The config with the glob patterns of protected names.
     pub const PROTECT: &'static str = "logbus.protect";
+    /// The config with a reason to refuse all changes. It is set while the settings are resolved.
+    #[doc(hidden)]
+    pub const REFUSAL: &'static str = "logbus.refusal";
 
     /// Reads the restrictions from a profile's properties.
     ///
     /// # Errors
     /// [`ClientError::Config`] for an invalid value.
     pub fn from_properties(properties: &Properties) -> Result<Guard> {
+        let read_only = properties.flag(Guard::READ_ONLY)?.unwrap_or(false);
+        let refusal = properties.get(Guard::REFUSAL).filter(|_| !read_only).map(str::to_owned);
         Ok(Guard {
             profile: properties.get(Guard::PROFILE).unwrap_or_default().to_owned(),
-            read_only: properties.flag(Guard::READ_ONLY)?.unwrap_or(false),
+            read_only: read_only || refusal.is_some(),
+            refusal,
             protected: protected_globs(properties.get(Guard::PROTECT).unwrap_or_default()),
             ..Guard::default()
         })
@@ -91,11 +102,27 @@ impl Guard {
         Guard { grants: Some(Arc::new(grants)), ..self }
     }
 
+    /// Sets the text that names the cluster to the user before the first change.
+    #[doc(hidden)]
+    pub fn set_notice(&mut self, notice: Option<String>) {
+        self.notice = notice;
+    }
+
+    fn give_notice(&self) {
+        self.notice.as_deref().into_iter().for_each(crate::warning::notify_once);
+    }
+
+    /// Returns whether every change is refused.
+    #[doc(hidden)]
+    pub const fn is_read_only(&self) -> bool {
+        self.read_only
+    }
+
     /// Returns the guard without the profile's restrictions, for a client of another cluster.
     #[doc(hidden)]
     #[must_use]
     pub fn without_profile(&self) -> Guard {
-        Guard { profile: String::new(), read_only: false, protected: Vec::new(), ..self.clone() }
+        Guard { profile: String::new(), read_only: false, refusal: None, protected: Vec::new(), ..self.clone() }
     }
 
     pub(crate) fn without_grants(self) -> Guard {
@@ -130,8 +157,10 @@ impl Guard {
     pub fn check<R: Request>(&self, request: &R) -> Result<()> {
         let request: &dyn Any = request;
         self.check_grants(R::KEY, request)?;
-        if self.read_only && !READ_ONLY_APIS.contains(&R::KEY) && !is_validate_only(request) {
-            return Err(self.read_only_error(R::KEY));
+        if self.read_only && may_create_topics(request) {
+            return Err(self.read_only_error("creating a topic"));
+        } else if !is_validate_only(request) {
+            self.check_key(R::KEY)?;
         }
         if self.protected.is_empty() {
             return Ok(());
@@ -151,7 +180,7 @@ impl Guard {
 
     /// Like [`Guard::check`], for a connection that sends `key` without going through this client.
     pub fn check_key(&self, key: ApiKey) -> Result<()> {
-        if self.read_only && !READ_ONLY_APIS.contains(&key) { Err(self.read_only_error(key)) } else { Ok(()) }
+        if READ_ONLY_APIS.contains(&key) { Ok(()) } else { self.check_change(key.name()) }
     }
 
     /// Returns an error if the profile forbids a non-member to commit a group's offsets for a topic.
@@ -168,11 +197,11 @@ impl Guard {
     /// Returns an error if the profile is read-only. `action` is a change outside the Kafka protocol, such as
     /// `pausing a connector`.
     pub fn check_change(&self, action: &str) -> Result<()> {
-        if !self.read_only {
-            return Ok(());
+        if self.read_only {
+            return Err(self.read_only_error(action));
         }
-        let what = format!("the profile is read-only, and {action} modifies the cluster");
-        Err(ClientError::Guarded { profile: self.profile.clone(), what })
+        self.give_notice();
+        Ok(())
     }
 
     /// Returns an error if the profile protects this name. `kind` is the type of the resource, such as `connector`.
@@ -184,11 +213,9 @@ impl Guard {
         })
     }
 
-    fn read_only_error(&self, key: ApiKey) -> ClientError {
-        ClientError::Guarded {
-            profile: self.profile.clone(),
-            what: format!("the profile is read-only, and {key} modifies the cluster"),
-        }
+    fn read_only_error(&self, action: &str) -> ClientError {
+        let read_only = || format!("the profile is read-only, and {action} modifies the cluster");
+        ClientError::Guarded { profile: self.profile.clone(), what: self.refusal.clone().unwrap_or_else(read_only) }
     }
 
     fn matching_glob(&self, name: &str) -> Option<&str> {
@@ -219,15 +246,30 @@ const fn denial_code(resource: Resource<'_>) -> ErrorCode {
 fn protected_globs(list: &str) -> Vec<String> {
     let is_punctuation =
         |c: char| c.is_whitespace() || "\"'`\u{201c}\u{201d}\u{201e}\u{2018}\u{2019}[]{};|".contains(c);
-    let mut globs = Vec::new();
+    // A class or an alternative is not supported, so everything that starts like it is protected.
+    let widened = list.split(',').filter_map(|entry| Some(format!("{}*", before_unsupported_syntax(entry)?)));
+    let mut globs = Vec::from_iter(widened);
     for entry in list.split(',').map(str::trim) {
         let uncommented = entry.split_once(" #").map_or(entry, |(before, _)| before);
         // The lone `*` of `team *` must not protect every name.
         let words = uncommented.split(is_punctuation).filter(|word| word.contains(char::is_alphanumeric));
-        globs.extend([entry, uncommented.trim_matches(is_punctuation)].into_iter().chain(words));
+        globs.extend([entry, uncommented.trim_matches(is_punctuation)].into_iter().chain(words).map(str::to_owned));
     }
     globs.dedup();
-    globs.into_iter().filter(|glob| !glob.is_empty()).map(str::to_owned).collect()
+    globs.into_iter().filter(|glob| !glob.is_empty()).collect()
+}
+
+/// Returns the start of a glob such as `keep[0-9]` or `keep{a,b}`, up to the syntax that logbus does not support.
+#[doc(hidden)]
+pub fn before_unsupported_syntax(glob: &str) -> Option<&str> {
+    let start = glob.split_once(['[', '{'])?.0.trim().trim_start_matches(['"', '\'']);
+    (!start.is_empty()).then_some(start)
+}
+
+/// Returns whether a request makes a broker create the topics that it names.
+fn may_create_topics(request: &dyn Any) -> bool {
+    let request = request.downcast_ref::<m::metadata::MetadataRequest>();
+    request.is_some_and(|r| r.allow_auto_topic_creation && r.topics.as_ref().is_some_and(|named| !named.is_empty()))
 }
 
 /// Returns whether a request has `validate_only` set.
@@ -272,7 +314,7 @@ mod tests {
         ] {
             assert!(protects(list, "fresh-1") && !protects(list, "other"), "{list}");
         }
-        assert!(protects("\"*\"", "other"));
+        assert!(protects("\"*\"", "other") && protects("keep[0-9]", "keep2") && protects("keep{a,b}", "keepb"));
         assert!(protects("team *", "team a") && !protects("team *", "other"));
     }
 

@@ -8,6 +8,7 @@
 use std::future::Future;
 use std::pin::Pin;
 
+mod address;
 pub mod assignor;
 mod backoff;
 mod capabilities;
@@ -43,6 +44,8 @@ mod unresponsive;
 mod visibility;
 mod warning;
 
+#[doc(hidden)]
+pub use address::{is_loopback, is_same_address};
 pub use backoff::Backoff;
 pub use cluster::{Cluster, Target};
 pub use committed::{Committed, CommittedOffset};
@@ -53,6 +56,8 @@ pub use connection::{BrokerVersions, Connection, api_versions_request};
 pub use consumer::{Consumer, ConsumerConfig, GroupProtocol, PartitionRecords, Rebalance, StartAt};
 pub use error::{ClientError, Result};
 pub use guard::Guard;
+#[doc(hidden)]
+pub use guard::before_unsupported_syntax;
 pub use logbus_grants::glob_matches;
 #[doc(hidden)]
 pub use metadata::is_internal_topic;
@@ -93,3 +98,5 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// A [`BoxFuture`] that stays on its thread.
 #[doc(hidden)]
 pub type LocalBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+#[doc(hidden)]
+pub use warning::set_notice_handler;

@@ -4,6 +4,9 @@
 //! broker of a local cluster. So a connection to an address that the cluster gave us must show the same cluster ID
 //! before anything is sent on it. So must a new connection to the bootstrap server, or a consumer would carry its
 //! offsets into whichever cluster is forwarded there next. If there is no ID to compare, the user gets a warning.
+//! Clusters that have the default ID of the container images are told apart by their topic IDs.
+
+mod topic_ids;
 
 use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,12 +14,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::error::FROM_HERE;
 use crate::warning::warn_once;
-use crate::{ClientError, Connection, Result};
+use crate::{ClientConfig, ClientError, Connection, Result, is_same_address};
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 
 /// `DescribeClusterRequest.EndpointType` of a controller listener.
 const CONTROLLERS: i8 = 2;
+/// The ID of every cluster that runs from the image of Apache Kafka or logbus without `CLUSTER_ID`.
+const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// What the clients of one bootstrap list know about their cluster.
 #[derive(Debug)]
@@ -109,7 +114,7 @@ impl Origin {
     }
 
     /// Fails if a new connection leads to another cluster.
-    pub(crate) async fn check(&self, connection: &Connection) -> Result<()> {
+    pub(crate) async fn check(&self, connection: &Connection, config: &ClientConfig) -> Result<()> {
         let address = connection.address();
         let Some(expected) = self.expected_at(address) else { return Ok(()) };
         let is_broker = connection.version_of::<MetadataRequest>().is_ok();
@@ -122,6 +127,9 @@ impl Origin {
             None
         };
         let found = match actual.filter(|actual| !actual.is_empty()) {
+            Some(actual) if actual == expected && is_broker && actual == DEFAULT_CLUSTER_ID => {
+                return self.check_topic_ids(connection, config).await;
+            }
             Some(actual) if actual == expected => return Ok(()),
             Some(actual) => format!("cluster {actual}"),
             // All brokers of a cluster report its ID, to any principal.
@@ -136,5 +144,33 @@ impl Origin {
         };
         let why = format!("{FROM_HERE}, the address leads to {found} instead of {expected}");
         Err(ClientError::Unreachable { tried: vec![(address.to_owned(), why)] })
+    }
+
+    async fn check_topic_ids(&self, connection: &Connection, config: &ClientConfig) -> Result<()> {
+        let (address, route) = (connection.address(), config.route());
+        let is_bootstrap =
+            self.bootstrap.iter().any(|server| is_same_address(&route.target(server), &route.target(address)));
+        let source = self.known().as_ref().map(|known| known.source.clone()).filter(|_| !is_bootstrap);
+        let Some(source) = source else { return Ok(()) };
+        let mut unchecked = config.clone();
+        unchecked.guard.origin = None;
+        let is_same = match Connection::open(&source, &unchecked).await {
+            Ok(first) if first.version_of::<MetadataRequest>().is_ok() => {
+                topic_ids::are_same_cluster(&first, connection).await?
+            }
+            _ => None,
+        };
+        match is_same {
+            Some(true) => {}
+            Some(false) => {
+                let why = format!("{FROM_HERE}, the address leads to another cluster with the same default ID");
+                return Err(ClientError::Unreachable { tried: vec![(address.to_owned(), why)] });
+            }
+            None => warn_once(&format!(
+                "cannot verify that the advertised addresses lead to the cluster of {source}: it has the default ID \
+                 of the container images, and reports no topic to compare"
+            )),
+        }
+        Ok(())
     }
 }

@@ -150,6 +150,9 @@ impl Producer {
                     "a producer with a transactional.id must call init_transactions first".into(),
                 ));
             }
+            if self.topics.is_empty() {
+                self.cluster.config().guard.check_change("producing")?;
+            }
             if self.config.idempotent && self.identity.is_none() {
                 let request = InitProducerIdRequest {
                     transactional_id: None,

@@ -184,8 +184,10 @@ fn probe(
     // The address has been checked, and the probe may not be authenticated.
     config.guard.origin = None;
     config.patience = None;
-    config.connect_timeout = timeout;
     config.request_timeout = timeout;
+    // The time that a tunnel needs to connect says nothing about the broker.
+    let timeout = if config.route().is_tunneled() { timeout + config.connect_timeout } else { timeout };
+    config.connect_timeout = timeout;
     if !needs_controller {
         // ApiVersions needs no authentication.
         config.security = Security { sasl: None, ..config.security };

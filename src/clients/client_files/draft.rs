@@ -29,7 +29,7 @@ impl Draft {
         self.values.set(key, value);
     }
 
-    /// Returns the settings that run a program or redirect connections.
+    /// Returns the settings that need the user's consent.
     pub fn privileged(&self) -> Vec<Privileged> {
         trust::privileged(&self.values)
     }

@@ -24,6 +24,7 @@ use logbus_client::Properties;
 use logbus_client::text_file::{decoded, not_text};
 use logbus_model::shell_word;
 use logbus_model::text::{self, TextEncoding};
+pub use paths::make_stores_absolute;
 pub use trust::Privileged;
 
 /// The config with the bootstrap servers.

@@ -1,8 +1,16 @@
-//! Makes the paths in other tools' files absolute, so that a profile works in every directory.
+//! Makes the paths in client files absolute, so that a profile works in every directory.
 
 use std::path::{Path, PathBuf};
 
+use logbus_client::Properties;
 use logbus_config::has_placeholder;
+
+/// Makes the paths of key stores and trust stores absolute, including those of the services.
+pub fn make_stores_absolute(properties: &mut Properties) {
+    let stores = properties.iter().filter(|(key, path)| key.ends_with("store.location") && !path.trim().is_empty());
+    let changed = Vec::from_iter(stores.map(|(key, path)| (key.to_owned(), absolute(path.trim(), None))));
+    changed.into_iter().for_each(|(key, path)| properties.set(key, path));
+}
 
 /// Expands `~/`, and resolves a relative path against the current directory, or against `fallback` if it exists only there.
 pub fn absolute(path: &str, fallback: Option<&Path>) -> String {

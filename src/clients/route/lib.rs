@@ -48,7 +48,7 @@ enum Via {
 /// The limits for opening one connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Timeouts {
-    /// For the DNS lookup, in which the resolver may have to try a second server.
+    /// For the DNS lookup, in which the resolver may have to try a second server. A tunnel's connect includes it.
     pub lookup: Duration,
     /// For each step after it.
     pub step: Duration,
@@ -149,7 +149,7 @@ impl Route {
         let opened = match self.via() {
             None => direct::connect(&target, timeouts).await.map(Stream::Tcp),
             Some(Via::Proxy(proxy)) => Box::pin(proxy.connect(&target, timeouts)).await,
-            Some(Via::Ssh(destination)) => Box::pin(destination.connect(&target, timeouts.step)).await,
+            Some(Via::Ssh(destination)) => Box::pin(destination.connect(&target, timeouts.lookup)).await,
         };
         if target == address {
             return opened;

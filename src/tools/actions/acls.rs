@@ -1,9 +1,12 @@
 //! Creates and deletes ACLs.
 
+mod mistakes;
+
 use std::collections::BTreeSet;
 
 use crate::command::Optional as _;
-use crate::{Action, Context, Item, Purpose, Report, Result, Risk, Undo, list};
+use crate::undo::Step;
+use crate::{Action, ActionError, Context, Item, Purpose, Report, Result, Risk, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
 use logbus_ops::acls::{self, Acl, Filter, Operation, Pattern, PatternType, Permission, ResourceType};
@@ -25,13 +28,17 @@ pub enum AclChange {
     Delete(Vec<Filter>),
 }
 
-/// The facts that decide what a change does. They are read only for a preview.
+/// The facts that decide what a change does. A run does not depend on them.
 #[derive(Default, PartialEq, Eq)]
 pub struct Plan {
     /// The ACLs that would be created or deleted.
     changed: BTreeSet<Acl>,
     /// Their resources to which no other ACL applies.
     uncovered: BTreeSet<Pattern>,
+    /// The prefixed pattern that a filter for `NAME*` was probably meant to match.
+    meant: Option<Pattern>,
+    /// Whether these facts were read.
+    is_known: bool,
 }
 
 impl Action for ChangeAcls {
@@ -70,12 +77,18 @@ impl Action for ChangeAcls {
             return Ok(plan);
         }
         let existing = acls::list(cluster, self.1, &Filter::default()).await?;
+        plan.is_known = true;
         match &self.0 {
             AclChange::Create(all) => plan.changed.extend(all.iter().filter(|acl| !existing.contains(acl)).cloned()),
             AclChange::Delete(filters) => {
+                let existing = BTreeSet::from_iter(&existing);
                 for filter in filters {
-                    plan.changed.extend(acls::list(cluster, self.1, filter).await?);
+                    match only_match(filter) {
+                        Some(acl) => plan.changed.extend(existing.contains(&acl).then_some(acl)),
+                        None => plan.changed.extend(acls::list(cluster, self.1, filter).await?),
+                    }
                 }
+                plan.meant = filters.iter().find_map(|filter| meant_as_prefix(filter, &existing, &plan.changed));
             }
         }
         let others: BTreeSet<_> =
@@ -101,10 +114,12 @@ impl Action for ChangeAcls {
             report.lines.push(format!("would {} {}{suffix}", if creates { "add" } else { "remove" }, line(acl)));
         }
         report.lines.extend(shown.is_empty().then(|| NO_MATCH.to_owned()));
+        report.problems.extend(plan.meant.as_ref().map(prefix_error));
+        report.warnings.extend(shown.iter().filter(|_| creates).flat_map(mistakes::find).collect::<BTreeSet<_>>());
         if let Some(pattern) = plan.uncovered.first()
             && let Some(condition) = open_without_acls(&context.cluster, pattern).await
         {
-            report.warnings.extend(plan.uncovered.iter().map(|pattern| match creates {
+            report.warnings.extend(plan.uncovered.iter().map(resources).map(|pattern| match creates {
                 true => format!("this is the first ACL on {pattern}: {condition}, every principal that no ACL allows loses its access \
                      to it, except super users"),
                 false => format!("this is the last ACL on {pattern}: {condition}, every principal gains access to it"),
@@ -120,7 +135,7 @@ impl Action for ChangeAcls {
         Some(format!("the ACLs on {} changed", acl.pattern))
     }
 
-    async fn run(&self, context: &Context, _: &Plan) -> Result<(Report, Vec<Acl>)> {
+    async fn run(&self, context: &Context, plan: &Plan) -> Result<(Report, Vec<Acl>)> {
         let (verb, past, results) = match &self.0 {
             AclChange::Create(all) => {
                 let results = acls::add(&context.cluster, self.1, all).await?.into_iter();
@@ -136,8 +151,17 @@ impl Action for ChangeAcls {
                 error: error.map(|e| e.about(format!("cannot {verb} ACLs")).into()),
             });
         }
-        report.has_changes = !changed.is_empty();
-        report.lines.extend(changed.iter().map(|acl| format!("{past} {}", line(acl))));
+        let creates = matches!(self.0, AclChange::Create(_));
+        let is_new = |acl: &&Acl| !creates || !plan.is_known || plan.changed.contains(*acl);
+        report.has_changes = changed.iter().any(|acl| is_new(&acl));
+        report.lines.extend(changed.iter().map(|acl| match is_new(&acl) {
+            true => format!("{past} {}", line(acl)),
+            false => format!("{} already exists", line(acl)),
+        }));
+        // The undo must not remove an ACL that was there before.
+        let revertible = changed.iter().filter(is_new).filter(|_| plan.is_known || !creates);
+        report.steps.extend(revertible.map(|acl| Step::acl(acl, creates)));
+        report.problems.extend(plan.meant.as_ref().map(prefix_error));
         if report.failure().is_none() {
             report.lines.extend(changed.is_empty().then(|| NO_MATCH.to_owned()));
             (context.audit)(format!("{}: {}", self.title(), list(changed.iter().map(line))));
@@ -153,6 +177,37 @@ impl Action for ChangeAcls {
 }
 
 const NO_MATCH: &str = "No ACLs match; nothing was changed.";
+
+/// Returns the ACL that a filter names, if it can match no other.
+fn only_match(filter: &Filter) -> Option<Acl> {
+    let Filter { kind, name, pattern, principal, host, operation, permission } = filter.clone();
+    let is_exact = matches!(pattern, PatternType::Literal | PatternType::Prefixed)
+        && kind != ResourceType::Any
+        && operation != Operation::Any
+        && permission != Permission::Any;
+    let entry = acls::Entry { principal: principal?, host: host?, operation, permission };
+    Some(Acl { pattern: Pattern { kind, name: name?, pattern }, entry }).filter(|_| is_exact)
+}
+
+fn meant_as_prefix(filter: &Filter, existing: &BTreeSet<&Acl>, matched: &BTreeSet<Acl>) -> Option<Pattern> {
+    let name = filter.name.as_deref().filter(|name| matched.iter().all(|acl| acl.pattern.name != *name))?;
+    let meant = Pattern { kind: filter.kind, name: name.strip_suffix('*')?.to_owned(), pattern: PatternType::Prefixed };
+    let is_selected = |acl: &&Acl| filter.principal.as_ref().is_none_or(|principal| *principal == acl.entry.principal);
+    existing.iter().any(|acl| acl.pattern == meant && is_selected(acl)).then_some(meant)
+}
+
+fn prefix_error(meant: &Pattern) -> ActionError {
+    ActionError::failed(format!("the ACLs on {} stay, because the * in a name is no wildcard", resources(meant)))
+        .with_hint(format!("pass {} with --prefixed", logbus_model::shell_word(&meant.name)))
+}
+
+/// Describes the resources of a pattern. A prefix is spelled out, because `NAME*` is also a literal name.
+fn resources(pattern: &Pattern) -> String {
+    match pattern.pattern {
+        PatternType::Prefixed => format!("{}s with prefix {}", pattern.kind.spoken(), pattern.name),
+        _ => pattern.to_string(),
+    }
+}
 
 fn denies(acl: &Acl) -> bool {
     acl.entry.permission == Permission::Deny
@@ -229,7 +284,7 @@ pub fn table(found: &[Acl]) -> Table {
 pub fn line(Acl { pattern, entry }: &Acl) -> String {
     let host = if entry.host == "*" { String::new() } else { format!(" from {}", entry.host) };
     let verb = entry.permission.word().to_lowercase();
-    format!("{verb} {} {} on {pattern}{host}", entry.principal, entry.operation.word())
+    format!("{verb} {} {} on {}{host}", entry.principal, entry.operation.word(), resources(pattern))
 }
 
 /// Parses a principal such as `User:alice`.

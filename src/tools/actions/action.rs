@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 use crate::partitions::ThrottleWatcher;
+use crate::undo::Journal;
 use crate::{Report, Resources, Result};
 use logbus_client::Cluster;
 use logbus_connect::ConnectClient;
@@ -53,7 +54,17 @@ pub trait Action: Send + Sync + 'static {
         None
     }
 
-    /// Describes the plan's effect, and changes nothing.
+    /// Returns the description for `logbus undo`.
+    fn journal_title(&self, _plan: &Self::Plan) -> String {
+        self.title()
+    }
+
+    /// Returns whether a preview can have warnings that the run does not find by itself.
+    fn needs_assessment(&self) -> bool {
+        true
+    }
+
+    /// Describes the plan's effect, and changes nothing. The runner adds its warnings to those of the run.
     fn preview(
         &self,
         context: &Context,
@@ -83,8 +94,17 @@ pub trait Action: Send + Sync + 'static {
 pub enum Purpose {
     /// A preview, which may be followed by a run.
     Preview,
-    /// A run without a preview.
+    /// A run without a preview, for which the risks and the old values are wanted too.
+    Assess,
+    /// The same run, with only what it needs.
     Run,
+}
+
+impl Purpose {
+    /// Returns whether the plan has everything that a preview shows.
+    pub fn is_detailed(self) -> bool {
+        self != Purpose::Run
+    }
 }
 
 /// A caller's access to a cluster.
@@ -102,6 +122,8 @@ pub struct Context {
     pub registry: Option<RegistryClient>,
     /// Removes the throttle of a reassignment at its end, in a process that keeps running.
     pub watcher: Option<Arc<ThrottleWatcher>>,
+    /// Records the changes for `logbus undo`.
+    pub journal: Option<Journal>,
     /// Receives the description of a run, whether or not it succeeds. The last one is the most detailed.
     pub audit: Arc<dyn Fn(String) + Send + Sync>,
 }
@@ -109,7 +131,7 @@ pub struct Context {
 impl Context {
     /// Creates the context of a command, which only ACLs and the profile restrict. The brokers audit its requests.
     pub fn new(cluster: Cluster) -> Context {
-        let (command_options, audit) = (String::new(), Arc::new(drop));
-        Context { cluster, role: Role::Admin, command_options, connect: None, registry: None, watcher: None, audit }
+        let ((command_options, connect, registry, watcher, journal), audit) = (Default::default(), Arc::new(drop));
+        Context { cluster, role: Role::Admin, command_options, connect, registry, watcher, journal, audit }
     }
 }

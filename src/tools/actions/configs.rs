@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use self::impact::{SECRET, min_isr_warning, old_and_new, removal_warning, value_line};
 use crate::command::set_and_unset;
 use crate::error::or_hint;
+use crate::undo::Step;
 use crate::{Action, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::Cluster;
 use logbus_grants as grants;
 use logbus_model::SuggestedCommand;
-use logbus_ops::configs::impact::{Impact, preview};
+use logbus_ops::configs::impact::{Impact, ValueChange, preview};
 use logbus_ops::configs::{self, Change, Resource, ResourceType, Source};
 use logbus_ops::tiering::protection;
 use logbus_text::{display, table::Table};
@@ -27,7 +28,7 @@ pub struct AlterConfigs {
 }
 
 /// The configs that are set on a resource itself, without inheritance. A secret has no value.
-type Overrides = BTreeMap<String, Option<String>>;
+pub(crate) type Overrides = BTreeMap<String, Option<String>>;
 
 /// The configs before the change.
 #[derive(Default)]
@@ -81,7 +82,7 @@ impl Action for AlterConfigs {
         }
         let impact = preview(cluster, &proposed).await?;
         // The validation fails for the same reasons, with a better message.
-        Ok(Plan { impact, before: if purpose == Purpose::Preview { self.overrides(cluster).await.ok() } else { None } })
+        Ok(Plan { impact, before: if purpose.is_detailed() { self.overrides(cluster).await.ok() } else { None } })
     }
 
     fn resources(&self, _: &Plan) -> Resources {
@@ -99,21 +100,20 @@ impl Action for AlterConfigs {
         })))
     }
 
+    fn journal_title(&self, _: &Plan) -> String {
+        format!("change {} of {}", list(self.changes.iter().map(|(name, _)| name.clone())), self.resource)
+    }
+
+    fn needs_assessment(&self) -> bool {
+        self.measures_impact
+    }
+
     async fn preview(&self, context: &Context, Plan { impact, before }: &Plan) -> Result<(Report, Impact)> {
         // To validate its configs, a broker opens the files and loads the classes that they name.
         if context.role >= self.role() {
             self.send(&context.cluster, true).await?;
         }
-        let is_applied = |before: &Overrides| {
-            self.changes.iter().all(|(name, change)| match before.get(name) {
-                Some(old) => old.clone().map(Change::Set).as_ref() == Some(change),
-                None => *change == Change::Unset,
-            })
-        };
-        let mut report = match before.as_ref().is_some_and(is_applied) {
-            true => Report::unchanged("the configs already have these values"),
-            false => self.report("would change", impact),
-        };
+        let mut report = self.report("would change", impact, before.as_ref());
         let table = report.table.insert(Table::new(&["CONFIG", "OLD", "NEW"]));
         impact.values.iter().for_each(|value| table.row([value.name.clone()].into_iter().chain(old_and_new(value))));
         if before.iter().flatten().any(|(_, value)| value.is_none()) {
@@ -146,8 +146,12 @@ impl Action for AlterConfigs {
 
     async fn run(&self, context: &Context, Plan { impact, before }: &Plan) -> Result<(Report, Impact)> {
         self.send(&context.cluster, false).await?;
-        let mut report = self.report("changed", impact);
+        let mut report = self.report("changed", impact, before.as_ref());
+        if !report.has_changes {
+            return Ok((report, impact.clone()));
+        }
         report.lines.extend(impact.values.iter().map(value_line));
+        report.steps = before.iter().flat_map(|before| self.steps(before, impact)).collect();
         report.undo = before.as_ref().filter(|before| before.values().all(Option::is_some)).map(|before| {
             Undo::Values(
                 self.changes.iter().map(|(name, _)| (name.clone(), before.get(name).cloned().flatten())).collect(),
@@ -184,7 +188,7 @@ impl AlterConfigs {
         configs::alter(cluster, &self.resource, &self.changes, validate_only).await.map_err(or_hint(hint))
     }
 
-    async fn overrides(&self, cluster: &Cluster) -> Result<Overrides> {
+    pub(crate) async fn overrides(&self, cluster: &Cluster) -> Result<Overrides> {
         let source = match self.resource.kind {
             ResourceType::Broker if self.resource.name.is_empty() => Source::DynamicBrokerDefault,
             ResourceType::Broker => Source::DynamicBroker,
@@ -203,7 +207,55 @@ impl AlterConfigs {
         Ok(found)
     }
 
-    fn report(&self, verb: &str, impact: &Impact) -> Report {
+    fn steps<'a>(&'a self, before: &'a Overrides, impact: &'a Impact) -> impl Iterator<Item = Step> + 'a {
+        self.changes.iter().zip(&impact.values).map(|((name, change), value)| {
+            let new = match change {
+                Change::Set(new) => Some(new.clone()),
+                Change::Unset => None,
+                Change::Append(_) | Change::Subtract(_) => value.new.as_ref().map(|new| new.value.clone()),
+            };
+            match before.get(name) {
+                old if value.sensitive || old == Some(&None) => {
+                    Step::Irreversible { what: format!("the secret {name} of {} was changed", self.resource) }
+                }
+                old => Step::config(&self.resource, name, old.cloned().flatten(), new),
+            }
+        })
+    }
+
+    /// Returns the report of a change that the overrides already reflect.
+    fn unchanged(&self, before: &Overrides, impact: &Impact) -> Option<Report> {
+        let is_applied = |(name, change): &(String, Change)| match (before.get(name), change) {
+            (None, _) => *change == Change::Unset,
+            // A secret or a placeholder may have a new value.
+            (Some(None), _) => false,
+            (_, Change::Set(new)) if new.contains("${") => false,
+            (Some(Some(old)), Change::Set(new)) => old == new,
+            (old, _) => shows(old, change),
+        };
+        // A broker does not report a listener's config under its own name, and a logger always has a level.
+        let is_reported = |(name, _): &(String, Change)| !name.starts_with("listener.name.");
+        if self.resource.kind == ResourceType::BrokerLogger
+            || !self.changes.iter().all(|c| is_reported(c) && is_applied(c))
+        {
+            return None;
+        }
+        let unset = self.changes.iter().zip(&impact.values).filter(|((_, change), _)| *change == Change::Unset);
+        let warning = |((name, _), value): (&(String, Change), &ValueChange)| {
+            let inherited = value.old.as_ref().and_then(|old| impact::inherited_from(value, old));
+            let source = inherited.map(|source| format!(", and its value stays ({source})")).unwrap_or_default();
+            format!("{name} is not set on {}{source}", self.resource)
+        };
+        Some(Report {
+            warnings: unset.map(warning).collect(),
+            ..Report::unchanged("the configs already have these values")
+        })
+    }
+
+    fn report(&self, verb: &str, impact: &Impact, before: Option<&Overrides>) -> Report {
+        if let Some(unchanged) = before.and_then(|before| self.unchanged(before, impact)) {
+            return unchanged;
+        }
         let names = list(self.changes.iter().map(|(name, _)| name.clone()));
         let warnings = [removal_warning(impact), min_isr_warning(&impact.min_isr)].into_iter().flatten();
         let warnings = warnings.chain(impact.no_effect.iter().chain(&impact.notes).cloned()).collect();
@@ -212,7 +264,7 @@ impl AlterConfigs {
 }
 
 /// Returns whether an override reflects a change. Brokers normalize numbers, booleans and lists, and resolve providers.
-fn shows(value: Option<&Option<String>>, change: &Change) -> bool {
+pub(crate) fn shows(value: Option<&Option<String>>, change: &Change) -> bool {
     let items = |list: &str| -> Vec<String> {
         let normalize = |item: &str| {
             item.trim_end_matches(['d', 'D', 'f', 'F'])
@@ -234,6 +286,11 @@ fn shows(value: Option<&Option<String>>, change: &Change) -> bool {
             !now.split(',').any(|item| !item.is_empty() && old.split(',').any(|old| old == item))
         }
     }
+}
+
+/// Returns whether a config's value may be a secret, where the cluster has not said so.
+pub(crate) fn may_be_secret(name: &str) -> bool {
+    ["password", "secret", "jaas", "keystore.key"].iter().any(|part| name.contains(part))
 }
 
 /// Converts a value with a unit, such as `retention.ms=7d` or `segment.bytes=1GiB`, to the number that brokers expect.

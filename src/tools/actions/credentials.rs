@@ -2,7 +2,7 @@
 
 use crate::error::or_hint;
 use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk};
-use logbus_client::Cluster;
+use logbus_client::{Cluster, ErrorKind};
 use logbus_model::{ErrorCode, ScramMechanism, SuggestedCommand};
 use logbus_ops::scram::{self, Change, Credential};
 
@@ -31,7 +31,7 @@ impl Action for AlterCredential {
     }
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
-        if purpose == Purpose::Preview { read(&context.cluster, &self.0).await } else { Ok(Vec::new()) }
+        if purpose.is_detailed() { read(&context.cluster, &self.0).await } else { Ok(Vec::new()) }
     }
 
     async fn preview(&self, _: &Context, known: &Self::Plan) -> Result<(Report, ())> {
@@ -49,10 +49,12 @@ impl Action for AlterCredential {
         let mut report = Report { risk: if exists { Risk::Destructive } else { Risk::None }, ..Report::default() };
         report.add(&self.0, Ok(format!("would {}; {effect}", self.title())));
         report.confirm_with = exists.then(|| self.0.clone());
-        if matches!(self.1, Change::Set { .. }) {
-            let others = known.iter().map(|credential| credential.mechanism).filter(|name| *name != self.mechanism());
-            report.warnings.extend(others.map(|name| format!("the user's {name} credential keeps its own password")));
-        }
+        let (user, mechanism) = (&self.0, self.mechanism());
+        report.warnings.extend(
+            exists.then(|| format!("the current {mechanism} password of {user} stops working, and there is no undo")),
+        );
+        let others = known.iter().map(|credential| credential.mechanism).filter(|name| *name != mechanism);
+        report.warnings.extend(others.map(|name| format!("the user's {name} credential keeps its own password")));
         Ok((report, ()))
     }
 
@@ -99,6 +101,81 @@ impl AlterCredential {
     }
 }
 
+/// Sets a user's password for SCRAM-SHA-512 and for every other mechanism that the user has, so that the old one stops
+/// working.
+pub struct SetPassword {
+    /// The user.
+    pub user: String,
+    /// The number of hash iterations.
+    pub iterations: i32,
+    /// The password.
+    pub password: Vec<u8>,
+}
+
+impl Action for SetPassword {
+    /// The user's credentials, unless the run may not describe them.
+    type Plan = Vec<Credential>;
+    type Output = ();
+
+    fn title(&self) -> String {
+        format!("set the password of user {}", self.user)
+    }
+
+    fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {
+        vec![SuggestedCommand::new("users set-scram").option("--iterations", self.iterations).arg(&self.user)]
+    }
+
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
+        if purpose.is_detailed() { read(&context.cluster, &self.user).await } else { Ok(Vec::new()) }
+    }
+
+    async fn preview(&self, context: &Context, known: &Self::Plan) -> Result<(Report, ())> {
+        let mut all = Report::default();
+        for change in self.changes(known) {
+            let own = Vec::from_iter(known.iter().filter(|known| known.mechanism == change.mechanism()).cloned());
+            let (report, ()) = change.preview(context, &own).await?;
+            all.lines.extend(report.lines);
+            all.warnings.extend(report.warnings);
+            (all.items, all.confirm_with) = (report.items, all.confirm_with.or(report.confirm_with));
+        }
+        let risk = if known.is_empty() { Risk::None } else { Risk::Destructive };
+        Ok((Report { has_changes: true, risk, ..all }, ()))
+    }
+
+    async fn run(&self, context: &Context, known: &Self::Plan) -> Result<(Report, ())> {
+        run_each(context, self.changes(known)).await.map(|report| (report, ()))
+    }
+
+    async fn verify(&self, context: &Context, known: &Self::Plan, (): &()) -> Result<bool> {
+        let now = read(&context.cluster, &self.user).await?;
+        let is_set = |change: &AlterCredential| {
+            now.iter().any(|c| c.mechanism == change.mechanism() && c.iterations == self.iterations)
+        };
+        Ok(self.changes(known).iter().all(is_set))
+    }
+}
+
+impl SetPassword {
+    fn changes(&self, known: &[Credential]) -> Vec<AlterCredential> {
+        let has = |mechanism: &ScramMechanism| known.iter().any(|credential| credential.mechanism == mechanism.name());
+        let mechanisms = [ScramMechanism::Sha256].into_iter().filter(has).chain([ScramMechanism::Sha512]);
+        let set = |mechanism| Change::Set { mechanism, iterations: self.iterations, password: self.password.clone() };
+        mechanisms.map(|mechanism| AlterCredential(self.user.clone(), set(mechanism))).collect()
+    }
+}
+
+/// Kafka accepts only one change per user in a request.
+async fn run_each(context: &Context, changes: Vec<AlterCredential>) -> Result<Report> {
+    let mut all = Report::default();
+    for change in changes {
+        match change.run(context, &Vec::new()).await {
+            Ok((report, ())) => all = Report { lines: [all.lines, report.lines].concat(), ..report },
+            Err(error) => return Err(ActionError { details: all.lines, ..error }),
+        }
+    }
+    Ok(all)
+}
+
 /// Deletes all SCRAM credentials of a user.
 pub struct DeleteUser(pub String);
 
@@ -115,8 +192,15 @@ impl Action for DeleteUser {
         known.into_iter().flat_map(|known| self.deletions(known)).flat_map(|each| each.commands(None)).collect()
     }
 
-    async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {
-        read(&context.cluster, &self.0).await
+    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
+        match read(&context.cluster, &self.0).await {
+            // A principal may change what it may not describe. The run then warns that its risks are unknown.
+            Err(error) if !purpose.is_detailed() && error.kind() == ErrorKind::Denied => {
+                let (mechanism, iterations) = (ScramMechanism::Sha512.name(), ScramMechanism::MIN_ITERATIONS);
+                Ok(vec![Credential { mechanism, iterations }])
+            }
+            known => known,
+        }
     }
 
     async fn preview(&self, _: &Context, known: &Self::Plan) -> Result<(Report, ())> {
@@ -132,14 +216,7 @@ impl Action for DeleteUser {
 
     async fn run(&self, context: &Context, known: &Self::Plan) -> Result<(Report, ())> {
         let report = self.report("deleted", known)?;
-        let mut deleted = Vec::new();
-        // Kafka accepts only one change per user in a request.
-        for deletion in self.deletions(known) {
-            match deletion.run(context, known).await {
-                Ok((report, ())) => deleted.extend(report.lines),
-                Err(error) => return Err(ActionError { details: deleted, ..error }),
-            }
-        }
+        run_each(context, self.deletions(known)).await?;
         Ok((report, ()))
     }
 
@@ -160,7 +237,9 @@ impl DeleteUser {
             return Err(error.with_code(ErrorCode::ResourceNotFound).with_hint(LIST_HINT));
         }
         let mechanisms: Vec<&str> = known.iter().map(|credential| credential.mechanism).collect();
-        Ok(Report::new(format!("{verb} user {} ({})", self.0, mechanisms.join(", "))))
+        let mut report = Report::default();
+        report.add(&self.0, Ok(format!("{verb} user {} ({})", self.0, mechanisms.join(", "))));
+        Ok(report)
     }
 }
 

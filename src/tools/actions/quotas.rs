@@ -2,6 +2,7 @@
 
 use crate::command::set_and_unset;
 use crate::error::or_hint;
+use crate::undo::Step;
 use crate::{Action, Context, Purpose, Report, Result, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;
@@ -9,7 +10,7 @@ use logbus_ops::quotas::{self, EntityType, Filter, Part};
 use logbus_text::{display, table::Table};
 
 /// Quotas by name. `None` means that the quota is not set.
-type Values = Vec<(String, Option<f64>)>;
+pub type Values = Vec<(String, Option<f64>)>;
 
 /// Sets and deletes the quotas of one entity.
 pub struct AlterQuotas {
@@ -43,7 +44,7 @@ impl Action for AlterQuotas {
     }
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
-        Ok(if purpose == Purpose::Preview { Some(self.read(&context.cluster).await?) } else { None })
+        Ok(if purpose.is_detailed() { Some(self.read(&context.cluster).await?) } else { None })
     }
 
     fn audit_details(&self, _: &Self::Plan) -> Option<String> {
@@ -54,10 +55,7 @@ impl Action for AlterQuotas {
     }
 
     async fn preview(&self, context: &Context, old: &Self::Plan) -> Result<(Report, ())> {
-        let mut report = self.send(&context.cluster, true).await?;
-        if old.as_ref() == Some(&self.changes) {
-            (report.has_changes, report.lines) = (false, vec!["the quotas already have these values".to_owned()]);
-        }
+        let mut report = self.send(&context.cluster, old.as_ref(), true).await?;
         let text = |value: &Option<f64>| value.map_or_else(|| "(not set)".to_owned(), |value| value.to_string());
         let table = report.table.insert(Table::new(&["QUOTA", ">OLD", ">NEW"]));
         for ((name, old), (_, new)) in old.iter().flatten().zip(&self.changes) {
@@ -71,8 +69,10 @@ impl Action for AlterQuotas {
     }
 
     async fn run(&self, context: &Context, old: &Self::Plan) -> Result<(Report, ())> {
-        let report = self.send(&context.cluster, false).await?;
-        Ok((Report { undo: old.as_ref().map(as_text).map(Undo::Values), ..report }, ()))
+        let report = self.send(&context.cluster, old.as_ref(), false).await?;
+        let pairs = old.iter().flatten().zip(&self.changes).filter(|(old, new)| old != new);
+        let steps = pairs.map(|((name, old), (_, new))| Step::quota(&self.entity, name, *old, *new)).collect();
+        Ok((Report { undo: old.as_ref().map(as_text).map(Undo::Values), steps, ..report }, ()))
     }
 
     async fn verify(&self, context: &Context, _: &Self::Plan, (): &()) -> Result<bool> {
@@ -81,19 +81,24 @@ impl Action for AlterQuotas {
 }
 
 impl AlterQuotas {
-    async fn send(&self, cluster: &Cluster, validate_only: bool) -> Result<Report> {
+    async fn send(&self, cluster: &Cluster, old: Option<&Values>, validate_only: bool) -> Result<Report> {
         let result = quotas::alter(cluster, &self.entity, &self.changes, validate_only).await;
         result.map_err(or_hint("`logbus quotas set --help` lists the quota names"))?;
         let (mut report, entity) = (Report::default(), entity_text(&self.entity));
         let verb = if validate_only { "would change" } else { "changed" };
-        report.add(
-            &entity,
-            Ok(format!("{verb} {} of {entity}", list(self.changes.iter().map(|(name, _)| name.clone())))),
-        );
-        Ok(report)
+        let is_changed = |change: &&(String, Option<f64>)| old.is_none_or(|old| !old.contains(change));
+        let (changed, same): (Vec<_>, Vec<_>) = self.changes.iter().partition(is_changed);
+        let unset = same.iter().filter(|(_, value)| value.is_none());
+        report.warnings.extend(unset.map(|(name, _)| {
+            format!("{name} is not set for exactly {entity}; `logbus quotas list` shows the quotas of all entities")
+        }));
+        let names = list(changed.iter().map(|(name, _)| name.clone()));
+        let unchanged = "the quotas already have these values".to_owned();
+        report.add(&entity, Ok(if changed.is_empty() { unchanged } else { format!("{verb} {names} of {entity}") }));
+        Ok(Report { has_changes: !changed.is_empty(), ..report })
     }
 
-    async fn read(&self, cluster: &Cluster) -> Result<Values> {
+    pub(crate) async fn read(&self, cluster: &Cluster) -> Result<Values> {
         let filter = |part: &Part| (part.kind, part.name.clone().map_or(Filter::Default, Filter::Named));
         let found = quotas::describe(cluster, &self.entity.iter().map(filter).collect::<Vec<_>>(), true).await?;
         let value = |name: &String| found.iter().flat_map(|q| &q.values).find(|q| q.name == *name).map(|q| q.value);

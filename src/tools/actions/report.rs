@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::undo::Step;
 use crate::{ActionError, Result};
 use logbus_connect::Transition;
 use logbus_model::SuggestedCommand;
@@ -35,6 +36,10 @@ pub struct Report {
     pub problems: Vec<ActionError>,
     /// After a run, how to revert it.
     pub undo: Option<Undo>,
+    /// After a run, the parts of the change that have no undo file. The journal takes them.
+    pub steps: Vec<Step>,
+    /// After a run, the number under which `logbus undo` can revert it.
+    pub journal_id: Option<u64>,
 }
 
 /// The result for one resource.
@@ -118,6 +123,12 @@ impl Report {
     pub fn failure(&self) -> Option<&ActionError> {
         self.items.first()?.error.as_ref().filter(|_| self.items.iter().all(|item| item.error.is_some()))
     }
+}
+
+/// Keeps the first of equal warnings.
+pub(crate) fn without_repeats(warnings: impl IntoIterator<Item = String>) -> Vec<String> {
+    let mut seen = std::collections::BTreeSet::new();
+    warnings.into_iter().filter(|warning| seen.insert(warning.clone())).collect()
 }
 
 /// Joins the first items of a list, and counts the others.

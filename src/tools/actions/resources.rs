@@ -75,6 +75,11 @@ impl TopicIds {
         Ok(TopicIds(topics.into_iter().map(|(name, topic)| (name, topic.error.is_ok().then_some(topic.id))).collect()))
     }
 
+    /// Returns the IDs of the topics that exist.
+    pub(crate) fn into_text(self) -> BTreeMap<String, String> {
+        self.0.into_iter().filter_map(|(name, id)| Some((name, id?.to_string()))).collect()
+    }
+
     pub(crate) async fn difference(&self, cluster: &Cluster) -> Result<Option<String>> {
         let current = TopicIds::read(cluster, &self.0.keys().cloned().collect::<Vec<_>>()).await?;
         let changed = self.0.iter().find(|(name, id)| current.0.get(*name) != Some(id));

@@ -1,16 +1,20 @@
-//! The steps that every action goes through: authorize, confirm that the preview still holds, run, verify and audit.
+//! The steps that every action goes through: authorize, find the risks, confirm that the preview still holds, run,
+//! verify, record and audit.
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::report::without_repeats;
 use crate::resources::TopicIds;
-use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, Role};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, Role, undo};
 use logbus_client::{BoxFuture, ErrorKind, check_grant};
 use logbus_grants::{Grant, Grants, Privilege, Resource};
 
 /// Time that a broker may take to report a change that the cluster has accepted.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time to find the risks of a change that has no preview. A slow broker must not prevent the change.
+const ASSESS_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum interval between two checks of a result.
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -22,8 +26,18 @@ pub struct Preview<A: Action> {
     pub output: A::Output,
     pub(crate) action: A,
     pub(crate) plan: A::Plan,
+    warnings: Vec<String>,
     topic_ids: TopicIds,
     privilege: Privilege,
+}
+
+/// An action that is about to run without a preview.
+pub struct Pending<A: Action> {
+    /// The report that its preview would have had.
+    pub report: Report,
+    action: A,
+    plan: A::Plan,
+    purpose: Purpose,
 }
 
 /// Previews an action without changing anything. A caller who may not run it still gets the preview, with the reason.
@@ -49,7 +63,7 @@ async fn plan_and_describe<A: Action>(context: &Context, action: A, is_run_later
         Ok(()) => resources.authorize(&context.cluster).await.err(),
         denied => denied.err(),
     };
-    Ok(Preview { report, output, action, plan, topic_ids, privilege })
+    Ok(Preview { warnings: report.warnings.clone(), report, output, action, plan, topic_ids, privilege })
 }
 
 impl<A: Action> Preview<A> {
@@ -57,25 +71,92 @@ impl<A: Action> Preview<A> {
     pub async fn run(self, context: &Context) -> Result<(Report, A::Output)> {
         (context.audit)(self.action.title());
         authorize(context, self.privilege, &self.action.targets(Some(&self.plan)))?;
-        let difference = match self.topic_ids.difference(&context.cluster).await? {
-            None => self.action.difference(&self.plan, &self.action.plan(context, Purpose::Preview).await?),
-            recreated => recreated,
-        };
-        if let Some(change) = difference {
-            let message = format!("{change} after the preview, so the action was not run");
-            return Err(ActionError::blocked(message, "preview it again"));
-        }
-        execute(context, &self.action, &self.plan).await
+        recheck(context, &self.action, &self.plan, &self.topic_ids, Purpose::Preview).await?;
+        execute(context, &self.action, &self.plan, self.warnings).await
     }
+}
+
+/// Fails if the cluster has changed in a way that the user has to see.
+async fn recheck<A: Action>(
+    context: &Context,
+    action: &A,
+    plan: &A::Plan,
+    ids: &TopicIds,
+    purpose: Purpose,
+) -> Result<()> {
+    let difference = match ids.difference(&context.cluster).await? {
+        None => action.difference(plan, &action.plan(context, purpose).await?),
+        recreated => recreated,
+    };
+    let Some(change) = difference else { return Ok(()) };
+    Err(ActionError::blocked(format!("{change} after the preview, so the action was not run"), "preview it again"))
 }
 
 /// Runs an action that needs no confirmation.
 pub async fn run<A: Action>(context: &Context, action: A) -> Result<(Report, A::Output)> {
+    prepare(context, action).await?.run(context).await
+}
+
+/// Plans an action for a run without a preview, and finds its risks as far as the caller may see them.
+pub async fn prepare<A: Action>(context: &Context, action: A) -> Result<Pending<A>> {
     (context.audit)(action.title());
     authorize(context, action.privilege(), &action.targets(None))?;
-    let plan = action.plan(context, Purpose::Run).await?;
+    let (mut plan, mut purpose) = (action.plan(context, Purpose::Run).await?, Purpose::Run);
+    let mut report = Report::default();
+    if action.needs_assessment() {
+        check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
+        match assess(context, &action).await {
+            Ok(assessed) => ((plan, report), purpose) = (assessed, Purpose::Assess),
+            Err(error) => report.warnings.extend(unknown_risks(&error)),
+        }
+    }
     check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
-    execute(context, &action, &plan).await
+    Ok(Pending { report, action, plan, purpose })
+}
+
+/// Returns the warnings of an action's preview, for a caller that makes the same change in another way.
+pub async fn risks_of<A: Action>(context: &Context, action: &A) -> Vec<String> {
+    assess(context, action)
+        .await
+        .map_or_else(|error| Vec::from_iter(unknown_risks(&error)), |(_, report)| report.warnings)
+}
+
+async fn assess<A: Action>(context: &Context, action: &A) -> Result<(A::Plan, Report)> {
+    let assessed = Box::pin(timeout(ASSESS_TIMEOUT, async {
+        let plan = action.plan(context, Purpose::Assess).await?;
+        let (report, _) = action.preview(context, &plan).await?;
+        Ok((plan, report))
+    }));
+    assessed.await.unwrap_or_else(|_| Err(ActionError::failed("the cluster did not respond in time")))
+}
+
+/// A change that the cluster's state does not allow fails with its own error.
+fn unknown_risks(error: &ActionError) -> Option<String> {
+    (!error.is_conflict()).then(|| format!("the risks of this change could not be checked: {}", error.message))
+}
+
+impl<A: Action> Pending<A> {
+    /// Makes the change.
+    pub async fn run(self, context: &Context) -> Result<(Report, A::Output)> {
+        execute(context, &self.action, &self.plan, self.report.warnings).await
+    }
+
+    /// Makes the change if `confirm` accepts its report, and the cluster has not changed meanwhile. The result leaves out
+    /// the warnings that `confirm` got.
+    pub async fn run_if<E: From<ActionError>>(
+        self,
+        context: &Context,
+        confirm: impl FnOnce(&Report) -> Result<(), E>,
+    ) -> Result<(Report, A::Output), E> {
+        let resources = self.action.resources(&self.plan);
+        resources.authorize(&context.cluster).await?;
+        let ids = TopicIds::read(&context.cluster, &resources.topics).await?;
+        confirm(&self.report)?;
+        recheck(context, &self.action, &self.plan, &ids, self.purpose).await?;
+        let (mut report, output) = execute(context, &self.action, &self.plan, Vec::new()).await?;
+        report.warnings.retain(|warning| !self.report.warnings.contains(warning));
+        Ok((report, output))
+    }
 }
 
 /// Calls [`preview`] in a dry run, and [`run`] otherwise.
@@ -103,7 +184,13 @@ fn authorize(context: &Context, privilege: Privilege, targets: &[Resource<'_>]) 
     Ok(context.cluster.config().guard.check_change("this action")?)
 }
 
-async fn execute<A: Action>(context: &Context, action: &A, plan: &A::Plan) -> Result<(Report, A::Output)> {
+/// `warnings` are those of the preview.
+async fn execute<A: Action>(
+    context: &Context,
+    action: &A,
+    plan: &A::Plan,
+    warnings: Vec<String>,
+) -> Result<(Report, A::Output)> {
     if let Some(details) = action.audit_details(plan) {
         (context.audit)(format!("{}: {details}", action.title()));
     }
@@ -111,6 +198,10 @@ async fn execute<A: Action>(context: &Context, action: &A, plan: &A::Plan) -> Re
     let (mut report, output) = Box::pin(action.run(context, plan)).await?;
     if report.has_changes && report.failure().is_none() {
         report.problems.extend(verify(VERIFY_TIMEOUT, &|| Box::pin(action.verify(context, plan, &output))).await.err());
+    }
+    if report.failure().is_none() {
+        report.warnings = without_repeats(warnings.into_iter().chain(std::mem::take(&mut report.warnings)));
+        Box::pin(undo::record(context, action.journal_title(plan), &mut report)).await;
     }
     Ok((report, output))
 }

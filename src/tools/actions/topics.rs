@@ -46,7 +46,10 @@ pub(crate) fn find<'a>(metadata: &'a Metadata, name: &str) -> Result<&'a Topic> 
 
 /// Converts a broker's error, and adds a hint.
 fn refused(verb: &str, name: &str, refusal: &Refusal) -> ActionError {
-    let reason = refusal.text().lines().next().unwrap_or_default();
+    let reason = match refusal.code {
+        ErrorCode::UnknownTopicOrPartition => "it does not exist",
+        _ => refusal.text().lines().next().unwrap_or_default(),
+    };
     let error = ActionError::failed(format!("cannot {verb} topic {name}: {reason}")).with_code(refusal.code);
     let hint = match refusal.code {
         _ if is_being_deleted(refusal) => "the deletion ends once every broker with one of its replicas is running",

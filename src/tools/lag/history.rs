@@ -23,6 +23,8 @@ const SHORT_LOOP_MS: i64 = 2 * 60_000;
 const MIN_QUIET_MS: i64 = 30_000;
 /// Members that join within this time have started together, so that one does not replace the other.
 const TOGETHER_MS: i64 = 2_000;
+/// A commit may be late by half of its interval, or by this.
+const MIN_JITTER_MS: i64 = 500;
 /// The time that a member may need after a rebalance to look up the log end offset.
 const POSITION_MS: i64 = 5_000;
 
@@ -43,6 +45,19 @@ struct Member {
 struct Departed {
     joined_ms: Option<i64>,
     was_dedicated: bool,
+}
+
+/// The commits of a consumer that is not a member. The times are since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommitSchedule {
+    /// The time of the last commit.
+    pub last_ms: i64,
+    /// The longest of the latest intervals.
+    pub interval_ms: i64,
+    /// The time at which the next commit is overdue.
+    pub overdue_ms: i64,
+    /// Whether there are more commits than two offset resets would leave.
+    pub is_established: bool,
 }
 
 /// The events of one group, added in the order in which they happened.
@@ -211,6 +226,36 @@ impl GroupHistory {
     /// Returns whether the last members stayed long enough to commit.
     pub fn had_time_to_commit(&self) -> bool {
         self.runs.last().is_some_and(|(start, end)| end.is_some_and(|end| end - start >= FIRST_COMMIT_MS))
+    }
+
+    /// Returns the schedule on which the selected partitions were committed since the last member left, unless the next
+    /// commit is overdue.
+    pub fn schedule_without_members(
+        &self,
+        is_selected: impl Fn(&str, i32) -> bool,
+        now_ms: i64,
+    ) -> Option<CommitSchedule> {
+        let schedule = |commits: &[Commit]| {
+            let commits = &commits[commits.partition_point(|commit| Some(commit.time_ms) <= self.left_ms)..];
+            // A running consumer overwrites a reset with an offset that may be lower, so the direction says nothing.
+            let (intervals, last_ms) = (intervals(commits), commits.last()?.time_ms);
+            let interval_ms = *intervals.last()?;
+            let overdue_ms = last_ms + interval_ms + (interval_ms / 2).max(MIN_JITTER_MS);
+            let is_established = intervals.len() > 1 && commits.iter().rev().take(3).is_sorted_by_key(|c| -c.offset);
+            (overdue_ms > now_ms).then_some(CommitSchedule { last_ms, interval_ms, overdue_ms, is_established })
+        };
+        let all = self
+            .commits
+            .iter()
+            .flat_map(|(topic, all)| all.iter().map(move |(index, commits)| (topic, index, commits)));
+        let selected = all.filter(|(topic, index, _)| is_selected(topic, **index));
+        selected.filter_map(|(_, _, commits)| schedule(commits)).max_by_key(|found| (found.last_ms, -found.interval_ms))
+    }
+
+    /// Returns the last time at which a consumer was seen. A single commit may be an offset reset.
+    pub fn last_consumer_ms(&self) -> Option<i64> {
+        let commits = self.all_commits().filter(|all| all.len() > 1).filter_map(|all| Some(all.last()?.time_ms));
+        commits.max().max(self.membership_changed_ms)
     }
 
     /// Returns the latest known subscription. A group does not report one while it is empty or rebalancing.

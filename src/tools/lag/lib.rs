@@ -28,7 +28,7 @@ mod trend;
 
 pub use condition::{Assessment, Condition, Loss, Status};
 pub use group::GroupState;
-pub use history::{GroupHistory, Summary};
+pub use history::{CommitSchedule, GroupHistory, Summary};
 pub use logged::{Commits, Logged, RebalanceLoop};
 pub use policy::Policy;
 pub use poll::{GroupPoll, NextRecord, Offsets, Outage, PartitionPoll, is_rebalancing};

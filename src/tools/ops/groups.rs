@@ -19,6 +19,8 @@ pub mod translated;
 mod unavailable;
 pub mod undo_file;
 pub(crate) mod undoable;
+#[doc(hidden)]
+pub mod usage;
 
 pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};
 pub use deliveries::{Deliveries, ReportedDeliveries};

@@ -3,7 +3,7 @@
 //! This module gathers the evidence. The rules are in the crate `logbus-lag`.
 
 mod activity;
-mod commit_log;
+pub(crate) mod commit_log;
 pub mod diagnosis;
 mod evidence;
 mod facts;

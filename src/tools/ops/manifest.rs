@@ -17,6 +17,8 @@ mod yaml;
 
 pub use acls::{DeclaredAcl, DeclaredAcls};
 pub use apply::{ChangeResult, apply};
+#[doc(hidden)]
+pub use diff::Step;
 pub use diff::{Action, Change, Kind, diff};
 pub use document::{DeclaredSubject, Manifest};
 pub use names::Unknown;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::{OpsError, Result, offsets};
-use logbus_client::{At, Cluster, Isolation, OffsetAt, Target, Topics, lookup_error};
+use logbus_client::{At, Cluster, Isolation, OffsetAt, Peeked, Target, Topics, lookup_error};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
@@ -162,7 +162,35 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
         let (topic, partition) = (topic.to_owned(), start.partition);
         plan.push(Trim { topic, partition, start: first, end: last, to: target.max(first), error: None });
     }
+    if let TrimTo::Time(_) = to {
+        Box::pin(check_timestamps(cluster, &plan)).await?;
+    }
     Ok(plan)
+}
+
+/// Fails if the newest record that a trim by time deletes has no timestamp. A lookup by time skips such records, however
+/// new they are.
+async fn check_timestamps(cluster: &Cluster, plan: &[Trim]) -> Result<()> {
+    let last =
+        plan.iter().filter(|trim| trim.records() > 0).map(|trim| ((trim.topic.clone(), trim.partition), trim.to - 1));
+    let last = Vec::from_iter(last);
+    let timed = Vec::from_iter(last.iter().map(|(at, _)| (at.clone(), OffsetAt::Time(TimestampMs(0)))));
+    // Only the lookup works without the Read ACL.
+    let (peeked, first_timed) =
+        tokio::join!(cluster.peek_times(&last), cluster.list_offsets(timed, Isolation::ReadUncommitted));
+    let first_timed = first_timed?;
+    let has_none = |(at, offset): &&(At, i64)| match peeked.get(at) {
+        Some(Peeked::Written(timestamp)) => *timestamp < 0,
+        Some(Peeked::Marker(_)) => false,
+        None => {
+            !first_timed.get(at).is_some_and(|first| first.is_ok_and(|first| (0..=*offset).contains(&first.offset)))
+        }
+    };
+    let Some(((topic, partition), offset)) = last.iter().find(has_none) else { return Ok(()) };
+    Err(OpsError::blocked(
+        format!("the record at offset {offset} of {topic}-{partition} has no timestamp, so its age is unknown"),
+        "trim this topic with --offset instead",
+    ))
 }
 
 /// Applies a plan, and returns it with each partition's new log start offset.

@@ -13,14 +13,23 @@ const DIR_ENV: &str = "LOGBUS_UNDO_DIR";
 /// Returns the undo directory. Without a home directory, it is the working directory.
 #[doc(hidden)]
 pub fn dir() -> PathBuf {
-    let set = |name| var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let state = || Some(set("XDG_STATE_HOME")?.join("logbus/undo"));
-    set(DIR_ENV).or_else(state).or_else(|| set("HOME").map(dir_in_home)).unwrap_or_default()
+    let in_state = || state_dir().map(|state| state.join("undo"));
+    path_in(DIR_ENV).or_else(in_state).or_else(|| path_in("HOME")).unwrap_or_default()
+}
+
+/// Returns the directory for the state of this user's commands.
+#[doc(hidden)]
+pub fn state_dir() -> Option<PathBuf> {
+    path_in("XDG_STATE_HOME").map(|state| state.join("logbus")).or_else(|| state_in_home(&path_in("HOME")?))
+}
+
+fn path_in(variable: &str) -> Option<PathBuf> {
+    var_os(variable).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
 /// A service user's home may be a log directory. Kafka ignores unknown files there, but fails on an unknown directory.
-fn dir_in_home(home: PathBuf) -> PathBuf {
-    if home.join("meta.properties").exists() { home } else { home.join(".local/state/logbus/undo") }
+fn state_in_home(home: &Path) -> Option<PathBuf> {
+    (!home.join("meta.properties").exists()).then(|| home.join(".local/state/logbus"))
 }
 
 /// Returns the file name prefix for one kind of change.
@@ -97,9 +106,9 @@ mod tests {
     #[test]
     fn no_directory_is_created_in_a_home_that_is_a_log_directory() {
         let home = tempfile::tempdir().unwrap();
-        assert_eq!(dir_in_home(home.path().into()), home.path().join(".local/state/logbus/undo"));
+        assert_eq!(state_in_home(home.path()), Some(home.path().join(".local/state/logbus")));
         fs::write(home.path().join("meta.properties"), "").unwrap();
-        assert_eq!(dir_in_home(home.path().into()), home.path());
+        assert_eq!(state_in_home(home.path()), None);
     }
 
     #[test]

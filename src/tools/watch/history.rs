@@ -54,6 +54,7 @@ pub struct History {
     pub(super) notices: Option<Arc<Notices>>,
     pub(super) rewinds: Rewinds,
     pub(super) lag_policy: logbus_lag::Policy,
+    pub(super) profile: Option<String>,
 }
 
 /// The growth of a topic since polling started.

@@ -105,6 +105,18 @@ impl ClusterSnapshot {
         self.history.lag_policy = policy;
     }
 
+    /// Sets the name of the cluster's profile.
+    #[doc(hidden)]
+    pub fn set_profile(&mut self, profile: Option<String>) {
+        self.history.profile = profile;
+    }
+
+    /// Returns the name of the cluster's profile.
+    #[doc(hidden)]
+    pub fn profile(&self) -> Option<&str> {
+        self.history.profile.as_deref()
+    }
+
     /// Returns whether the operator ignores a group.
     #[doc(hidden)]
     pub fn ignores_group(&self, id: &str) -> bool {

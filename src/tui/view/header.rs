@@ -47,6 +47,7 @@ pub(super) fn draw(model: &Model, totals: &Totals, theme: &Theme, area: Rect, bu
 fn summary_line(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Segment>, Vec<Segment>) {
     let s = &model.picture.snapshot;
     let mut left = vec![Segment(0, "logbus top".to_owned(), theme.heading())];
+    left.extend(model.picture.profile().map(|name| Segment(0, name.to_owned(), theme.heading())));
     let mut right = Vec::new();
     if !s.brokers.is_empty() {
         let mut brokers = format::plural(s.brokers.len(), "broker", "brokers");

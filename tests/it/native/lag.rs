@@ -182,7 +182,7 @@ fn no_gate_passes_a_running_group_that_has_no_verdict_yet() {
         ("health --strict --disk 100 --p99 10s", 4, "not known yet"),
         ("wait --until healthy --timeout 9s", 5, "group g is not known yet"),
         ("wait --until lag-below=0 g --timeout 1s", 5, "1 record behind"),
-        ("runbook consumer-lag g", 4, ""),
+        ("runbook consumer-lag g", 5, ""),
     ];
     let broker = &broker;
     let results = std::thread::scope(|scope| {

@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, logbus_bin, run_with_stdin};
+use crate::support::terminal::Terminal;
 
 /// Runs a command line with `home` as the config directory.
 fn run(home: &Path, words: &str) -> CommandResult {
@@ -250,4 +251,47 @@ fn installing_links_creates_their_directory() {
     assert!(!bin.exists());
     done(home.path(), &format!("links install {}", bin.display()));
     assert!(bin.join("kafka-topics.sh").is_symlink());
+}
+
+#[test]
+fn a_read_only_profile_creates_no_topic() {
+    let (home, broker) = (tempfile::tempdir().unwrap(), Broker::start());
+    done(home.path(), &format!("profiles create ro -b {} --read-only", broker.bootstrap()));
+    let mut produce = logbus("produce typo --acks 1 -C ro".split(' '));
+    assert_eq!(run_with_stdin(produce.env("XDG_CONFIG_HOME", home.path()), "x\n").code, 1);
+    assert_eq!(done(home.path(), "topics list -o name -C ro"), "");
+}
+
+#[test]
+fn an_import_keeps_guards_makes_paths_absolute_and_needs_trust_for_local_secrets() {
+    let home = tempfile::tempdir().unwrap();
+    let (home, file) = (home.path(), home.path().join("p.properties"));
+    let import = |lines: &str, options: &str| {
+        std::fs::write(&file, format!("bootstrap.servers=a:1\n{lines}")).unwrap();
+        run(home, &format!("profiles import {} {options}", file.display())).code
+    };
+    assert_eq!(import("logbus.protect=audit*", "--read-only --protect keep*"), 0);
+    assert_eq!(import("ssl.truststore.location=ca.pem", "--force"), 0);
+    let saved = std::fs::read_to_string(home.join("logbus/profiles/p.properties")).unwrap();
+    assert!(["audit*,keep*", "read.only=true", "location=/"].iter().all(|part| saved.contains(part)), "{saved}");
+    assert_eq!(import("", "--force --protect keep[0-9]"), 2);
+    assert_eq!(import("sasl.oauthbearer.token.endpoint.url=file:/secret", "--force"), 1);
+    assert_eq!(import("client.id=${env:SECRET}", "--force"), 1);
+}
+
+#[test]
+fn top_switches_to_the_next_profile() {
+    let (home, brokers) = (tempfile::tempdir().unwrap(), [Broker::start(), Broker::start()]);
+    for (name, broker) in ["one", "two"].iter().zip(&brokers) {
+        done(home.path(), &format!("profiles create {name} -b {}", broker.bootstrap()));
+        done(home.path(), &format!("topics create topic-of-{name} -C {name}"));
+    }
+    let mut command = logbus(["top", "-C", "two"]);
+    command.env("XDG_CONFIG_HOME", home.path());
+    let Some(top) = Terminal::of("top_switches_to_the_next_profile", &command) else { return };
+    top.wait_for_text("logbus top  two");
+    top.type_text("P");
+    top.wait_for_text("logbus top  one");
+    top.type_text("2");
+    top.wait_for_text("topic-of-one");
 }

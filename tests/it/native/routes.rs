@@ -62,6 +62,9 @@ fn serve_socks(mut client: TcpStream, routes: &[(String, String)], log: &Mutex<V
     let (host, port) = (String::from_utf8(take(&client, head[4])?).unwrap(), take(&client, 2)?);
     let name = format!("{host}:{}", u16::from_be_bytes([port[0], port[1]]));
     log.lock().unwrap().push(name.clone());
+    if host.starts_with("slow.") {
+        std::thread::sleep(std::time::Duration::from_secs(2));
+    }
     let route = routes.iter().find(|(known, _)| *known == name);
     client.write_all(&[5, if route.is_some() { 0 } else { 4 }, 0, 1, 0, 0, 0, 0, 0, 0])?;
     let Some((_, address)) = route else { return Ok(()) };
@@ -124,6 +127,31 @@ fn a_broker_of_another_cluster_at_the_advertised_address_is_refused() {
     }
     run(&format!("topics delete t --yes {far}"));
     assert_eq!(done(&format!("consume t --from earliest --until end {near}")), "record\n");
+}
+
+#[test]
+fn clusters_with_the_default_id_of_the_container_images_are_told_apart() {
+    let start = |overrides: &[&str]| {
+        let directory = tempfile::tempdir().unwrap();
+        let data = directory.path().join("data");
+        done(&format!("storage format --cluster-id 5L6g3nShT-eMCtK--X86sw --data-dir {}", data.display()));
+        Broker::in_directory(directory, overrides)
+    };
+    let local = start(&[]);
+    let remote = start(&[&format!("advertised.listeners=PLAINTEXT://{}", local.bootstrap())]);
+    done(&format!("produce t -b {}", local.bootstrap()));
+    let mapped = format!("--map-address {}={}", local.bootstrap(), remote.bootstrap());
+    done(&format!("produce t -b {} {mapped}", remote.bootstrap()));
+    let trim = run(&format!("topics trim t --all --yes -b {}", remote.bootstrap()));
+    assert!(trim.code != 0 && trim.err.contains("another cluster with the same default ID"), "{trim:?}");
+    assert_eq!(done(&format!("consume t --from-beginning --until end -b {}", local.bootstrap())), "record\n");
+}
+
+#[test]
+fn a_proxy_that_is_slow_to_connect_does_not_make_a_cluster_look_dead() {
+    let broker = advertising("slow.internal:9092");
+    let (option, _) = proxy(&[("slow.internal:9092", broker.bootstrap())]);
+    done(&format!("topics create t -b slow.internal:9092 {option}"));
 }
 
 #[test]

@@ -31,6 +31,7 @@ pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
     command.env_remove("LOGBUS_CONNECT_URL").env_remove("LOGBUS_SCHEMA_REGISTRY");
     // Keep undo files out of the repository and separate from other test runs.
     command.env("LOGBUS_UNDO_DIR", format!("{}/undo-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
+    command.env("XDG_STATE_HOME", format!("{}/state-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
     // Ignore the user's connection profiles.
     command.env("XDG_CONFIG_HOME", "/dev/null/config");
     // Mock servers are on loopback, and must not be reached through the developer's proxy.

@@ -14,8 +14,12 @@ pub struct Terminal {
 impl Terminal {
     /// Runs a `logbus` command, or prints a skip message and returns `None` if tmux is missing.
     pub fn run(test: &str, args: &[&str], undo: &Path) -> Option<Terminal> {
+        Terminal::of(test, logbus(args).env("LOGBUS_UNDO_DIR", undo))
+    }
+
+    /// Like [`Terminal::run`], for a command with its own environment.
+    pub fn of(test: &str, command: &Command) -> Option<Terminal> {
         let terminal = Terminal { directory: tempfile::tempdir().expect("a temporary directory") };
-        let command = logbus(args);
         let mut tmux = terminal.tmux();
         // Keep the pane after the command exits, so that its last output can be read.
         tmux.args(["start-server", ";", "set-option", "-g", "remain-on-exit", "on", ";"]);
@@ -27,7 +31,6 @@ impl Terminal {
                 None => tmux.env_remove(name),
             };
         }
-        tmux.env("LOGBUS_UNDO_DIR", undo);
         match tmux.output() {
             Ok(output) if output.status.success() => Some(terminal),
             Ok(output) => panic!("tmux: {}", String::from_utf8_lossy(&output.stderr)),

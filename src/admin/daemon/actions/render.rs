@@ -85,7 +85,9 @@ fn plan(caller: &ClusterContext, context: Context, request: Request, confirm: Co
             if let Some(Undo::Offsets(file)) = &report.undo {
                 report.lines.push(format!("the previous offsets are saved in {} {ON_DAEMON_HOST}", file.display()));
             }
-            let lines = sentences(report.lines.iter().cloned().chain(report.errors().take(10).map(one_line)));
+            let warnings = report.warnings.iter().map(|warning| format!("warning: {warning}"));
+            let problems = report.errors().take(10).map(one_line).chain(warnings);
+            let lines = sentences(report.lines.iter().cloned().chain(problems));
             let has_errors = report.errors().next().is_some();
             let undo = report.undo.and_then(|undo| request.undo(undo, &managed.undo_files));
             Ok(RunResponse { lines, has_errors, undo })

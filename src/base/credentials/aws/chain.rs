@@ -85,9 +85,39 @@ impl Sources<'_> {
         self.default_chain()
     }
 
+    /// Describes the identity that a login module's options select, and its source. It has no secrets.
+    ///
+    /// # Errors
+    /// As for [`Sources::identity`].
+    #[doc(hidden)]
+    pub fn describe(&self, option: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+        let profile = option("awsProfileName").unwrap_or_else(|| self.default_profile());
+        Ok(self.describe_identity(&self.identity(option)?, &format!("AWS profile {profile}")))
+    }
+
+    fn describe_identity(&self, identity: &Identity, profile: &str) -> String {
+        match identity {
+            Identity::Local(CredentialSource::Key(key)) => {
+                let is_exported = self.environment_key().or_else(|| self.system_property_key()).as_ref() == Some(key);
+                format!("AWS key {} of {}", key.id, if is_exported { "the environment" } else { profile })
+            }
+            Identity::Local(_) => format!("the credential_process of {profile}"),
+            Identity::Role(role, source) => {
+                format!("role {}, assumed with {}", role.arn, self.describe_identity(source, "its source"))
+            }
+            Identity::WebIdentity(role, file) => format!("role {}, assumed with the token in {file}", role.arn),
+            Identity::Sso(name) => format!("the SSO session of AWS profile {name}"),
+            Identity::Container { .. } => "the container's role".to_owned(),
+            Identity::Instance(_) => "the EC2 instance's role".to_owned(),
+        }
+    }
+
     fn default_chain(&self) -> Result<Identity, String> {
         if let Some(key) = self.environment_key().or_else(|| self.system_property_key()) {
             return Ok(static_key(key));
+        }
+        if self.env("AWS_ACCESS_KEY_ID").or_else(|| self.env("AWS_SECRET_ACCESS_KEY")).is_some() {
+            return Err("set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither".into());
         }
         if let Some(file) = self.setting("aws.webIdentityTokenFile", "AWS_WEB_IDENTITY_TOKEN_FILE") {
             let arn = self.setting("aws.roleArn", "AWS_ROLE_ARN");
@@ -95,16 +125,13 @@ impl Sources<'_> {
             let session_name = self.setting("aws.roleSessionName", "AWS_ROLE_SESSION_NAME");
             return Ok(Identity::WebIdentity(Role::new(arn, session_name), file));
         }
-        if let Some(name) = self.setting("aws.profile", "AWS_PROFILE") {
+        if let Some(name) = self.selected_profile() {
             return self.named_profile(&name, &[]).map_err(|why| format!("cannot use the AWS profile {name}: {why}"));
         }
         if let Some(profile) = self.profiles.get("default")
             && let Some(identity) = self.profile_identity("default", profile, &[])?
         {
             return Ok(identity);
-        }
-        if self.env("AWS_ACCESS_KEY_ID").or_else(|| self.env("AWS_SECRET_ACCESS_KEY")).is_some() {
-            return Err("set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither".into());
         }
         self.container().map_or_else(|| self.instance(), Ok).map_err(|why| {
             format!(

@@ -26,22 +26,27 @@ impl Profiles {
     }
 
     fn add(&mut self, text: &str, name: impl Fn(&str) -> Option<&str>) {
-        let mut profile = None;
+        // A key without a value, such as `s3 =`, starts nested settings, which are indented further.
+        let (mut profile, mut parent_indent) = (None, None);
         for line in text.lines() {
-            let is_nested = line.starts_with(char::is_whitespace);
+            let indent = line.len() - line.trim_start().len();
             let line = line.trim();
             if line.is_empty() || line.starts_with(['#', ';']) {
                 continue;
             }
             if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-                profile = name(section.trim()).map(str::to_owned);
+                profile = name(section.trim()).map(|name| name.trim_matches(['"', '\'']).to_owned());
+                parent_indent = None;
                 continue;
             }
-            // An indented line is a nested setting, and none of those are used here.
-            if let (Some(profile), Some((key, value)), false) = (&profile, line.split_once('='), is_nested) {
-                let value = value.split(" #").next().unwrap_or(value).trim();
-                let entry = self.0.entry(profile.clone()).or_default();
-                entry.0.insert(key.trim().to_ascii_lowercase(), value.to_owned());
+            let is_nested = parent_indent.is_some_and(|parent| indent > parent);
+            if let (Some(profile), Some((key, value)), false) = (&profile, line.split_once(['=', ':']), is_nested) {
+                let key = key.trim().to_ascii_lowercase();
+                // A command has its own syntax for comments and quotes.
+                let comment = value.find(" #").filter(|_| key != "credential_process");
+                let value = value[..comment.unwrap_or(value.len())].trim();
+                parent_indent = value.is_empty().then_some(indent);
+                self.0.entry(profile.clone()).or_default().0.insert(key, value.to_owned());
             }
         }
     }
@@ -78,6 +83,15 @@ impl Profile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn indented_keys_colons_and_quoted_names_are_read_as_in_the_aws_cli() {
+        let config = "[profile \"a b\"]\n  role_arn: arn:aws:iam::1:role/r\n\tcredential_process = x 'a #b'\n";
+        let profiles = Profiles::parse("[default]\n  aws_access_key_id = A\n  aws_secret_access_key: s\n", config);
+        assert_eq!(profiles.get("default").unwrap().key().unwrap().id, "A");
+        let values = ["role_arn", "credential_process"].map(|name| profiles.get("a b").unwrap().get(name));
+        assert_eq!(values, [Some("arn:aws:iam::1:role/r"), Some("x 'a #b'")]);
+    }
 
     #[test]
     fn merges_profiles_from_both_files() {

@@ -43,7 +43,11 @@ impl Sources<'_> {
     /// Returns the name of the profile that applies unless the login module names one.
     #[doc(hidden)]
     pub fn default_profile(&self) -> String {
-        self.setting("aws.profile", "AWS_PROFILE").unwrap_or_else(|| "default".into())
+        self.selected_profile().unwrap_or_else(|| "default".into())
+    }
+
+    pub(super) fn selected_profile(&self) -> Option<String> {
+        self.setting("aws.profile", "AWS_PROFILE").or_else(|| self.env("AWS_DEFAULT_PROFILE"))
     }
 
     /// Returns the configured endpoint of a service, which is named as in `AWS_ENDPOINT_URL_SSO_OIDC`.
@@ -60,6 +64,7 @@ impl Sources<'_> {
     pub fn region(&self, profile: Option<&str>) -> Option<String> {
         let named = |name: &str| self.profiles.get(name).and_then(|profile: &Profile| profile.get("region"));
         self.setting("aws.region", "AWS_REGION")
+            .or_else(|| self.env("AWS_DEFAULT_REGION"))
             .or_else(|| profile.and_then(named).map(str::to_owned))
             .or_else(|| named(&self.default_profile()).map(str::to_owned))
     }

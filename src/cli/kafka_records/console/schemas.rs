@@ -3,7 +3,7 @@
 
 use std::io;
 
-use logbus_client::{Properties, effective_properties};
+use logbus_client::Properties;
 use logbus_kafka_common::cluster::{Failure, Settings};
 use logbus_kafka_common::grammar::usage::Stop;
 use logbus_records::{Decoder, Encoder, Part};
@@ -43,18 +43,9 @@ fn failure(error: impl std::fmt::Display) -> Stop {
 /// Creates the client from the properties of the formatter or reader.
 fn registry(settings: &Settings) -> Result<RegistryClient, Stop> {
     let own: Properties = settings.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-    let merged = effective_properties(&own).map_err(failure)?;
+    let properties = logbus_kafka_common::profile::properties(None, &own).map_err(failure)?;
     let from_env = std::env::var(URL_VARIABLE).ok().filter(|url| !url.is_empty());
-    let default = merged.get(URL_CONFIG).is_none().then(|| from_env.unwrap_or(DEFAULT_URL.to_owned()));
-    // The profile's credentials are for its own registry only.
-    let of_profile = effective_properties(&Properties::default()).map_err(failure)?;
-    let is_other = own.get(URL_CONFIG).is_some_and(|url| Some(url) != of_profile.get(URL_CONFIG));
-    let mut properties = merged.clone();
-    for (key, _) in
-        merged.iter().filter(|(key, _)| is_other && logbus_registry::is_credential(key) && own.get(key).is_none())
-    {
-        properties.remove(key);
-    }
+    let default = properties.get(URL_CONFIG).is_none().then(|| from_env.unwrap_or(DEFAULT_URL.to_owned()));
     let client = RegistryClient::from_properties(default.as_deref(), &properties).map_err(failure)?;
     client.ok_or_else(|| failure(format!("{URL_CONFIG} is empty")))
 }

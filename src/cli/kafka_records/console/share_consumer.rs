@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::console::formatter::Formatter;
 use crate::console::options as reading;
-use logbus_client::{Acknowledge, ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
+use logbus_client::{Acknowledge, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
 use logbus_kafka_common::cluster::{Failure, block_on, load};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
@@ -207,7 +207,7 @@ async fn consume(
     let timeout: Option<i32> = options.number("timeout-ms").map_err(|error| ConsumeError::Setup(illegal(error)))?;
     let timeout = timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
     let bootstrap = options.value("bootstrap-server").map_err(|error| ConsumeError::Setup(illegal(error)))?;
-    let config = ClientConfig::from_properties(bootstrap, &plan.properties).map_err(setup)?.patient();
+    let config = logbus_kafka_common::profile::client_config(bootstrap, &plan.properties).map_err(setup)?.patient();
     let settings = ShareConfig::from_properties(&plan.properties).map_err(setup)?;
     let mut consumer = ShareConsumer::subscribe(Cluster::new(config), settings, vec![plan.topic.clone()]);
     let result = match options.number::<i32>("max-messages") {

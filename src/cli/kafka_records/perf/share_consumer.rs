@@ -113,7 +113,7 @@ impl Plan {
         let properties = properties(options)?;
         let bootstrap = options.value("bootstrap-server").map_err(to_stop)?;
         let construct = |_| to_stop("Failed to construct Kafka share consumer");
-        let client = ClientConfig::from_properties(bootstrap, &properties).map_err(construct)?.patient();
+        let client = logbus_kafka_common::profile::client_config(bootstrap, &properties).map_err(construct)?.patient();
         let share = ShareConfig::from_properties(&properties).map_err(construct)?;
         let name = if options.has("messages") { "messages" } else { "num-records" };
         let records = options.number(name).map_err(to_stop)?.unwrap_or_default();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
 use logbus_client::assignor::Assignor;
 use logbus_client::{
-    At, ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Rebalance, StartAt,
+    At, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Rebalance, StartAt,
 };
 use logbus_kafka_common::cluster::{Failure, block_on};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
@@ -111,7 +111,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(&PARSER, args, streams)?;
     let properties = load_command_config(&PARSER, &options, "--consumer.config", streams)?;
     let plan = Plan::read(&options, properties)?;
-    let client = ClientConfig::from_properties(None, &plan.properties).map_err(|_| construct_error())?.patient();
+    let client =
+        logbus_kafka_common::profile::client_config(None, &plan.properties).map_err(|_| construct_error())?.patient();
     let cluster = Cluster::new(client);
     let consumer = Consumer::subscribe(cluster, plan.config.clone(), vec![plan.topic.clone()]);
     let consumer = consumer.map_err(|_| construct_error())?;

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::perf::producer::Throttle;
 use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
-use logbus_client::{ClientConfig, ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
+use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_kafka_common::cluster::{Failure, block_on};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
@@ -114,7 +114,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         max_in_flight: 1,
         ..ProducerConfig::from_properties(&properties).map_err(invalid)?
     };
-    let client = ClientConfig::from_properties(None, &properties).map_err(construct)?.patient();
+    let client = logbus_kafka_common::profile::client_config(None, &properties).map_err(construct)?.patient();
     let cluster = Cluster::new(client);
     block_on(async { Run::new(Plan::read(&options), Producer::new(cluster, config)).run(streams).await })
 }

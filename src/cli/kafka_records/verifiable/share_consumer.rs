@@ -195,7 +195,7 @@ impl Plan {
         let construct =
             |_| Stop::uncaught("org.apache.kafka.common.KafkaException", "Failed to construct Kafka share consumer");
         Ok(Plan {
-            client: ClientConfig::from_properties(None, &properties).map_err(construct)?.patient(),
+            client: logbus_kafka_common::profile::client_config(None, &properties).map_err(construct)?.patient(),
             share: ShareConfig::from_properties(&properties).map_err(construct)?,
             topic: value("--topic").to_owned(),
             mode,

@@ -152,9 +152,10 @@ struct Reset<'a> {
 }
 
 impl Reset<'_> {
+    /// An empty item stays, as in Kafka: without it, an empty variable would select all internal topics.
     fn list(&self, name: &str) -> Vec<String> {
         let values = self.options.values(name);
-        values.iter().flat_map(|value| value.split(',')).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+        values.iter().flat_map(|value| value.split(',')).map(str::to_owned).collect()
     }
 
     /// Resets the application. Returns whether all topics exist.

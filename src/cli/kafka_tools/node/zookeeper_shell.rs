@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::lines;
-use logbus_client::{Broker, Capability, ClientConfig, Cluster, ErrorKind, Properties, Topics};
+use logbus_client::{Broker, Capability, Cluster, ErrorKind, Properties, Topics};
 use logbus_kafka_common::cluster::{Failure, block_on, require_configs};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::report;
@@ -48,7 +48,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     };
     // Ignore the chroot path, because a broker address already identifies one cluster.
     let servers = address.split('/').next().unwrap_or_default();
-    let config = ClientConfig::from_properties(Some(servers), &Properties::default())
+    let config = logbus_kafka_common::profile::client_config(Some(servers), &Properties::default())
         .map_err(|error| Stop::Failure(error.to_string()))?;
     let cluster = Cluster::new(config);
     writeln!(streams.out, "Connecting to {address}")?;

@@ -312,7 +312,13 @@ async fn remove(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn 
         };
         if !options.has("force") {
             writeln!(out, "{question}")?;
-            if !read_reply(out)?.is_some_and(|answer| answer.eq_ignore_ascii_case("y")) {
+            let no_reply = || {
+                Failure::new(
+                    "java.lang.IllegalStateException",
+                    "There is no reply: pass --force to remove ACLs without a terminal",
+                )
+            };
+            if !read_reply(out)?.ok_or_else(no_reply)?.eq_ignore_ascii_case("y") {
                 continue;
             }
         }

@@ -280,7 +280,7 @@ pub(crate) fn plan(options: &Options, load: impl FnOnce(&str) -> Result<Properti
     }
     hash_map_order(&mut set, |(key, _)| key);
     let words = options.values("delete-config");
-    let unset = words.iter().flat_map(|word| word.split(',')).filter(|name| !name.is_empty());
+    let unset = words.iter().flat_map(|word| word.split(','));
     let unset = unset.map(|name| name.trim().to_owned()).collect();
     Ok(Plan { types, names, all, changes: Some(Changes { set, unset }) })
 }

@@ -8,11 +8,11 @@ mod remove;
 use clap::{Args, Subcommand};
 
 use crate::actions::{print_lines, print_notes};
-use crate::connection::block_on;
+use crate::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::acls::{AclChange, ChangeAcls, line, parse_principal, table};
-use logbus_actions::{Context, preview_or_run};
+use logbus_actions::{Context, undo::Journal};
 use logbus_client::Cluster;
 use logbus_ops::acls::{Acl, CLUSTER_NAME, Pattern, PatternType, ResourceType};
 use logbus_ops::cluster::Side;
@@ -96,6 +96,7 @@ fn change(
     output: &Output,
     change: AclChange,
     dry_run: bool,
+    yes: bool,
 ) -> Result<Exit, CliError> {
     output.validate(&[(); 0], |_, _| table(&[]))?;
     let (kind, apply_hint) = match (&change, dry_run) {
@@ -104,7 +105,9 @@ fn change(
         (AclChange::Delete(_), true) => ("acls_to_remove", Some("add --yes to remove")),
         (AclChange::Delete(_), false) => ("removed_acls", None),
     };
-    let (report, acls) = block_on(preview_or_run(&Context::new(cluster), ChangeAcls(change, side), dry_run))??;
+    // The journal identifies a cluster by its brokers.
+    let context = Context { journal: (side == Side::Brokers).then(Journal::of_user), ..Context::new(cluster) };
+    let (report, acls) = confirm::act(&context, ChangeAcls(change, side), dry_run, yes)?;
     if output.is_table() {
         print_lines(&report, apply_hint)?;
     } else {

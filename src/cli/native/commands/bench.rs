@@ -38,8 +38,10 @@ pub enum Verb {
     /// Measure the broker's memory and CPU usage with idle partitions
     Partitions(partitions::Args),
     /// Measure the kernel's own cost of receiving, storing and sending data
+    #[command(hide = true)]
     Floor(floor::Args),
     /// Run a broker that responds immediately and stores nothing, to benchmark clients
+    #[command(hide = true)]
     NullBroker(null_broker::Args),
 }
 

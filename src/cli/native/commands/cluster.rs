@@ -23,6 +23,7 @@ pub enum Verb {
     /// Print the cluster ID
     Id(describe::IdArgs),
     /// Check cluster health (same as `logbus health`)
+    #[command(hide = true)]
     Health(super::health::Args),
     /// Create a local cluster, or start its stopped nodes
     Start(start::Args),

@@ -13,14 +13,15 @@ use stalls::Stalls;
 
 use crate::connection::{ConnectionArgs, block_on};
 use crate::decoding::{Decoding, print_warnings};
+use crate::display;
 use crate::error::{CliError, Exit};
 use crate::interrupt::interrupted;
-use crate::{display, note};
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, plural};
 use logbus_record_io::consume::format::Formatter;
 use logbus_record_io::consume::{Printer, Stop, Totals};
 use logbus_records::{Decoder, Query};
+use logbus_settings::Source;
 use logbus_transfer::bounded::Omission;
 use logbus_transfer::read::parse_start;
 
@@ -61,7 +62,7 @@ pub struct Args {
     /// {headers}, \t and \n
     #[arg(short, long, visible_short_alias = 'o', visible_alias = "output", value_name = "FORMAT", default_value = "value", value_parser = Formatter::parse)]
     format: Formatter,
-    /// Set a consumer property; may be repeated
+    /// Set a client or consumer property; may be repeated
     #[arg(short = 'X', long = "property", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
     properties: Vec<(String, String)>,
     /// Do not print the summary
@@ -97,23 +98,21 @@ fn parse_until(text: &str) -> Result<Until, String> {
 impl Args {
     /// Runs the command.
     pub fn run(mut self) -> Result<Exit, CliError> {
-        let (client, mut properties) = self.connect.settings()?;
-        for (key, value) in &self.properties {
-            properties.set(key.as_str(), value.as_str());
+        self.connect.set_extra(&self.properties);
+        let (mut client, properties) = self.connect.settings()?;
+        if self.quiet {
+            client.guard.set_notice(None);
         }
-        note::warn_about_properties("-X", &self.properties.iter().cloned().collect());
         let mut config = ConsumerConfig::from_properties(&properties)?;
+        config.group = self.group(config.group.take())?;
         if self.read_committed {
             config.isolation = Isolation::ReadCommitted;
         }
         if self.from_beginning {
             config.reset = Some(StartAt::Earliest);
         }
-        if self.group.is_some() {
-            config.group.clone_from(&self.group);
-        }
         let (query, decoder) = (self.conditions.query(), self.decoding.decoder(&self.connect)?);
-        if !query.is_empty() && (config.group.is_none() || self.from.is_some() || !self.partitions.is_empty()) {
+        if !query.is_empty() && config.group.is_none() {
             let from = *self.from.get_or_insert(StartAt::Earliest);
             let waits_for_records = self.idle.is_some() || from == StartAt::Latest;
             self.until = self.until.or((!waits_for_records).then_some(Until::End));
@@ -162,6 +161,20 @@ impl Args {
         Ok(exit)
     }
 
+    /// Returns the group to join. That of an application's file is ignored, because its backlog would be committed away.
+    fn group(&self, configured: Option<String>) -> Result<Option<String>, CliError> {
+        let Some(configured) = configured.filter(|_| self.group.is_none()) else { return Ok(self.group.clone()) };
+        let source = self.connect.resolve()?.source_of("group.id").clone();
+        let selects_records = self.from.is_some() || self.until.is_some() || !self.partitions.is_empty();
+        let reason = match source {
+            Source::CommandLine if !selects_records => return Ok(Some(configured)),
+            Source::CommandLine => "a group cannot be combined with --from, --until or --partitions",
+            _ => "only --group joins a group",
+        };
+        note!("warning: group.id from {source} is ignored: {reason}");
+        Ok(None)
+    }
+
     async fn read(
         &self,
         cluster: Cluster,
@@ -174,7 +187,7 @@ impl Args {
         let mut ends = Ends::default();
         let is_bounded = self.until.is_some() || self.max_messages.is_some() || self.idle.is_some();
         let mut stalls = Stalls::new(is_bounded.then_some(cluster.config().api_timeout));
-        let mut consumer = if config.group.is_some() && self.partitions.is_empty() && self.from.is_none() {
+        let mut consumer = if config.group.is_some() {
             Consumer::subscribe(cluster, config, vec![self.topic.clone()])?
         } else {
             let all = known.partitions.iter().map(|p| p.index);

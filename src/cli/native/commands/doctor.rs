@@ -1,6 +1,7 @@
 //! `logbus doctor`.
 
 mod node;
+mod settings;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -39,14 +40,21 @@ pub struct Args {
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        let mut config = match &self.node {
-            Some(_) => ClientConfig::new(Vec::new()).impatient(),
-            None => self.connect.settings()?.0,
+        let (mut config, resolved) = match &self.node {
+            Some(_) => (ClientConfig::new(Vec::new()).impatient(), None),
+            None => (self.connect.settings()?.0, Some(self.connect.resolve()?)),
         };
+        let settings = resolved.as_ref().map(|resolved| settings::describe(resolved, &config)).unwrap_or_default();
         let step = STEP_TIMEOUT.min(self.connect.timeout());
-        config.connect_timeout = config.connect_timeout.min(step);
+        if resolved.is_none_or(|resolved| resolved.properties.get("socket.connection.setup.timeout.ms").is_none()) {
+            config.connect_timeout = config.connect_timeout.min(step);
+        }
+        config.guard.set_notice(None);
         config.request_timeout = config.request_timeout.min(step);
         let (is_table, mut written) = (self.output.is_table() && !self.output.is_arranged(), Ok(()));
+        if is_table {
+            print_out(&settings.iter().map(settings::Setting::line).collect::<String>())?;
+        }
         let mut show = |step: &Step| {
             if is_table && written.is_ok() {
                 written = print_out(&line(step));
@@ -66,10 +74,17 @@ impl Args {
         if !is_table {
             let failed = || report.steps.iter().filter(|step| step.health == Health::Failed);
             let names = || failed().map(|step| step.step.to_owned()).collect();
-            self.output.show("checkup", &report, names, |_, _| table(&report.steps))?;
+            self.output.show("checkup", &Shown { report: &report, settings }, names, |_, _| table(&report.steps))?;
         }
         verdict(&report)
     }
+}
+
+#[derive(serde::Serialize)]
+struct Shown<'a> {
+    #[serde(flatten)]
+    report: &'a Report,
+    settings: Vec<settings::Setting>,
 }
 
 fn verdict(report: &Report) -> Result<Exit, CliError> {

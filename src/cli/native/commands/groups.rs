@@ -21,6 +21,7 @@ pub enum Verb {
     /// Show a group's offsets, lag and members
     Describe(describe::Args),
     /// Show consumer lag (same as `logbus lag`)
+    #[command(hide = true)]
     Lag(super::lag::Args),
     /// Reset a group's offsets; shows the plan unless --execute is given
     ResetOffsets(reset_offsets::Args),

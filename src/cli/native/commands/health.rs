@@ -26,7 +26,6 @@ Examples:
   logbus health -o wide                      one line for every check
   logbus health --lag 1000000 --disk 90      use custom limits
   logbus health --strict -o json             fail on warnings too, for monitoring
-  logbus cluster health || echo unhealthy    the same command under another name
 
 Request latency is measured from this machine. Network usage is estimated from log growth, and is checked
 only if --network is given. Connectors are checked if --connect-url or the profile names Kafka Connect.")]

@@ -1,4 +1,4 @@
-//! `logbus log-dirs`: an alias of `logbus brokers log-dirs`, under the name that operators look for.
+//! `logbus log-dirs`: a hidden alias of `logbus brokers log-dirs`.
 
 use clap::Subcommand;
 

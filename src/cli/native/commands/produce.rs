@@ -54,7 +54,7 @@ pub struct Args {
     /// Required acknowledgments: all, 1 or 0
     #[arg(long, value_name = "ACKS")]
     acks: Option<String>,
-    /// Set a producer property; may be repeated
+    /// Set a client or producer property; may be repeated
     #[arg(short = 'X', long = "property", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
     properties: Vec<(String, String)>,
     /// Do not print the summary
@@ -91,17 +91,22 @@ fn report_left_out(sent: &Totals, is_quiet: bool) {
 
 impl Args {
     /// Runs the command.
-    pub fn run(self) -> Result<Exit, CliError> {
+    pub fn run(mut self) -> Result<Exit, CliError> {
         if self.input_format == InputFormat::Json && (self.key_separator.is_some() || self.null.is_some()) {
             return Err(CliError::usage("--key-separator and --null apply only to --input-format text"));
         }
-        let (client, mut properties) = self.connect.settings()?;
+        self.connect.set_extra(&self.properties);
+        let (mut client, mut properties) = self.connect.settings()?;
+        if self.quiet {
+            client.guard.set_notice(None);
+        }
         // Use larger batches than the Java default. Piped input fills them, and interactive input is no slower.
         if properties.get("batch.size").is_none() {
             properties.set("batch.size", "262144");
         }
         // The input may never end, so the timeout applies to each batch, from the time that it is complete.
-        if let Some(timeout) = self.connect.explicit_timeout() {
+        let is_typed = self.properties.iter().any(|(key, _)| key == "delivery.timeout.ms");
+        if let Some(timeout) = self.connect.explicit_timeout().filter(|_| !is_typed) {
             properties.set("delivery.timeout.ms", timeout.as_millis().to_string());
         }
         let given = [
@@ -110,15 +115,9 @@ impl Args {
             ("batch.size", self.batch_size.map(|n| n.to_string())),
             ("acks", self.acks.clone()),
         ];
-        for (key, value) in self
-            .properties
-            .clone()
-            .into_iter()
-            .chain(given.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))))
-        {
+        for (key, value) in given.into_iter().filter_map(|(key, value)| Some((key, value?))) {
             properties.set(key, value);
         }
-        note::warn_about_properties("-X", &self.properties.iter().cloned().collect());
         let config = ProducerConfig::from_properties(&properties)?;
         let max_request_size = config.max_request_size;
         let producer = Producer::new(Cluster::new(client), config);

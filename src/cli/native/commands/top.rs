@@ -1,6 +1,7 @@
 //! `logbus top`.
 
 mod actions;
+mod profiles;
 
 use std::io::{ErrorKind, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -180,9 +181,12 @@ impl Args {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let cluster = Cluster::new(config);
         let drains = Arc::<ThrottleWatcher>::default();
-        let (command_options, watcher) = (self.connect.typed_options(), Some(Arc::clone(&drains)));
-        let context = Context { command_options, watcher, ..Context::new(cluster.clone()) };
-        let runner = actions::Dialogs::new(context, self.throttle);
+        let context =
+            Context { watcher: Some(Arc::clone(&drains)), cluster: cluster.clone(), ..self.connect.context()? };
+        let switch =
+            Arc::new(profiles::ProfileSwitch::new(self.connect.effective_profile()?, options.record.is_some()));
+        let kept = [format!("--interval={}ms", options.interval.as_millis()), format!("--throttle={}", self.throttle)];
+        let runner = actions::Dialogs::new(context, self.throttle, Arc::clone(&switch));
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.clients().to_vec());
         let source = ClusterSource::new(&cluster).with_connect_clients(connect.unwrap_or_default());
         let source =
@@ -205,6 +209,7 @@ impl Args {
             note!("The drain is still running. When it finishes, remove its throttle with:");
             note!("  {}", with_connection_options(&status, &self.connect.typed_options()));
         }
+        switch.restart(&kept)?;
         match result {
             Ok(missing) if missing.is_empty() => Ok(Exit::Done),
             // The frame was printed, but some data is missing from it.

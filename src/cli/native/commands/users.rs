@@ -30,6 +30,13 @@ impl Verb {
     }
 }
 
+/// Warns if a user name is written as a principal, as ACLs need it.
+pub(super) fn warn_about_principal(user: &str) {
+    if let Some(name) = user.strip_prefix("User:") {
+        crate::note::warn(&[format!("this is for a user whose whole name is {user}; did you mean {name}?")]);
+    }
+}
+
 /// A SCRAM mechanism on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Mechanism {

@@ -83,11 +83,11 @@ impl Cluster {
         };
         let entry = self.open(&preferred).await.ok()?;
         let brokers = self.fetch_metadata_from(&entry, Topics::None).await.ok()?.brokers;
-        let timeout = self.inner.config.patience.unwrap_or(DEFAULT_RESPONSE_TIMEOUT);
+        let timeouts = self.inner.config.socket_timeouts(self.inner.config.patience.or(Some(DEFAULT_RESPONSE_TIMEOUT)));
         let mut attempts = JoinSet::new();
         for broker in brokers.values() {
             let (route, address) = (self.inner.config.route().clone(), broker.address());
-            attempts.spawn(async move { route.connect(&address, timeout.into()).await.is_ok() });
+            attempts.spawn(async move { route.connect(&address, timeouts).await.is_ok() });
         }
         while let Some(is_open) = attempts.join_next().await {
             if is_open.ok()? {

@@ -109,7 +109,7 @@ impl TokenProvider {
             }),
             Some(AWS_HANDLER) => Ok(TokenProvider {
                 extensions: Vec::new(),
-                source: Source::Aws(Arc::new(AwsAuthenticator::from_module(&module))),
+                source: Source::Aws(Arc::new(AwsAuthenticator::from_module(&module).for_servers(properties))),
             }),
             Some(strimzi::HANDLER) => Ok(TokenProvider {
                 extensions: extensions("oauth.sasl.extension.")?,
@@ -136,6 +136,11 @@ impl TokenProvider {
         }
         message.push('\u{1}');
         Ok(message.into_bytes())
+    }
+
+    /// Describes the identity, as far as it is known without a token.
+    pub(crate) fn describe(&self) -> String {
+        if let Source::Aws(login) = &self.source { login.describe() } else { "a token".to_owned() }
     }
 
     /// Returns the claims of the current token, if the client can parse it.

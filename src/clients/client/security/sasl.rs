@@ -222,6 +222,32 @@ impl Sasl {
         }
     }
 
+    /// Describes the mechanism and the identity, without secrets.
+    #[doc(hidden)]
+    pub fn describe(&self) -> String {
+        let who = match &self.credentials {
+            Credentials::Plain { user, .. } | Credentials::Scram { user, by_token: false, .. } => {
+                format!("user {user}")
+            }
+            Credentials::Scram { user, .. } => format!("delegation token {user}"),
+            Credentials::Bearer(tokens) => tokens.describe(),
+            Credentials::Aws(login) => login.describe(),
+            Credentials::Kerberos(_) => "a Kerberos ticket".to_owned(),
+        };
+        format!("{who} with {}", self.mechanism())
+    }
+
+    /// Gets the token before connecting. That may take longer than a broker waits for the authentication.
+    pub(crate) async fn prepare(&self, address: &str, timeout: Duration) -> Result<()> {
+        let renewed = self.renewal.as_ref().map(|renewal| renewal.current());
+        let prepared = match &renewed.as_deref().unwrap_or(self).credentials {
+            Credentials::Bearer(tokens) => tokens.message(timeout).await,
+            Credentials::Aws(login) => login.payload(host_of(address), timeout).await,
+            Credentials::Plain { .. } | Credentials::Scram { .. } | Credentials::Kerberos(_) => return Ok(()),
+        };
+        prepared.map(drop).map_err(ClientError::Security)
+    }
+
     /// Authenticates to a broker and returns the session lifetime, if it is limited (KIP-368).
     pub async fn authenticate(&self, broker: &impl Carrier) -> Result<Option<Duration>> {
         self.authenticate_within(broker, Duration::MAX).await

@@ -34,12 +34,15 @@ rm -rf -- "$directory"
 exit "$status"
 "#;
 
-const OPTIONS: [&str; 5] = [
+const OPTIONS: [&str; 7] = [
     // A shared master connection or a forked process would keep the tunnel open after we exit.
     "ControlPath=none",
     // OpenSSH before 8.7 lacks the next option. Naming only that would replace the user's own list.
     "IgnoreUnknown=*",
     "ForkAfterAuthentication=no",
+    // The first would remove our own forwarding, and the user's session may hold the ports of theirs.
+    "ClearAllForwardings=no",
+    "ExitOnForwardFailure=no",
     // These detect a dead network.
     "ServerAliveInterval=5",
     "ServerAliveCountMax=3",

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::{ActionError, Failure, Result};
 use logbus_client::{At, Cluster};
 use logbus_ops::groups::saved::{self, SavedOffset};
-use logbus_ops::groups::undo_file;
+use logbus_ops::groups::{undo_file, usage};
 
 /// A group's offsets before their deletion.
 pub(super) struct Backup {
@@ -31,9 +31,18 @@ impl Backup {
         (self.offsets != current.offsets).then(|| format!("the offsets of group {group} changed"))
     }
 
+    /// Returns a warning if a consumer that is not a member still commits these offsets.
+    pub(super) async fn consumer(&self, cluster: &Cluster, group: &str) -> Option<String> {
+        Box::pin(usage::committing(cluster, group, &self.partitions())).await.describe(group)
+    }
+
+    fn partitions(&self) -> Vec<At> {
+        self.offsets.iter().flatten().map(|saved| (saved.topic.clone(), saved.partition)).collect()
+    }
+
     /// Writes the undo file, if there are offsets. The inner error is the warning that there is no undo.
     pub(super) async fn write(&self, cluster: &Cluster, group: &str) -> Result<Result<Option<PathBuf>, String>> {
-        let partitions: Vec<At> = self.offsets.iter().flatten().map(|s| (s.topic.clone(), s.partition)).collect();
+        let partitions = self.partitions();
         Ok(match &self.offsets {
             Err(reason) => Err(no_undo(reason)),
             Ok(_) if partitions.is_empty() => Ok(None),

@@ -2,13 +2,14 @@
 
 use std::ops::RangeInclusive;
 
-use crate::{Report, Resources, Result, Risk, list};
+use crate::{ActionError, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::acl::Operation;
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::groups::reset::check_inactive;
 use logbus_ops::groups::saved::{self, Restored};
+use logbus_ops::groups::usage::{self, Committing};
 use logbus_text::{display, style::Style, table::Table};
 
 /// The change of one committed offset.
@@ -160,11 +161,30 @@ impl OffsetChanges {
             Err(error @ OpsError::Blocked { .. }) => report.blocked = Some(error.into()),
             other => other?,
         }
+        match self.check_not_committing(cluster).await {
+            Ok(doubt) => report.warnings.extend(doubt),
+            Err(error) => report.blocked = report.blocked.or(Some(error)),
+        }
         if self.skipped_and_replayed().0 > 0 {
             report.risk = Risk::Destructive;
             report.warnings.push("the group's consumers will not process the skipped records".to_owned());
         }
         Ok(Report { table: Some(table), ..report })
+    }
+
+    /// Returns whether a consumer that is not a member commits the offsets that change.
+    pub async fn committing(&self, cluster: &Cluster) -> Committing {
+        let committed = self.changed().filter(|change| change.offsets.committed.is_some());
+        Box::pin(usage::committing(cluster, &self.group, &Vec::from_iter(committed.map(OffsetChange::at)))).await
+    }
+
+    /// Fails if a consumer would overwrite the change. Returns a warning if one may.
+    pub(super) async fn check_not_committing(&self, cluster: &Cluster) -> Result<Option<String>> {
+        let committing = self.committing(cluster).await;
+        let Some(consumer) = committing.describe(&self.group) else { return Ok(None) };
+        let text = format!("{consumer}; its next commit would overwrite the new offsets");
+        let hint = "stop that consumer first; a Flink or Spark job may also keep its own offsets in a checkpoint";
+        if committing == Committing::Yes { Err(ActionError::blocked(text, hint)) } else { Ok(Some(text)) }
     }
 
     pub(super) fn difference(&self, current: &OffsetChanges) -> Option<String> {

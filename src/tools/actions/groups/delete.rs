@@ -60,6 +60,9 @@ impl Action for DeleteGroup {
             Ok(count) => report.lines.push(format!("the undo restores its {}", plural(count, "committed offset"))),
             Err(reason) => report.warnings.push(no_undo(reason)),
         }
+        if report.has_changes {
+            report.warnings.extend(plan.backup.consumer(&context.cluster, &self.0).await);
+        }
         report.confirm_with = (!report.warnings.is_empty()).then(|| self.0.clone());
         report.warnings.extend(plan.hidden.clone().filter(|_| report.has_changes));
         Ok((report, ()))

@@ -77,6 +77,7 @@ impl Action for DeleteOffsets {
         let (mut report, deleted) = self.report("would delete", plan, codes);
         if report.has_changes {
             report.warnings.push("a consumer that reads these partitions again starts at auto.offset.reset".to_owned());
+            report.warnings.extend(plan.backup.consumer(cluster, &self.group).await);
             match &plan.backup.offsets {
                 Ok(offsets) => report.table = Some(table(offsets)),
                 Err(reason) => {

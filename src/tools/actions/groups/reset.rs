@@ -1,13 +1,17 @@
 //! Resets a group's offsets.
 
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use super::{OffsetChanges, hidden_offsets, with_topics};
-use crate::{Action, Context, Purpose, Report, Resources, Result, Role, Undo};
+use super::{OffsetChange, OffsetChanges, hidden_offsets, with_topics};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Role, Undo, list};
+use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::groups::reset::{ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{self, saved::Restored};
+use logbus_ops::reassign::name;
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
 use logbus_text::{display, style::Style, table::Table};
 
@@ -30,6 +34,42 @@ impl ResetOffsets {
     pub const fn new(group: String, scope: Scope, to: ResetTo) -> ResetOffsets {
         ResetOffsets { group, scope, to, evict: false, undo_file: None }
     }
+
+    /// Returns a warning if a reset by time asks for records that may have been deleted.
+    fn missing_history(&self, plan: &ResetPlan, changes: &OffsetChanges) -> Option<String> {
+        let ResetTo::Time(time) = self.to else { return None };
+        let is_at_start = |log: &&RangeInclusive<i64>, new: i64| *log.start() > 0 && new == *log.start();
+        let gap = |(planned, change): (&OffsetReset, &OffsetChange)| {
+            change.log.as_ref().filter(|log| is_at_start(log, planned.new))?;
+            let name = format!("{}-{}", planned.topic, planned.partition);
+            match planned.time_ms {
+                Some(first) if first <= time.0 => None,
+                Some(first) => Some(format!("{name} begins {} after it", display::millis(first - time.0))),
+                None => (time < TimestampMs::now()).then(|| format!("{name} has no records left")),
+            }
+        };
+        let gaps = Vec::from_iter(plan.moves.iter().zip(&changes.partitions).filter_map(gap));
+        (!gaps.is_empty()).then(|| format!("{MISSING_HISTORY}: {}", list(gaps)))
+    }
+}
+
+const MISSING_HISTORY: &str = "the log does not reach back to this time, and deleted records cannot be replayed";
+
+/// Returns a warning about the partitions of the group's topics that have records, but no committed offset.
+async fn left_out(cluster: &Cluster, plan: &ResetPlan) -> Result<Option<String>> {
+    let selected = BTreeSet::from_iter(plan.moves.iter().map(|m| (m.topic.clone(), m.partition)));
+    let topics = Resources::topics(plan.moves.iter().map(|m| &m.topic)).topics;
+    if topics.is_empty() {
+        return Ok(None);
+    }
+    let metadata = cluster.metadata(Topics::Named(&topics)).await?;
+    let all = metadata.topics.values().flat_map(|topic| topic.partitions.iter().map(|p| (topic.name.clone(), p.index)));
+    let others = Vec::from_iter(all.filter(|at| !selected.contains(at)).map(|at| (at, OffsetAt::Latest)));
+    let ends = cluster.list_offsets(others, Isolation::ReadUncommitted).await?;
+    let names = ends.iter().filter(|(_, end)| !end.is_ok_and(|end| end.offset == 0)).map(|(at, _)| name(at));
+    let names = Vec::from_iter(names);
+    let text = "these partitions have no committed offset, so they are left out unless --topic selects them";
+    Ok((!names.is_empty()).then(|| format!("{text}: {}", list(names))))
 }
 
 /// A planned or completed reset.
@@ -94,6 +134,12 @@ impl Action for ResetOffsets {
                 .warnings
                 .extend(no_offsets.into_iter().chain(hidden_offsets(cluster, &self.group, "the reset").await?));
         }
+        changes.warnings.extend(self.missing_history(&plan, &changes));
+        if self.scope == Scope::Committed
+            && !matches!(self.to, ResetTo::Each(_) | ResetTo::Current | ResetTo::ShiftBy(_))
+        {
+            changes.warnings.extend(left_out(cluster, &plan).await?);
+        }
         let mut new_group = None;
         if plan.state == "Dead" {
             // The list only serves the suggestion.
@@ -126,6 +172,7 @@ impl Action for ResetOffsets {
     async fn run(&self, context: &Context, reset: &Reset) -> Result<(Report, Reset)> {
         let mut report = reset.report(&format!("reset group {}:", self.group));
         if report.has_changes {
+            reset.changes.check_not_committing(&context.cluster).await?;
             let members = if self.evict { ActiveMembers::Evict } else { ActiveMembers::Reject };
             let changed =
                 offset_reset::apply(&context.cluster, &reset.plan, members, self.undo_file.as_deref()).await?;
@@ -144,6 +191,11 @@ impl Action for ResetOffsets {
 }
 
 impl Reset {
+    /// Returns whether records that the reset was meant to replay may have been deleted.
+    pub fn lacks_history(&self) -> bool {
+        self.changes.warnings.iter().any(|warning| warning.starts_with(MISSING_HISTORY))
+    }
+
     fn report(&self, prefix: &str) -> Report {
         let mut report = self.changes.report(format!("{prefix} {}", self.changes.effect()));
         report.warnings.extend(self.new_group.clone());

@@ -31,8 +31,18 @@ pub enum OffsetsSource {
     Clone(String, String, Vec<Selection>),
 }
 
+/// The offsets to commit, and their effect.
+pub struct Plan {
+    saved: SavedOffsets,
+    changes: OffsetChanges,
+    /// The undo file that they come from.
+    file: Option<PathBuf>,
+    /// Whether that file is the group's last, and was applied before.
+    is_undone: bool,
+}
+
 impl Action for RestoreOffsets {
-    type Plan = (SavedOffsets, OffsetChanges);
+    type Plan = Plan;
     type Output = OffsetChanges;
 
     fn title(&self) -> String {
@@ -49,7 +59,7 @@ impl Action for RestoreOffsets {
 
     fn targets<'a>(&'a self, plan: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
         let group = match &self.source {
-            OffsetsSource::File(_) => plan.map(|(saved, _)| &saved.group),
+            OffsetsSource::File(_) => plan.map(|plan| &plan.saved.group),
             OffsetsSource::LastUndoFile(group) | OffsetsSource::Clone(_, group, _) => Some(group),
         };
         group.into_iter().map(|group| Resource::Group(group)).collect()
@@ -67,7 +77,13 @@ impl Action for RestoreOffsets {
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Self::Plan> {
-        let (saved, origin) = self.source.load(cluster).await?;
+        let (mut saved, file) = self.source.load(cluster).await?;
+        let origin = file.as_deref().map(Origin::from_attribute).unwrap_or_default();
+        let is_last = matches!(self.source, OffsetsSource::LastUndoFile(_));
+        let is_undone = is_last && undo_file::was_undone_since(&saved);
+        if is_undone {
+            saved.offsets.clear();
+        }
         // All users of a host share its undo files, and no broker authorizes reading them.
         let topics = Resources::topics(saved.offsets.iter().map(|offset| &offset.topic)).topics;
         cluster.check_not_hidden(&topics).await.map_err(|error| match error.code() {
@@ -85,34 +101,48 @@ impl Action for RestoreOffsets {
         {
             changes.warnings.extend(hidden_offsets(cluster, from, "the copy").await?);
         }
-        Ok((saved, changes))
+        Ok(Plan { saved, changes, file, is_undone })
     }
 
-    fn resources(&self, (_, changes): &Self::Plan) -> Resources {
+    fn resources(&self, Plan { changes, .. }: &Plan) -> Resources {
         changes.resources()
     }
 
-    fn audit_details(&self, (_, changes): &Self::Plan) -> Option<String> {
+    fn journal_title(&self, plan: &Plan) -> String {
+        if let OffsetsSource::File(_) = self.source {
+            format!("restore the offsets of group {}", plan.saved.group)
+        } else {
+            self.title()
+        }
+    }
+
+    fn audit_details(&self, Plan { changes, .. }: &Plan) -> Option<String> {
         changes.audit_details()
     }
 
-    async fn preview(&self, context: &Context, (_, changes): &Self::Plan) -> Result<(Report, OffsetChanges)> {
-        let report =
-            changes.preview(&context.cluster, report("would set", changes), changes.table(Style::Human)).await?;
+    async fn preview(&self, context: &Context, plan: &Plan) -> Result<(Report, OffsetChanges)> {
+        let changes = &plan.changes;
+        let report = changes.preview(&context.cluster, plan.report("would set"), changes.table(Style::Human)).await?;
         Ok((report, changes.clone()))
     }
 
-    fn difference(&self, previewed: &Self::Plan, current: &Self::Plan) -> Option<String> {
-        previewed.1.difference(&current.1)
+    fn difference(&self, previewed: &Plan, current: &Plan) -> Option<String> {
+        previewed.changes.difference(&current.changes)
     }
 
-    async fn run(&self, context: &Context, (saved, changes): &Self::Plan) -> Result<(Report, OffsetChanges)> {
-        let mut report = report("set", changes);
+    async fn run(&self, context: &Context, plan: &Plan) -> Result<(Report, OffsetChanges)> {
+        let mut report = plan.report("set");
         if report.has_changes {
-            let restored = offset_reset::restore(&context.cluster, saved, self.undo_file.as_deref()).await?;
+            plan.changes.check_not_committing(&context.cluster).await?;
+            let of_undo = plan.file.as_ref().map(|_| undo_file::for_undo(&plan.saved.group));
+            let file = self.undo_file.clone().or(of_undo);
+            let restored = offset_reset::restore(&context.cluster, &plan.saved, file.as_deref()).await?;
             report.undo = Some(Undo::Offsets(restored.undo_file));
+            if let Some((applied, journal)) = plan.file.as_ref().zip(context.journal.as_ref()) {
+                report.warnings.extend(journal.mark_applied(applied).err().map(|error| error.message));
+            }
         }
-        Ok((report, changes.clone()))
+        Ok((report, plan.changes.clone()))
     }
 
     async fn verify(&self, context: &Context, _: &Self::Plan, changes: &OffsetChanges) -> Result<bool> {
@@ -120,15 +150,20 @@ impl Action for RestoreOffsets {
     }
 }
 
-fn report(verb: &str, changes: &OffsetChanges) -> Report {
-    changes.report(match changes.changed().count() {
-        0 => format!("group {} already has these offsets", changes.group),
-        count => format!("{verb} {} of group {}", plural(count, "offset"), changes.group),
-    })
+impl Plan {
+    fn report(&self, verb: &str) -> Report {
+        let group = &self.changes.group;
+        self.changes.report(match self.changes.changed().count() {
+            _ if self.is_undone => format!("the last reset of group {group} was already undone"),
+            0 => format!("group {group} already has these offsets"),
+            count => format!("{verb} {} of group {group}", plural(count, "offset")),
+        })
+    }
 }
 
 impl OffsetsSource {
-    async fn load(&self, cluster: &Cluster) -> Result<(SavedOffsets, Origin)> {
+    /// Returns the offsets, and their undo file.
+    async fn load(&self, cluster: &Cluster) -> Result<(SavedOffsets, Option<PathBuf>)> {
         let failed = |message| {
             ActionError::failed(message)
                 .with_hint("pass the undo file that `logbus groups reset-offsets … --execute` printed")
@@ -138,7 +173,7 @@ impl OffsetsSource {
                 let text = read_text(file).map_err(|error| ActionError::file("read", file, &error))?;
                 let saved =
                     SavedOffsets::parse(&text).map_err(|error| failed(format!("{}: {error}", file.display())))?;
-                Ok((saved, Origin::from_attribute(file)))
+                Ok((saved, Some(file.clone())))
             }
             OffsetsSource::LastUndoFile(group) => {
                 cluster.check_group_not_hidden(group).await?;
@@ -148,7 +183,7 @@ impl OffsetsSource {
                     ))
                 };
                 let last = undo_file::last_file(cluster, group).await?;
-                last.map(|(file, saved)| (saved, Origin::from_attribute(&file)))
+                last.map(|(file, saved)| (saved, Some(file)))
                     .ok_or_else(|| missing().with_code(ErrorCode::ResourceNotFound))
             }
             OffsetsSource::Clone(from, to, _) if from == to => {
@@ -161,11 +196,7 @@ impl OffsetsSource {
                 };
                 saved.offsets.retain(|offset| topics.is_empty() || topics.iter().any(|topic| selects(topic, offset)));
                 let error = ActionError::failed(format!("group {from} has no committed offsets to copy"));
-                if saved.offsets.is_empty() {
-                    Err(error.with_hint(offsets_hint(from)))
-                } else {
-                    Ok((saved, Origin::default()))
-                }
+                if saved.offsets.is_empty() { Err(error.with_hint(offsets_hint(from))) } else { Ok((saved, None)) }
             }
         }
     }

@@ -70,17 +70,19 @@ fn spread(layout: &Layout, brokers: &BTreeSet<i32>) -> Result<Plan> {
     Ok(Plan::between(layout, &balance::onto(&rounded, brokers).map_err(OpsError::from)?.target()))
 }
 
-/// Returns the warnings about the placement that a plan for one topic reaches.
-pub(super) async fn warnings(cluster: &Cluster, topic: &str, plan: &Plan) -> Result<Vec<String>> {
+/// Returns the warnings about the placement that a plan reaches.
+pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<String>> {
     let nodes = listed_brokers(cluster).await?.nodes;
-    let partitions = topics::fetch(cluster, topic).await?.partitions;
-    let offline = partitions.iter().filter(|p| p.leader < 0).map(|p| (topic.to_owned(), p.index)).collect();
-    let mut warnings = placement_warnings(plan, &nodes, &offline);
-    if let Some(factor) = plan.moves.iter().filter(|m| m.to.len() < m.from.len()).map(|m| m.to.len()).min() {
+    let moved = Vec::from_iter(plan.moves.iter().map(Move::at));
+    let described = moved.iter().zip(super::describe(cluster, moved.clone()).await?);
+    let offline = described.filter(|(_, now)| now.as_ref().is_some_and(|p| p.leader < 0)).map(|(at, _)| at.clone());
+    let mut warnings = placement_warnings(plan, &nodes, &offline.collect());
+    let shrinking = plan.moves.iter().filter(|m| m.to.len() < m.from.len());
+    for (topic, factor) in shrinking.map(|m| (&m.topic, m.to.len())).collect::<BTreeSet<_>>() {
         let min_isr = topics::config(cluster, topic, "min.insync.replicas").await;
         warnings.extend(tolerance_warning(factor, min_isr.map_err(|error| error.message)));
     }
-    Ok(warnings)
+    Ok(crate::report::without_repeats(warnings))
 }
 
 fn placement_warnings(plan: &Plan, nodes: &[Node], offline: &BTreeSet<At>) -> Vec<String> {

@@ -126,10 +126,8 @@ impl Action for Reassign {
         let mut report =
             Report { table: Some(table(plan, Style::Human)), ..self.report(&context.cluster, plan, "").await? };
         report.blocked = apply::nothing_moves(&context.cluster).await.err().map(ActionError::from);
-        if let Goal::ReplicationFactor(topic, _) | Goal::Partitions((topic, _), _) = &self.goal
-            && report.has_changes
-        {
-            report.warnings.extend(placement::warnings(&context.cluster, topic, plan).await?);
+        if report.has_changes {
+            report.warnings.extend(placement::warnings(&context.cluster, plan).await?);
         }
         if plan.moves.iter().any(|m| m.to.len() < m.from.len()) {
             report.risk = Risk::Destructive;
@@ -180,6 +178,9 @@ impl Action for Reassign {
                 Err(_) => format!("to remove the throttle at the end, run: {status}"),
             });
         }
+        if let (Goal::File(applied), Some(journal)) = (&self.goal, &context.journal) {
+            report.warnings.extend(journal.mark_applied(applied).err().map(|error| error.message));
+        }
         Ok((Report { undo: Some(Undo::Replicas(file)), ..report }, started))
     }
 
@@ -200,9 +201,7 @@ impl Reassign {
             return Ok(Report::unchanged("No reassignment is needed."));
         }
         let mut warnings = Vec::from_iter(shrink_warning(cluster, plan).await?);
-        if matches!(self.goal, Goal::File(_) | Goal::Partitions(..))
-            && plan.moves.iter().any(|m| m.to.len() < m.from.len())
-        {
+        if plan.moves.iter().any(|m| m.to.len() < m.from.len()) {
             warnings.push("this reduces the number of replicas of some partitions".to_owned());
         }
         if self.throttle.is_none() && plan.bytes() >= UNTHROTTLED_WARNING_BYTES {

@@ -38,7 +38,7 @@ impl Action for ChangeThrottles {
     }
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
-        if purpose == Purpose::Preview { self.send(&context.cluster, true).await } else { Ok(Self::Plan::default()) }
+        if purpose.is_detailed() { self.send(&context.cluster, true).await } else { Ok(Self::Plan::default()) }
     }
 
     fn resources(&self, (scope, _): &Self::Plan) -> Resources {

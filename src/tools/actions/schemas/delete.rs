@@ -89,7 +89,7 @@ impl Action for DeleteSchemas {
                 let found = client.version(subject, number).await?;
                 vec![target(found.version, Some(found.id))]
             }
-            None if purpose == Purpose::Preview => {
+            None if purpose.is_detailed() => {
                 let versions = client.versions(subject, self.permanent).await?;
                 versions.iter().map(|found| target(found.version, Some(found.id))).collect()
             }

@@ -71,7 +71,7 @@ impl Action for RegisterSchema {
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Plan> {
         let (client, subject, mut definition) = (client(context)?, &self.subject, self.definition.clone());
         definition.pin_references(client).await?;
-        let latest = if purpose == Purpose::Preview { client.latest(subject).await? } else { None };
+        let latest = if purpose.is_detailed() { client.latest(subject).await? } else { None };
         let existing = client.lookup(subject, &definition, self.normalize).await?;
         if existing.is_none() {
             let reasons = rejections(client, subject, &definition, None).await?.unwrap_or_default();

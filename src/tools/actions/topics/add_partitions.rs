@@ -57,7 +57,6 @@ impl Action for AddPartitions {
         let mut report = self.send(&context.cluster, true).await?;
         if report.has_changes {
             report.lines.extend(current.map(|count| format!("it has {} now", plural(count, "partition"))));
-            report.warnings.push("partitions cannot be removed again".to_owned());
         }
         Ok((Report { confirm_with: Some(self.topic.clone()), ..report }, ()))
     }
@@ -76,6 +75,11 @@ impl Action for AddPartitions {
 }
 
 impl AddPartitions {
+    pub(crate) const WARNINGS: [&str; 2] = [
+        "adding partitions changes which partition a key maps to; records are ordered only within a partition",
+        "partitions cannot be removed again",
+    ];
+
     async fn send(&self, cluster: &Cluster, validate_only: bool) -> Result<Report> {
         let AddPartitions { topic, count } = self;
         let wanted = [NewPartitions { topic: topic.clone(), count: *count, assignment: Vec::new() }];
@@ -84,9 +88,7 @@ impl AddPartitions {
             let line = outcome.result.map(|()| format!("topic {topic} {verb} {}", plural(count, "partition")));
             report.add(topic, line.map_err(|refusal| refused("alter", topic, &refusal)));
         }
-        let keys =
-            "adding partitions changes which partition a key maps to; records are ordered only within a partition";
-        report.warnings.extend(report.has_changes.then(|| keys.to_owned()));
+        report.warnings.extend(AddPartitions::WARNINGS.into_iter().filter(|_| report.has_changes).map(str::to_owned));
         Ok(report)
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
+use crate::undo::Step;
 use crate::{Action, Context, Purpose, Report, Result, Role, list};
 use logbus_client::{Cluster, Topics};
 use logbus_grants::Resource;
@@ -53,12 +54,18 @@ impl Action for CreateTopics {
         Ok(())
     }
 
+    fn needs_assessment(&self) -> bool {
+        false
+    }
+
     async fn preview(&self, context: &Context, (): &()) -> Result<(Report, Self::Output)> {
         self.send(&context.cluster, true).await
     }
 
     async fn run(&self, context: &Context, (): &()) -> Result<(Report, Self::Output)> {
-        let (report, outcomes) = self.send(&context.cluster, false).await?;
+        let (mut report, outcomes) = self.send(&context.cluster, false).await?;
+        let created = outcomes.iter().filter(|outcome| outcome.result.is_ok());
+        report.steps.extend(created.map(|outcome| Step::NewTopic { name: outcome.name.clone() }));
         let layouts = list(outcomes.iter().filter_map(|outcome| layout(outcome.result.as_ref().ok()?)));
         let configs = list(self.topics.iter().flat_map(|topic| &topic.configs).map(|(name, _)| name.clone()));
         let layouts = if report.has_changes { format!("{layouts}, ") } else { String::new() };

@@ -9,7 +9,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{ErrorCode, OFFSETS_TOPIC, SuggestedCommand, plural};
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::busy::{BusyTopic, RecreatedTopic, busy};
 use logbus_ops::topics::log_size::{self, Logs};
@@ -60,9 +60,9 @@ impl Action for DeleteTopics {
             protection::check_topic(cluster, name, Damage::Delete).await?;
         }
         let metadata = cluster.metadata(Topics::Named(&self.names)).await?;
-        let topics = metadata.topics.values().filter(|_| purpose == Purpose::Preview);
+        let topics = metadata.topics.values().filter(|_| purpose.is_detailed());
         let all: Vec<At> = topics.flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index))).collect();
-        let brokers: Vec<i32> = metadata.brokers.keys().copied().filter(|_| purpose == Purpose::Preview).collect();
+        let brokers: Vec<i32> = metadata.brokers.keys().copied().filter(|_| purpose.is_detailed()).collect();
         let logs = log_size::measure(cluster, &all, &brokers).await?;
         let active = timeout(CLIENTS_TIMEOUT, busy(cluster, &self.names)).await.ok().transpose()?;
         Ok(Plan { metadata, active, logs })
@@ -80,6 +80,8 @@ impl Action for DeleteTopics {
         }
         if report.has_changes {
             report.warnings.push("the records are deleted permanently".to_owned());
+            let existing = self.names.iter().filter_map(|name| find(&plan.metadata, name).ok());
+            report.warnings.extend(existing.filter_map(state_warning));
             let (readers, is_complete) = readers::find(&context.cluster, &self.names).await;
             if !readers.is_empty() {
                 let groups = list(readers.into_iter().map(|(group, _)| group));
@@ -150,14 +152,18 @@ fn would_delete(topic: &Topic, logs: &Logs) -> String {
         (None, None) => "size unknown".to_owned(),
         (None, Some(_)) => "size unknown, including remote storage".to_owned(),
     };
-    let consequence = match name.as_str() {
-        "_schemas" => {
-            ", which erases the Schema Registry, so that records become unreadable; `logbus schemas export` saves it"
-        }
-        _ if topic.internal => ", an internal topic in which the cluster keeps its own state",
-        _ => "",
+    format!("would delete topic {name} ({}, {records}, {size})", plural(partitions, "partition"))
+}
+
+/// Returns the warning for a topic in which the cluster or a Schema Registry keeps its state.
+fn state_warning(topic: &Topic) -> Option<String> {
+    let consequence = match topic.name.as_str() {
+        "_schemas" => "erases the Schema Registry, so that records become unreadable; `logbus schemas export` saves it",
+        OFFSETS_TOPIC => "erases the committed offsets of every group: it is an internal topic",
+        _ if topic.internal => "erases the state that the cluster keeps in this internal topic",
+        _ => return None,
     };
-    format!("would delete topic {name} ({}, {records}, {size}){consequence}", plural(partitions, "partition"))
+    Some(format!("deleting {} {consequence}", topic.name))
 }
 
 /// Returns the warning for a topic that is still being written to. Its producers may auto-create it again with the

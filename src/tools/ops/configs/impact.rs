@@ -306,6 +306,17 @@ async fn inspect_topics(
         if !checks_retention {
             continue;
         }
+        if topic
+            .partitions
+            .iter()
+            .flat_map(|p| &p.replicas)
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .any(|id| expires_keys(&on_broker(*id), edits))
+        {
+            let loss = "compaction no longer keeps the latest record of each key: the retention deletes it too";
+            impact.uncounted.push(format!("{}: {loss}", topic.name));
+        }
         match exposed_partitions(topic, &on_broker, edits) {
             Ok(partitions) => exposed.extend(partitions),
             Err(key) => impact.uncounted.push(format!("{}: cannot determine the value of {key}", topic.name)),
@@ -328,6 +339,11 @@ fn min_isr_excess<'a>(
     };
     let after = min_isr(edits).filter(|after| Some(*after) != min_isr(&Edits::default()))?;
     MinIsrExcess::check(&topic.name, after.0, partition.replicas.len())
+}
+
+fn expires_keys(replica: &ReplicaConfigs<'_>, edits: &Edits<'_>) -> bool {
+    let read = |edits: &Edits<'_>| Retention::read(|key| replica.value(key, edits).map(|(_, value)| value)).ok();
+    read(edits).zip(read(&Edits::default())).is_some_and(|(after, before)| after.expires_keys_of(&before))
 }
 
 /// Returns the partitions that get a stricter policy on any replica, or the name of a config that is unknown.

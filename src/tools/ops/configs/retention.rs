@@ -51,6 +51,11 @@ impl Retention {
         })
     }
 
+    /// Returns whether the latest record of a key was kept for ever `before`, and now expires.
+    pub const fn expires_keys_of(&self, before: &Retention) -> bool {
+        before.compact && before.ms < 0 && before.bytes < 0 && (self.ms >= 0 || self.bytes >= 0)
+    }
+
     /// Returns the ways in which `self` removes more than `before`.
     pub fn stricter_than(&self, before: &Retention) -> Vec<Cause> {
         let is_lower = |new: i64, old: i64| new >= 0 && (old < 0 || new < old);

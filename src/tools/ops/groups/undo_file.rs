@@ -13,6 +13,21 @@ fn file_label(group: &str) -> String {
     format!("reset-{group}")
 }
 
+/// Returns an unused path for the undo file of an undo. [`last`] skips it, or a second undo would repeat the reset.
+#[doc(hidden)]
+pub fn for_undo(group: &str) -> PathBuf {
+    undo::file(&format!("undone-{group}"))
+}
+
+/// Returns whether an undo has changed the group's offsets since these were saved.
+#[doc(hidden)]
+pub fn was_undone_since(reset: &SavedOffsets) -> bool {
+    let mut undone = undo::files(&format!("undone-{}", reset.group)).into_iter().filter_map(|file| read(&file).ok());
+    undone.any(|undo| {
+        (&undo.group, &undo.cluster_id) == (&reset.group, &reset.cluster_id) && undo.taken_ms >= reset.taken_ms
+    })
+}
+
 /// Returns the offsets from before the last reset of this group and cluster that was made on this host.
 ///
 /// # Errors

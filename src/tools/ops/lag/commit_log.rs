@@ -44,7 +44,7 @@ struct Scan {
 }
 
 /// Returns the history of each group whose partition of the offsets topic could be read to its end in time.
-pub(super) async fn read(cluster: &Cluster, groups: &[&str]) -> HashMap<String, GroupHistory> {
+pub(crate) async fn read(cluster: &Cluster, groups: &[&str]) -> HashMap<String, GroupHistory> {
     let mut complete = HashMap::new();
     if !groups.is_empty() {
         // A group without a history is evaluated from the sample alone, so a failure here only makes verdicts unknown.

@@ -8,7 +8,9 @@ use super::acls::expand;
 use super::spec::{Declared, DeclaredTopic, DeclaredUser, Quota, Scalar};
 use super::state::Read;
 use crate::acls::{Acl, Entry};
-use crate::configs::Resource;
+use crate::configs::throttle_rates::{FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
+use crate::configs::{Resource, ResourceType};
+use crate::tiering::protection::is_coordinator_topic;
 use crate::topics::NewTopic;
 use logbus_model::plural;
 use logbus_model::{CollectRows as _, ScramMechanism, SortRows as _, SuggestedCommand};
@@ -62,7 +64,8 @@ pub struct Change {
 
 /// The request that applies a change.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Step {
+#[doc(hidden)]
+pub enum Step {
     CreateTopic { partitions: Option<i32>, replication_factor: Option<i16>, configs: Vec<(String, String)> },
     AddPartitions(i32),
     DeleteTopic,
@@ -75,6 +78,12 @@ pub(super) enum Step {
 }
 
 impl Change {
+    /// Returns the request that applies the change.
+    #[doc(hidden)]
+    pub const fn step(&self) -> &Step {
+        &self.step
+    }
+
     /// Returns the partition count, replication factor and configs of a topic to create; nothing for other changes.
     pub fn new_topic_properties(&self) -> Vec<(String, String)> {
         let Step::CreateTopic { partitions, replication_factor, configs } = &self.step else { return Vec::new() };
@@ -104,7 +113,9 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
     if let (Some(wanted_topics), Some(now_topics)) = (&wanted.topics, &now.topics) {
         diff_topics(wanted_topics, now_topics, prune, &mut changes);
         if prune {
-            let owned = |name: &str| wanted.owns.iter().any(|prefix| name.starts_with(prefix.as_str()));
+            let owned = |name: &str| {
+                !is_coordinator_topic(name) && wanted.owns.iter().any(|prefix| name.starts_with(prefix.as_str()))
+            };
             let gone = now_topics.keys().filter(|name| !wanted_topics.contains_key(*name) && owned(name));
             changes.extend(gone.map(|name| Change {
                 now: Some(plural(now_topics[name].partitions.unwrap_or_default(), "partition")),
@@ -147,6 +158,22 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
 }
 
 impl Declared {
+    /// Removes the throttles of reassignments, which are no part of a desired state. Returns their number.
+    #[doc(hidden)]
+    pub fn remove_throttles(&mut self) -> usize {
+        let topics = self.topics.iter_mut().flatten().map(|(name, topic)| (Resource::topic(name), &mut topic.configs));
+        let brokers = self.configs.iter_mut().flat_map(|configs| &mut configs.brokers);
+        let all = topics.chain(brokers.map(|(id, configs)| (Resource::broker(id.parse().ok()), configs)));
+        let remove = |(resource, configs): (Resource, &mut BTreeMap<String, Scalar>)| {
+            let before = configs.len();
+            configs.retain(|key, value| !belongs_to_reassignment(&resource, key, value));
+            before - configs.len()
+        };
+        let removed = all.map(remove).sum();
+        self.configs.iter_mut().for_each(|configs| configs.brokers.retain(|_, configs| !configs.is_empty()));
+        removed
+    }
+
     /// Returns whether the manifest mentions a resource.
     fn mentions(&self, kind: Kind, name: &str) -> bool {
         let configs = self.configs.as_ref();
@@ -241,7 +268,8 @@ fn diff_configs(
     prune: bool,
     changes: &mut Vec<Change>,
 ) {
-    let keys: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).to_set();
+    let pruned = now.iter().filter(|(key, value)| prune && !belongs_to_reassignment(resource, key, value));
+    let keys: BTreeSet<&String> = wanted.keys().chain(pruned.map(|(key, _)| key)).to_set();
     for key in keys {
         let (value, existing) = (wanted.get(key), now.get(key));
         if value.zip(existing).is_some_and(|(value, existing)| is_same_value(&value.0, &existing.0)) {
@@ -253,6 +281,15 @@ fn diff_configs(
             step: Step::Config { resource: resource.clone(), value: value.map(|v| v.0.clone()) },
             ..change(if value.is_some() { Action::Change } else { Action::Delete }, kind, name, key)
         });
+    }
+}
+
+/// Returns whether a config is one of the throttles that a reassignment sets while it runs.
+fn belongs_to_reassignment(resource: &Resource, key: &str, value: &Scalar) -> bool {
+    match resource.kind {
+        ResourceType::Topic => key.ends_with(".replication.throttled.replicas") && value.0.trim() != "*",
+        ResourceType::Broker => !resource.name.is_empty() && [LEADER_RATE, FOLLOWER_RATE, LOG_DIRS_RATE].contains(&key),
+        _ => false,
     }
 }
 

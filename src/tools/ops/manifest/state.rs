@@ -8,6 +8,7 @@ use super::{acls, quotas, users};
 use crate::acls::{Filter, list};
 use crate::cluster::Side;
 use crate::configs::{self, ConfigEntry, Resource, ResourceType, Source};
+use crate::reassign::requests::moving;
 use crate::{Result, groups, topics};
 use logbus_client::{Capability, Cluster, ErrorKind, Topics};
 use logbus_model::ErrorCode;
@@ -151,8 +152,13 @@ async fn read_all_configs(
 }
 
 async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Result<BTreeMap<String, DeclaredTopic>> {
-    let mut found = BTreeMap::new();
-    for (name, described) in topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await? {
+    let (mut found, all) = (BTreeMap::new(), topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await?);
+    // A principal that may not list the reassignments sees the replicas as they are.
+    let moving = match moving(cluster, None).await {
+        Err(error) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => BTreeMap::new(),
+        moving => moving?,
+    };
+    for (name, described) in all {
         let topic = match described {
             Ok(topic) => topic,
             // The topic was deleted after it was listed.
@@ -171,9 +177,11 @@ async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Resu
         }
         read.names.extend(topic.configs.iter().map(|c| (Kind::Topic, c.name.clone())));
         let value = |c: &ConfigEntry| Some((c.name.clone(), Scalar(c.value.clone()?)));
+        // While a partition moves, it has both its old and its new replicas.
+        let target = moving.get(&(name.clone(), 0)).map(|now| now.replicas.len().saturating_sub(now.removing.len()));
         let declared = DeclaredTopic {
             partitions: i32::try_from(topic.partitions.len()).ok(),
-            replication_factor: i16::try_from(topic.replication_factor()).ok(),
+            replication_factor: i16::try_from(target.unwrap_or_else(|| topic.replication_factor())).ok(),
             configs: topic.overrides().filter_map(value).collect(),
         };
         found.insert(name, declared);

@@ -76,6 +76,11 @@ pub(super) async fn check_for_logbus(
         let hint = "start a new cluster, and move the records with `logbus copy`";
         findings.push(Finding::new("groups", Health::Failed, detail).with_hint(hint));
     }
+    if oldest < KAFKA_4_0 && crate::scram::describe(cluster, &[]).await.is_ok_and(|users| !users.is_empty()) {
+        let detail = "like Kafka 4, logbus rejects the SCRAM logins of librdkafka before 2.6.1, which Kafka 3 accepts";
+        let hint = "upgrade kcat and the clients that are built on librdkafka first";
+        findings.push(Finding::new("SCRAM", Health::Warning, detail).with_hint(hint));
+    }
     let (groups, unlisted) = groups::list(cluster, &[], &[]).await?;
     findings.extend(check_groups(&groups, &features));
     findings.extend(unlisted.into_iter().map(|(broker, refusal)| {

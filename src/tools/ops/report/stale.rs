@@ -1,5 +1,5 @@
 //! Finds topics and groups that appear unused, from what the protocol reports: the last record's timestamp, group
-//! members and their subscriptions, and committed offsets. Brokers do not report the time of a group's last commit.
+//! members and their subscriptions, committed offsets, and the last hour of the offsets topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::configs::{self, Resource};
-use crate::groups::{self, DescribedGroup, PartitionLag};
+use crate::groups::{self, DescribedGroup, PartitionLag, usage};
 use crate::topics::{self, ListedTopic};
 use crate::{OpsError, Result};
 use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Topics};
@@ -66,6 +66,8 @@ pub struct Stale {
 
 /// Time between two polls of the log end offsets.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two polls of committed offsets: more than the default `auto.commit.interval.ms`.
+const COMMIT_SAMPLE: Duration = Duration::from_secs(6);
 
 /// The result of the search.
 #[derive(Clone, Debug, Default)]
@@ -90,6 +92,8 @@ struct Reader {
     has_read_recently: bool,
     /// Whether it has unread records that are older than the threshold.
     has_old_lag: bool,
+    /// Whether the offsets topic shows a consumer within the threshold.
+    was_in_use: bool,
 }
 
 impl Reader {
@@ -106,6 +110,7 @@ impl Reader {
             committed: rows.into_iter().filter(|row| row.committed.is_some()).collect(),
             has_read_recently: false,
             has_old_lag: false,
+            was_in_use: false,
         }
     }
 
@@ -117,6 +122,16 @@ impl Reader {
 
 /// Finds the topics and groups that appear unused.
 pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Report> {
+    Ok(stale_with_doubts(cluster, older_than_ms, now_ms).await?.0)
+}
+
+/// The reasons why resources that appear unused may be in use.
+#[doc(hidden)]
+pub type Doubts = BTreeMap<(Kind, String), &'static str>;
+
+/// Like [`stale`], with the doubts.
+#[doc(hidden)]
+pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<(Report, Doubts)> {
     let mut topics = topics::list(cluster, false, true).await?;
     let (mut readers, mut failures) = describe_readers(cluster).await?;
     let before_ms = now_ms - older_than_ms;
@@ -132,10 +147,60 @@ pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result
         find_last_records(cluster, &mut topics, before_ms).await?;
     }
     check_recent_activity(cluster, &mut readers, before_ms).await?;
+    find_consumers(cluster, &mut readers, before_ms).await?;
     let mut stale = classify(&topics, &readers, before_ms);
     stale.retain(|one| failures.is_empty() || one.kind == Kind::Group);
     recheck_topics(cluster, &mut stale).await?;
-    Ok(Report { stale, untold: failures })
+    let doubts = doubts(&stale, &readers, &emptied(cluster, &topics).await?);
+    Ok((Report { stale, untold: failures }, doubts))
+}
+
+/// Marks the groups without members whose offsets move as active, and those that had a consumer since `since_ms`.
+async fn find_consumers(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> Result<()> {
+    let is_candidate = |reader: &Reader| !reader.is_active && !reader.committed.is_empty();
+    let names = Vec::from_iter(readers.iter().filter(|reader| !reader.is_active).map(|reader| reader.name.as_str()));
+    let recent = usage::recent(cluster, &names).await;
+    // Without the offsets topic, only a sample shows a consumer that uses `assign()`.
+    if readers.iter().any(|reader| is_candidate(reader) && !recent.contains_key(&reader.name)) {
+        tokio::time::sleep(COMMIT_SAMPLE).await;
+    }
+    for reader in readers.iter_mut().filter(|reader| !reader.is_active) {
+        match recent.get(&reader.name) {
+            Some(used) => (reader.is_active, reader.was_in_use) = (used.is_committing, used.last_ms >= Some(since_ms)),
+            None if is_candidate(reader) => {
+                let now = cluster.committed(&reader.name, None).await.unwrap_or_default();
+                let offset = |row: &PartitionLag| Some(now.get(&row.at())?.as_ref().ok()?.offset);
+                reader.is_active =
+                    reader.committed.iter().any(|row| offset(row).is_some_and(|now| Some(now) != row.committed));
+            }
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+/// Returns the topics that have had records, and have none left.
+async fn emptied(cluster: &Cluster, topics: &[ListedTopic]) -> Result<BTreeSet<String>> {
+    let empty = topics.iter().filter(|topic| topic.detail.records == Some(0));
+    let all = empty.flat_map(|t| (0..).take(t.partitions).map(|p| ((t.name.clone(), p), OffsetAt::Latest)));
+    let ends = cluster.list_offsets(Vec::from_iter(all), Isolation::ReadUncommitted).await?;
+    Ok(ends.into_iter().filter(|(_, end)| !end.is_ok_and(|end| end.offset == 0)).map(|((topic, _), _)| topic).collect())
+}
+
+fn doubts(stale: &[Stale], readers: &[Reader], emptied: &BTreeSet<String>) -> Doubts {
+    const EMPTIED: &str = "records were deleted, so the time of the last one is unknown";
+    const READ: &str = "a consumer has used it within that time";
+    let read: BTreeSet<&str> = readers.iter().filter(|reader| reader.was_in_use).flat_map(Reader::topics).to_set();
+    let readers: BTreeMap<&str, &Reader> = readers.iter().map(|reader| (reader.name.as_str(), reader)).to_map();
+    let doubt = |one: &Stale| match (one.kind, readers.get(one.name.as_str())) {
+        (Kind::Topic, _) if emptied.contains(&one.name) => Some(EMPTIED),
+        (Kind::Topic, _) => read.contains(one.name.as_str()).then_some(READ),
+        (Kind::Group, Some(reader)) if reader.topics().iter().any(|topic| emptied.contains(*topic)) => Some(EMPTIED),
+        (Kind::Group, reader) => {
+            reader.filter(|reader| reader.was_in_use && one.why != StaleReason::TopicsGone).map(|_| READ)
+        }
+    };
+    stale.iter().filter_map(|one| Some(((one.kind, one.name.clone()), doubt(one)?))).collect()
 }
 
 /// Finds the last timestamp of the topics that have no record since `before_ms`, on a cluster that cannot look it up.

@@ -1,12 +1,12 @@
-//! Refuses the changes that would damage `__remote_log_metadata`. Brokers accept them, as Kafka's do, so every native
-//! frontend checks here first. The Kafka-named tools do not.
+//! Refuses the changes that would damage `__remote_log_metadata` or the topic of a coordinator. Brokers accept them, as
+//! Kafka's do, so every native frontend checks here first. The Kafka-named tools do not.
 
 use super::{METADATA_TOPIC, discover};
 use crate::configs::ResourceType;
 use crate::configs::impact::{Proposal, shortens_retention_of};
 use crate::{OpsError, Result};
 use logbus_client::{Cluster, Topics};
-use logbus_model::{SuggestedCommand, plural};
+use logbus_model::{SuggestedCommand, TopicName, plural};
 
 /// A change that makes brokers lose the records of a topic, or look for them in another partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,12 +24,28 @@ pub enum Damage {
 /// Checks a change to a topic. Sends no request unless it is the metadata topic.
 ///
 /// # Errors
-/// [`OpsError::Blocked`] if it is, and the cluster has tiered topics or may have.
+/// [`OpsError::Blocked`] if it is, and the cluster has tiered topics or may have; or if a coordinator's topic would grow
+/// or be trimmed.
 pub async fn check_topic(cluster: &Cluster, topic: &str, damage: Damage) -> Result<()> {
+    if is_coordinator_topic(topic) && matches!(damage, Damage::AddPartitions | Damage::Trim) {
+        let (verb, consequence) = match damage {
+            Damage::Trim => ("trim", "the coordinators would lose the state in its records"),
+            _ => ("add partitions to", "the coordinators would look for their state in other partitions, and lose it"),
+        };
+        return Err(OpsError::blocked(
+            format!("cannot {verb} {topic}: {consequence}"),
+            "leave this internal topic as it is",
+        ));
+    }
     if topic != METADATA_TOPIC {
         return Ok(());
     }
     Box::pin(dependents(cluster)).await?.map_or(Ok(()), |dependents| Err(refusal(damage, &dependents)))
+}
+
+/// Returns whether a topic has the state of the group, transaction or share coordinators.
+pub(crate) fn is_coordinator_topic(topic: &str) -> bool {
+    TopicName::new(topic).is_ok_and(|name| name.is_internal())
 }
 
 /// Checks config changes, including those of the broker defaults that the metadata topic inherits.

@@ -11,6 +11,7 @@ use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::groups::reset::{ClampReason, ResetTo, Scope};
 use logbus_ops::groups::saved;
+use logbus_ops::groups::usage::Committing;
 use logbus_ops::undo;
 use logbus_ops::wait::{self, Condition};
 
@@ -106,8 +107,17 @@ impl OffsetReset {
             self.check_undo_file()?;
         }
         // A consumer that uses `assign()` is not a member, but its next commit would overwrite the reset too.
-        let preview = if preview.report.blocked.is_some() || self.stop_with.is_some() {
-            self.stop_consumers(run).await?;
+        let changes = &preview.output.changes;
+        let committing = changes.committing(&run.cluster()).await;
+        let may_commit = matches!(committing, Committing::Yes | Committing::Probably(_));
+        let preview = if preview.report.blocked.is_some() || self.stop_with.is_some() || may_commit {
+            if preview.report.blocked.is_some() || self.stop_with.is_some() {
+                self.stop_consumers(run, committing).await?;
+            }
+            if may_commit {
+                let obstacle = async |cluster: &Cluster| Ok(changes.committing(cluster).await.describe(group));
+                run.wait(&format!("{group} has missed a commit"), obstacle).await?;
+            }
             // The consumers commit until they stop.
             self.plan(run).await?.reset
         } else {
@@ -121,7 +131,13 @@ impl OffsetReset {
                 Some(_) => format!("created the new group {group} with {offsets}"),
                 None => format!("reset {offsets} of {group}"),
             };
-            run.apply(format!("reset {group}: {}", changes.effect()), preview).await?;
+            if preview.output.lacks_history() {
+                summary += ", but the log does not reach back to that time";
+            }
+            let applied = run.apply(format!("reset {group}: {}", changes.effect()), preview).await?;
+            if applied.is_some() && committing == Committing::Unknown {
+                self.check_offsets_stay(run).await?;
+            }
         }
         if let Some(hook) = &self.start_with {
             self.start_consumers(run, hook).await?;
@@ -135,11 +151,23 @@ impl OffsetReset {
         Ok(written.map_err(|error| ActionError::file("write the undo file", &path, &error))?)
     }
 
-    async fn stop_consumers(&self, run: &mut Run<'_>) -> Result<()> {
+    /// Without the commit history, only time shows that no consumer overwrites the reset.
+    async fn check_offsets_stay(&self, run: &Run<'_>) -> Result<()> {
+        let before = self.committed(&run.cluster()).await?;
+        tokio::time::sleep(logbus_findings::GROUP_SAMPLE).await;
+        if self.committed(&run.cluster()).await? == before {
+            return Ok(());
+        }
+        Err(Outcome::Unresolved
+            .because(format!("a consumer has overwritten the reset of {}: stop it first", self.group)))
+    }
+
+    async fn stop_consumers(&self, run: &mut Run<'_>, committing: Committing) -> Result<()> {
         let group = &self.group;
         let Some(hook) = &self.stop_with else {
             run.next("stop its consumers (--stop-with does it)");
-            return Err(Outcome::Unresolved.because(format!("{group} has members, which would overwrite the reset")));
+            let consumers = committing.describe(group).unwrap_or_else(|| format!("{group} has members"));
+            return Err(Outcome::Unresolved.because(format!("{consumers}, which would overwrite the reset")));
         };
         run.hook(&format!("stop the consumers of {group}"), hook, &[("GROUP", group)]).await?;
         run.unfinished = Some((LineKind::Next, format!("start the consumers of {group} again")));

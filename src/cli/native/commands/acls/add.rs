@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{AclChange, Resources, parse_principal};
+use crate::confirm::Confirmation;
 use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -41,6 +42,8 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
     controllers: Controllers,
     #[command(flatten)]
     connect: ConnectionArgs,
@@ -51,7 +54,11 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let change = AclChange::Create(self.requested_acls()?);
-        super::change(self.connect.cluster_or_controllers(&self.controllers)?, &self.output, change, self.dry_run)
+        if self.consumer && self.resources.groups.is_empty() {
+            note!("warning: without --group, the consumer cannot join a group or commit offsets");
+        }
+        let cluster = self.connect.cluster_or_controllers(&self.controllers)?;
+        super::change(cluster, &self.output, change, self.dry_run, self.confirmation.yes)
     }
 
     fn requested_acls(&self) -> Result<Vec<Acl>, CliError> {

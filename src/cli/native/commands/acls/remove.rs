@@ -46,7 +46,7 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let change = AclChange::Delete(self.filters()?);
-        super::change(self.connect.cluster_or_controllers(&self.controllers)?, &self.output, change, !self.yes)
+        super::change(self.connect.cluster_or_controllers(&self.controllers)?, &self.output, change, !self.yes, true)
     }
 
     fn filters(&self) -> Result<Vec<Filter>, CliError> {
@@ -59,7 +59,8 @@ impl Args {
                          topic",
                 ));
             }
-            filters.push(Filter::default());
+            filters
+                .push(Filter { pattern: if self.prefixed { pattern } else { PatternType::Any }, ..Filter::default() });
         }
         for filter in &mut filters {
             filter.principal.clone_from(&self.principal);

@@ -17,8 +17,9 @@ use logbus_config_file::file::ClusterSection;
 use logbus_config_file::secret::Secret;
 use logbus_connect::{ConnectClusters, DEFAULT_NAME};
 use logbus_lag::Policy;
-use logbus_machine::profiles::{Profiles, is_secret};
+use logbus_machine::profiles::is_secret;
 use logbus_registry::{self as registry, RegistryClient};
+use logbus_settings::{Inputs, Layer, Source};
 
 /// Maximum length of a cluster's name, which is part of a file name.
 const MAX_NAME_LEN: usize = 200;
@@ -126,6 +127,7 @@ impl ClusterArgs {
 /// The places that the properties of a cluster in the config file come from, the strongest first.
 struct PropertySources {
     subject: String,
+    servers: Option<String>,
     listed: BTreeMap<String, Secret>,
     command_config: Option<PathBuf>,
     profile: Option<String>,
@@ -139,13 +141,15 @@ impl PropertySources {
             properties.set(key, text);
         }
         note::warn_about_properties(&self.subject, &properties);
-        if let Some(path) = &self.command_config {
-            properties = properties.over(&crate::client_file::load(path)?);
-        }
-        if let Some(name) = &self.profile {
-            properties = properties.over(&Profiles::of_user()?.load(name)?);
-        }
-        Ok(properties.resolved()?)
+        let listed = Layer { source: Source::CommandLine, properties };
+        let settings = crate::connection::resolve(Inputs {
+            layers: [listed].into_iter().chain(crate::client_file::layer(self.command_config.as_deref())?).collect(),
+            typed_profile: self.profile.clone(),
+            ignores_current_profile: true,
+            other_servers: self.servers.clone(),
+            ..Inputs::default()
+        })?;
+        Ok(settings.properties.resolved()?)
     }
 }
 
@@ -154,8 +158,10 @@ impl PropertySources {
 fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
     let subject = format!("cluster {}", section.name);
     let build = || {
+        let listed = section.bootstrap_servers.map(|servers| servers.0.join(","));
         let sources = PropertySources {
             subject: subject.clone(),
+            servers: listed.clone(),
             listed: section.properties,
             command_config: section.command_config.clone(),
             profile: section.profile.clone(),
@@ -170,7 +176,6 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         let named = section.connect_clusters.into_iter().map(|(name, urls)| (name, urls.0.join(",")));
         set_connect_urls(&mut properties, section.connect_url, named)?;
         set_registry_url(&mut properties, section.schema_registry.as_deref(), section.serve_schema_registry)?;
-        let listed = section.bootstrap_servers.map(|servers| servers.0.join(","));
         let bootstrap = listed.as_deref().or(properties.get("bootstrap.servers")).ok_or_else(|| {
             CliError::usage("no bootstrap servers are configured").with_hint("add `bootstrap_servers` or `profile`")
         })?;

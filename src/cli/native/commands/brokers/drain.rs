@@ -5,7 +5,7 @@ use crate::commands::partitions::execute::{self, ExecuteArgs};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use logbus_actions::partitions::Goal;
+use logbus_actions::partitions::{Goal, Reassign};
 use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, gather};
 
@@ -75,6 +75,9 @@ impl RebalanceArgs {
         let plan = even_leaders(&layout, &plan);
         if !common.execute {
             execute::show(&plan, &common.output)?;
+            let action =
+                Reassign { goal: Goal::Rebalance(plan.clone()), throttle: common.carrying.throttle, undo_file: None };
+            crate::actions::print_notes(&common.connect.act(action, true)?.0);
             let elects = leaders::preview(&layout, &plan, &common.output)?;
             if (elects || !plan.moves.is_empty()) && common.output.is_table() {
                 print_out("Nothing was changed: add --execute to balance the leaders.\n")?;

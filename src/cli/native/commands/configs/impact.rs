@@ -1,6 +1,5 @@
 //! Shows the effects of config changes, for `configs`, `topics`, `plan` and `apply`.
 
-use crate::confirm;
 use crate::error::CliError;
 use crate::output::{Output, print_out};
 use logbus_actions::configs::impact::{min_isr_warning, removal_warning};
@@ -20,7 +19,8 @@ pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), Cl
     Ok(())
 }
 
-/// Returns whether to prompt before making the changes.
-pub fn needs_confirmation(impact: &Impact, yes: bool) -> bool {
-    impact.may_remove_records() && !yes && confirm::is_interactive()
+/// Returns the texts that [`warn`] prints.
+pub fn warnings(impact: &Impact) -> Vec<String> {
+    let warnings = [removal_warning(impact), min_isr_warning(&impact.min_isr)].into_iter().flatten();
+    warnings.chain(impact.no_effect.iter().chain(&impact.notes).cloned()).collect()
 }

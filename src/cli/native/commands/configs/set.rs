@@ -4,12 +4,11 @@ use serde_json::json;
 
 use super::{ConfigResourceArgs, impact};
 use crate::actions::Actions;
-use crate::confirm;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::Report;
 use logbus_actions::configs::{AlterConfigs, impact::value_line, without_unit};
-use logbus_actions::{Context, Report, preview};
 use logbus_ops::configs::Change;
 use logbus_ops::configs::impact::Impact;
 
@@ -50,7 +49,7 @@ pub struct Mode {
     /// Validate the change and show the old values and records at risk, without applying it
     #[arg(long)]
     pub dry_run: bool,
-    /// Skip the prompt before a change that deletes records (only shown on a terminal)
+    /// Do not ask before a risky change; logbus asks only on a terminal
     #[arg(short, long, alias = "execute", conflicts_with = "dry_run")]
     pub yes: bool,
 }
@@ -100,29 +99,24 @@ fn apply(
     let action = AlterConfigs { resource: resource.clone(), changes, measures_impact: true };
     let values =
         |effects: &Impact| -> Vec<_> { effects.values.iter().map(|v| format!("  {}", value_line(v))).collect() };
-    let mut was_shown = false;
-    let (report, effects) = if dry_run || yes || !confirm::is_interactive() {
-        connect.act(action, dry_run)?
-    } else {
-        let previewed = connect.run(|cluster| async move { preview(&Context::new(cluster), action).await })?;
-        was_shown = previewed.output.may_remove_records() && previewed.report.denied.is_none();
-        if was_shown {
-            note!("about to change the configs of {resource}\n{}", values(&previewed.output).join("\n"));
-            impact::warn(&previewed.output, output, false)?;
-            confirm::ask("Apply this change?")?;
-        }
-        connect.run(|cluster| async move { previewed.run(&Context::new(cluster)).await })?
-    };
+    let (report, effects) = connect.act_or_ask(action, dry_run, yes)?;
     actions.succeeded(if resource.name.is_empty() { "(default)" } else { &resource.name }, &report.lines[0])?;
     if dry_run || effects.may_remove_records() {
         actions.detail("changes", json!(effects.values));
         actions.detail("records_at_risk", json!(effects.at_risk));
         actions.detail("uncounted_risks", json!(effects.uncounted));
     }
-    if !was_shown {
+    if report.has_changes {
         values(&effects).iter().try_for_each(|line| actions.print(line))?;
+    } else {
+        actions.detail("changed", false.into());
+    }
+    // The warnings that a prompt has shown are no longer in the report.
+    let of_impact = impact::warnings(&effects);
+    if report.warnings.iter().any(|warning| of_impact.contains(warning)) {
         impact::warn(&effects, output, dry_run)?;
     }
-    let rest = Report { lines: Vec::new(), warnings: Vec::new(), ..report };
+    let warnings = report.warnings.iter().filter(|warning| !of_impact.contains(warning)).cloned().collect();
+    let rest = Report { lines: Vec::new(), warnings, ..report };
     actions.finish_with(&rest, "leave out --dry-run to apply the change")
 }

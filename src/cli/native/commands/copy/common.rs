@@ -5,16 +5,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::key;
-use crate::connection::{ConnectionArgs, block_on};
+use crate::connection::{self, ConnectionArgs, block_on};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::{display, note};
-use logbus_client::{ClientConfig, ClientError, Cluster, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap};
+use logbus_client::{ClientConfig, ClientError, Cluster, ProducerConfig, Properties, StartAt, Topics};
 use logbus_java_regex::{JavaRegex, SyntaxError};
-use logbus_machine::profiles::Profiles;
 use logbus_mirror::StateLock;
 use logbus_model::TimestampMs;
 use logbus_registry::{RegistryClient, URL_CONFIG};
+use logbus_settings::{Inputs, Source};
 use logbus_transfer::copy::{Filter, Job, Options, Partitioning, Resume, Route, Until};
 use logbus_transfer::transfer::{IdConflict, SchemaTransfer};
 
@@ -138,23 +138,12 @@ impl Common {
 
     /// Returns the destination cluster and its properties.
     fn destination(&self, source: &ClientConfig, properties: &Properties) -> Result<(Cluster, Properties), CliError> {
-        let file = match &self.to_command_config {
-            Some(path) => Some(crate::client_file::load(path)?),
-            None => None,
-        };
-        let profile = match &self.to_profile {
-            Some(name) => Some(Profiles::of_user()?.load(name)?),
-            None => None,
-        };
-        let named = match (file, profile) {
-            (Some(file), Some(profile)) => Some(file.over(&profile)),
-            (file, profile) => file.or(profile),
-        };
-        let (mut config, own) = match (&self.to_bootstrap_server, named) {
-            (None, None) => (source.clone(), properties.clone()),
-            (Some(list), None) => {
-                let mut config = source.clone();
-                config.bootstrap = parse_bootstrap(list)?;
+        let is_named = self.to_profile.is_some() || self.to_command_config.is_some();
+        let (mut config, own) = match &self.to_bootstrap_server {
+            _ if is_named => self.named_destination()?,
+            None => (source.clone(), properties.clone()),
+            Some(list) => {
+                let (mut config, _) = self.connect.settings_for(Some(list))?;
                 if config.route().is_tunneled() {
                     let route = config.route();
                     note::warn(&[format!(
@@ -163,25 +152,31 @@ impl Common {
                 }
                 // A profile's restrictions apply to its own cluster, through any of its brokers, but not to other
                 // clusters.
-                if source.guard != source.guard.without_profile() && !is_same_cluster(source, &config)? {
-                    config.guard = source.guard.without_profile();
+                if config.guard != config.guard.without_profile() && !is_same_cluster(source, &config)? {
+                    config.guard = config.guard.without_profile();
                 }
                 (config, Properties::default())
-            }
-            (list, Some(own)) => {
-                let own = own.resolved()?;
-                let list = list.as_deref().or(own.get("bootstrap.servers")).ok_or_else(|| {
-                    CliError::usage(
-                        "the destination has no bootstrap.servers: set it in --to-command-config, or add \
-                         --to-bootstrap-server",
-                    )
-                })?;
-                (ClientConfig::from_properties(Some(list), &own)?, own)
             }
         };
         config.set_timeout(self.connect.timeout());
         config.route().prepare(config.connect_timeout);
         Ok((Cluster::new(config), own))
+    }
+
+    fn named_destination(&self) -> Result<(ClientConfig, Properties), CliError> {
+        let settings = connection::resolve(Inputs {
+            layers: Vec::from_iter(crate::client_file::layer(self.to_command_config.as_deref())?),
+            typed_profile: self.to_profile.clone(),
+            ignores_current_profile: true,
+            other_servers: self.to_bootstrap_server.clone(),
+            ..Inputs::default()
+        })?;
+        if settings.servers_source == Source::Default {
+            return Err(CliError::usage(
+                "the destination has no bootstrap.servers: set it in --to-command-config, or add --to-bootstrap-server",
+            ));
+        }
+        connection::client_config(&settings)
     }
 
     /// Returns the options that `copy` and `redrive` share. With `is_read_only`, no schema is imported.

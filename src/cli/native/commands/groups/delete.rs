@@ -1,11 +1,11 @@
 //! `logbus groups delete` and `delete-offsets`.
 
 use crate::actions::Actions;
-use crate::connection::ConnectionArgs;
+use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::groups::{DeleteGroup, DeleteOffsets};
-use logbus_actions::{Context, preview_or_run};
+use logbus_actions::preview_or_run;
 
 /// Delete groups that have no members
 #[derive(Debug, clap::Args)]
@@ -49,8 +49,9 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut actions = Actions::new(&self.output, "delete", "group", !self.yes)?;
         // One at a time, so that earlier deletions are still reported if a coordinator does not respond.
-        let results = self.connect.run(async |cluster| {
-            let (context, mut results) = (Context::new(cluster), Vec::new());
+        let context = self.connect.context()?;
+        let results = block_on(async {
+            let mut results = Vec::new();
             for group in &self.groups {
                 results.push(preview_or_run(&context, DeleteGroup(group.clone()), !self.yes).await);
             }
@@ -58,7 +59,7 @@ impl Args {
                 [Err(error), rest @ ..] if rest.iter().all(Result::is_err) => Err(error.clone()),
                 _ => Ok(results),
             }
-        })?;
+        })??;
         for (group, result) in self.groups.iter().zip(results) {
             match result {
                 Ok((report, ())) => actions.report(&report)?,

@@ -7,10 +7,11 @@ use super::report::{failure_lines, show};
 use super::subjects::SubjectPlan;
 use crate::commands::configs::impact;
 use crate::confirm;
-use crate::connection::ConnectionArgs;
+use crate::connection::{ConnectionArgs, block_on};
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
+use logbus_actions::{Report, manifest as actions, undo};
 use logbus_client::text_file::decoded;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::configs::impact::Impact;
@@ -75,7 +76,7 @@ pub struct PlanArgs {
 `logbus plan --help` shows the manifest format.
 
 All changes are validated first. If the cluster rejects one, nothing is changed.
-A config change that deletes records needs confirmation on a terminal.
+A risky change needs confirmation on a terminal. `logbus undo` reverts the changes that can be.
 
 Examples:
   logbus apply -f cluster.yaml
@@ -87,7 +88,7 @@ pub struct ApplyArgs {
     /// Validate and show the changes, without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Confirm the deletions of --prune, and skip the prompt before a config change that deletes records
+    /// Confirm the deletions of --prune, and do not ask before a risky change
     #[arg(short, long, alias = "execute")]
     yes: bool,
     #[command(flatten)]
@@ -238,6 +239,21 @@ fn check<'a>(changes: &'a [Change], connect: &ConnectionArgs) -> Result<(Vec<Rej
     })
 }
 
+/// Prints the warnings about the changes. Returns whether any of them is risky.
+fn warn(
+    changes: &[Change],
+    effects: &Impact,
+    connect: &ConnectionArgs,
+    output: &Output,
+    is_preview: bool,
+) -> Result<bool, CliError> {
+    impact::warn(effects, output, is_preview)?;
+    let warnings =
+        if changes.is_empty() { Vec::new() } else { block_on(actions::warnings(&connect.context()?, changes))? };
+    crate::note::warn(&warnings);
+    Ok(effects.may_remove_records() || !warnings.is_empty())
+}
+
 impl PlanArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
@@ -250,7 +266,7 @@ impl PlanArgs {
         if changes.len() + subjects.len() == 0 {
             return Ok(Exit::Done);
         }
-        impact::warn(&effects, &self.output, true)?;
+        warn(&changes, &effects, &self.connect, &self.output, true)?;
         // Drift is often checked with read-only credentials and without the passwords. That must not fail a valid
         // manifest.
         let allowed = if self.file.allow_unknown { declared.unknown_names() } else { Vec::new() };
@@ -289,7 +305,7 @@ impl ApplyArgs {
         }
         let deletes = changes.iter().filter(|change| change.action == Action::Delete).count();
         let awaits_yes = deletes > 0 && !self.yes;
-        impact::warn(&effects, &self.output, self.dry_run || awaits_yes)?;
+        let is_risky = warn(&changes, &effects, &self.connect, &self.output, self.dry_run || awaits_yes)?;
         if self.dry_run {
             let impossible: Vec<_> = changes.iter().filter_map(|c| Some((c, c.impossible.as_deref()?))).collect();
             let exit = Exit::after(impossible.len(), changes.len() + subjects.len());
@@ -301,7 +317,7 @@ impl ApplyArgs {
             print_or_note(&self.output, &format!("Nothing was changed: add --yes to delete {deletes} of these.\n"))?;
             return Ok(Exit::Done);
         }
-        if impact::needs_confirmation(&effects, self.yes) {
+        if is_risky && !self.yes && confirm::is_interactive() {
             confirm::ask("Apply these changes?")?;
         }
         let to_apply = &changes;
@@ -311,7 +327,20 @@ impl ApplyArgs {
         } else {
             self.connect.run_with_spinner("applying the changes", apply)?
         };
+        self.record(&done)?;
         self.report(&done, subjects.len(), subjects.apply()?)
+    }
+
+    fn record(&self, done: &[ChangeResult<'_>]) -> Result<(), CliError> {
+        let steps =
+            Vec::from_iter(done.iter().filter(|(_, result)| result.is_ok()).filter_map(|(c, _)| actions::step(c)));
+        if !steps.is_empty() {
+            let title = format!("apply {} of {}", plural(steps.len(), "change"), self.file.file.display());
+            let mut report = Report { has_changes: true, steps, ..Report::default() };
+            block_on(undo::record(&self.connect.context()?, title, &mut report))?;
+            crate::actions::print_notes(&report);
+        }
+        Ok(())
     }
 
     fn report(

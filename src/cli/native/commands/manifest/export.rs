@@ -78,6 +78,9 @@ impl Args {
             }
             topics.retain(|name, _| self.topics.contains(name));
         }
+        if read.now.remove_throttles() > 0 {
+            note!("note: skipped the throttles of reassignments; `logbus brokers throttle` shows them");
+        }
         for part in &read.silent {
             note!("note: {part}");
         }

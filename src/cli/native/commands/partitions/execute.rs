@@ -26,7 +26,7 @@ pub use logbus_actions::partitions::throttle::parse_rate;
 pub struct ExecuteArgs {
     /// Limit replication to this many bytes per second, such as 50MB; lowered while other replicas lag
     #[arg(long, value_name = "RATE", value_parser = parse_rate, help_heading = "Reassignment")]
-    throttle: Option<u64>,
+    pub throttle: Option<u64>,
     /// Path of the undo file, a plan that `reassign apply` and kafka-reassign-partitions accept
     #[arg(long, value_name = "FILE", help_heading = "Reassignment")]
     undo: Option<PathBuf>,
@@ -36,6 +36,9 @@ pub struct ExecuteArgs {
     /// Wait for the reassignment to finish (the default)
     #[arg(long, conflicts_with = "no_wait", help_heading = "Reassignment")]
     wait: bool,
+    /// Whether the command has no flag that confirms it.
+    #[arg(skip)]
+    asks: bool,
 }
 
 #[derive(Serialize)]
@@ -62,6 +65,11 @@ impl ExecuteArgs {
         !self.no_wait
     }
 
+    /// Makes a command that acts at once ask on a terminal before it removes replicas.
+    pub fn asking_unless(self, yes: bool) -> ExecuteArgs {
+        ExecuteArgs { asks: !yes, ..self }
+    }
+
     /// Runs a reassignment. With `apply_hint`, which says how to run it, only shows its plan.
     pub fn run(
         &self,
@@ -84,7 +92,7 @@ impl ExecuteArgs {
 
     fn execute(&self, connect: &ConnectionArgs, output: &Output, action: Reassign) -> Result<Exit, CliError> {
         let mut actions = Actions::new(output, "move", "partition", false)?;
-        let (report, Reassignment { plan, throttle }) = &connect.act(action, false)?;
+        let (report, Reassignment { plan, throttle }) = &connect.act_or_ask(action, false, !self.asks)?;
         let Some(undo) = report.undo.as_ref().and_then(Undo::file) else { return actions.finish_with(report, "") };
         // The user needs the undo command most after a failure, so it is printed before the wait.
         let started = print_notes(report);

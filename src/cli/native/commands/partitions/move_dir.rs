@@ -7,7 +7,7 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_actions::partitions::MoveToLogDirs;
-use logbus_actions::{Context, preview_or_run};
+use logbus_actions::preview_or_run;
 use logbus_client::At;
 use logbus_model::ErrorCode;
 use logbus_ops::reassign::name;
@@ -51,7 +51,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let wanted = self.partitions.iter().map(|word| Ok(((parse_partition(word)?, self.broker), self.to.clone())));
         let wanted = wanted.collect::<Result<LogDirs, CliError>>()?;
-        let context = Context::new(self.connect.cluster()?);
+        let context = self.connect.context()?;
         self.output.validate(&[(); 0], |_, _| table(&[], self.dry_run))?;
         let (report, codes) = block_on(preview_or_run(&context, MoveToLogDirs(wanted), self.dry_run))??;
         let results: Vec<MoveResult> = codes

@@ -49,7 +49,7 @@ impl Args {
             rows.push(Row {
                 bootstrap: get("bootstrap.servers"),
                 security: properties.get("security.protocol").unwrap_or("PLAINTEXT").to_owned(),
-                read_only: get(Guard::READ_ONLY) == "true",
+                read_only: get(Guard::READ_ONLY).eq_ignore_ascii_case("true"),
                 protect: get(Guard::PROTECT),
                 current: current.as_deref() == Some(&name),
                 ssh: get(SSH_CONFIG),

@@ -9,8 +9,9 @@ use logbus_client_files::{BOOTSTRAP, Draft, Privileged};
 use logbus_connect::{ConnectClusters, URL_CONFIG};
 use logbus_lag::Policy;
 use logbus_machine::profiles::Profiles;
-use logbus_records::{FORMAT_CONFIGS, FormatRules};
+use logbus_records::{FORMAT_CONFIGS, FormatRules, MASK_CONFIG};
 use logbus_registry::RegistryClient;
+use logbus_settings::add_guards;
 
 /// Options shared by `create` and `import`: further configs, the URLs of services, and the profile's restrictions.
 #[derive(Debug, clap::Args)]
@@ -47,12 +48,12 @@ pub struct SaveOptions {
     read_only: bool,
     /// Protect topics and groups that match this glob, such as 'prod-*', from deletion, trimming, offset resets and
     /// config changes that can lose records
-    #[arg(long, value_name = "GLOB")]
+    #[arg(long, value_name = "GLOB", value_parser = parse_glob)]
     protect: Vec<String>,
-    /// Replace an existing profile with the same name
+    /// Replace an existing profile with the same name; its guards are kept
     #[arg(long)]
     force: bool,
-    /// Accept settings in the file that run a program or redirect connections
+    /// Accept settings in the file that run a program, redirect connections or read local secrets
     #[arg(long)]
     trust: bool,
     #[command(flatten)]
@@ -100,8 +101,15 @@ impl SaveOptions {
             return Err(untrusted(source, &privileged));
         }
         self.apply(&mut properties)?;
+        logbus_client_files::make_stores_absolute(&mut properties);
+        let profiles = Profiles::of_user()?;
+        // A profile that cannot be read has to be replaceable.
+        let kept = profiles.load(name).map(|old| add_guards(&mut properties, &old)).unwrap_or_default();
         validate(&properties)?;
-        Profiles::of_user()?.save(name, &properties, self.force)?;
+        profiles.save(name, &properties, self.force)?;
+        if !kept.is_empty() {
+            note!("note: kept {} of the old profile; to lift a guard, delete the profile first", kept.join(" and "));
+        }
         print_out(&format!("saved profile {name}\n"))?;
         Ok(())
     }
@@ -132,21 +140,28 @@ impl SaveOptions {
             properties.set(logbus_registry::URL_CONFIG, url);
             RegistryClient::from_properties(None, &properties.resolved()?)?;
         }
-        if !self.mask.is_empty() {
-            properties.set(logbus_records::MASK_CONFIG, self.mask.join(","));
-        }
         for (config, rules) in FORMAT_CONFIGS.into_iter().zip([&self.key_format, &self.value_format]) {
             if !rules.is_empty() {
                 properties.set(config, rules.join(","));
             }
         }
-        if self.read_only {
-            properties.set(Guard::READ_ONLY, "true");
-        }
-        if !self.protect.is_empty() {
-            properties.set(Guard::PROTECT, self.protect.join(","));
-        }
+        let read_only = if self.read_only { "true" } else { "" }.to_owned();
+        let guards = [
+            (Guard::READ_ONLY, read_only),
+            (Guard::PROTECT, self.protect.join(",")),
+            (MASK_CONFIG, self.mask.join(",")),
+        ];
+        add_guards(properties, &guards.into_iter().map(|(key, value)| (key.to_owned(), value)).collect());
         Ok(())
+    }
+}
+
+fn parse_glob(glob: &str) -> Result<String, String> {
+    match logbus_client::before_unsupported_syntax(glob) {
+        _ if glob.trim().is_empty() => Err("the glob is empty".to_owned()),
+        Some(start) => Err(format!("a glob can have only * and ?, as in '{start}*'")),
+        None if glob.contains(['[', '{']) => Err("a glob can have only * and ?".to_owned()),
+        None => Ok(glob.to_owned()),
     }
 }
 
@@ -166,7 +181,7 @@ fn validate(properties: &Properties) -> Result<(), CliError> {
 fn untrusted(source: &str, settings: &[Privileged]) -> CliError {
     // A command line or a proxy's URL may contain a secret, so the values are not shown.
     let describe = |setting: &Privileged| format!("{} {}", setting.key, setting.effect);
-    CliError::failed(format!("{source} has settings that run a program or redirect connections"))
+    CliError::failed(format!("{source} has settings that run a program, redirect connections or read local secrets"))
         .with_details(settings.iter().map(describe).collect())
         .with_hint("review them in the file, and add --trust to accept them")
 }

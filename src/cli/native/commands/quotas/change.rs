@@ -70,7 +70,9 @@ fn apply(
     dry_run: bool,
 ) -> Result<Exit, CliError> {
     let actions = Actions::new(output, "alter", "quota", dry_run)?;
-    let (report, ()) = connect.act(AlterQuotas { entity: entity.parts(), changes }, dry_run)?;
+    let parts = entity.parts();
+    parts.iter().filter_map(|part| part.name.as_deref()).for_each(crate::commands::users::warn_about_principal);
+    let (report, ()) = connect.act(AlterQuotas { entity: parts, changes }, dry_run)?;
     actions.finish_with(&report, "leave out --dry-run to apply the change")
 }
 

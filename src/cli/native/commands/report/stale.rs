@@ -21,8 +21,10 @@ with or without committing offsets. A group is stale if it has no members and it
 deleted, receive no records, or have records that it has not consumed. If the subscriptions of
 any group are unknown, no topic is reported as stale.
 
-Check before you delete: a cluster does not report consumers without a group, the time of a
-group's last commit, or the creation time of an empty topic.
+A group whose offsets keep moving is in use, even without members. The script comments out what may
+still be in use: compacted topics, emptied topics, and what a consumer has used within that time.
+Check before you delete: a cluster does not report consumers that commit nothing, commits that are
+more than an hour old, or the creation time of an empty topic.
 
 Examples:
   logbus report stale --older-than 90d
@@ -49,8 +51,10 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let older = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
-        let Report { stale: found, untold: failures } =
-            self.connect.run(|cluster| async move { stale::stale(&cluster, older, now).await })?;
+        let (Report { stale: found, untold: failures }, doubts) =
+            self.connect.run(|cluster| async move { stale::stale_with_doubts(&cluster, older, now).await })?;
+        let row = |stale: Stale| Row { doubt: doubts.get(&(stale.kind, stale.name.clone())).copied(), stale };
+        let found = Vec::from_iter(found.into_iter().map(row));
         let mut partial = PartialResult::default();
         failures.into_iter().for_each(|(subject, error)| partial.add(&subject, error));
         if let Some(path) = &self.script {
@@ -60,7 +64,7 @@ impl Args {
         }
         let is_complete = partial.is_empty();
         if !found.is_empty() || !self.output.is_table() {
-            let names = || found.iter().map(|item| item.name.clone()).collect();
+            let names = || found.iter().map(|row| row.stale.name.clone()).collect();
             self.output.show("stale", &found, names, |_, style| table(&found, style))?;
         } else if is_complete {
             print_out("No stale topics or groups found.\n")?;
@@ -72,6 +76,23 @@ impl Args {
     }
 }
 
+/// A resource that appears unused.
+#[derive(serde::Serialize)]
+struct Row {
+    #[serde(flatten)]
+    stale: Stale,
+    /// The reason why it may be in use after all.
+    doubt: Option<&'static str>,
+}
+
+impl Row {
+    fn caveat(&self) -> Option<&'static str> {
+        let compacted =
+            "it is compacted or its configs are hidden, so it may store schemas, connector state or similar";
+        self.doubt.or(self.stale.compacted.then_some(compacted))
+    }
+}
+
 const fn kind(kind: Kind) -> &'static str {
     match kind {
         Kind::Topic => "topic",
@@ -79,14 +100,9 @@ const fn kind(kind: Kind) -> &'static str {
     }
 }
 
-/// Formats the reason why a resource is stale, with a caveat for compacted topics.
-fn reason(item: &Stale, style: Style) -> String {
-    let caveat = if item.compacted {
-        "; but it is compacted or its configs are hidden, so it may store schemas, connector state or similar"
-    } else {
-        ""
-    };
-    format!("{}{caveat}", reason_text(&item.why, style))
+fn reason(row: &Row, style: Style) -> String {
+    let caveat = row.caveat().map(|caveat| format!("; but {caveat}")).unwrap_or_default();
+    format!("{}{caveat}", reason_text(&row.stale.why, style))
 }
 
 fn reason_text(why: &StaleReason, style: Style) -> String {
@@ -100,28 +116,28 @@ fn reason_text(why: &StaleReason, style: Style) -> String {
     }
 }
 
-fn table(found: &[Stale], style: Style) -> Table {
+fn table(found: &[Row], style: Style) -> Table {
     let mut table = Table::new(&["KIND", "NAME", "LAST RECORD", ">SIZE", "WHY"]);
     let now = TimestampMs::now().0;
-    for item in found {
+    for row @ Row { stale: item, .. } in found {
         table.row([
             kind(item.kind).to_owned(),
             item.name.clone(),
             display::or_empty(item.last_record_ms, |ms| style.ago(ms, now)),
             display::or_empty(item.bytes, |bytes| style.size(bytes)),
-            reason(item, style),
+            reason(row, style),
         ]);
     }
     table
 }
 
 /// Returns a script with one delete command per resource, each below its reason. `cluster` contains the connection
-/// options. Commands for compacted topics are commented out, because those may still be in use.
-fn script(found: &[Stale], cluster: &str) -> String {
+/// options. Commands for resources that may still be in use are commented out.
+fn script(found: &[Row], cluster: &str) -> String {
     let mut text = String::new();
-    for item in found {
+    for row @ Row { stale: item, .. } in found {
         let name = shell_quoted(&item.name);
-        let comment = if item.compacted { "# " } else { "" };
+        let comment = if row.caveat().is_some() { "# " } else { "" };
         let arguments = if item.name.starts_with('-') {
             format!("{cluster} --yes -- {name}")
         } else {
@@ -129,7 +145,7 @@ fn script(found: &[Stale], cluster: &str) -> String {
         };
         text.push_str(&format!(
             "# {}\n{comment}logbus {}s delete{arguments}\n",
-            reason(item, Style::Human),
+            reason(row, Style::Human),
             kind(item.kind)
         ));
     }
@@ -159,6 +175,7 @@ mod tests {
             compacted: true,
             ..group.clone()
         };
+        let script = |found: &[Stale], cluster| script(&[Row { stale: found[0].clone(), doubt: None }], cluster);
         let named = |name: &str| script(&[Stale { name: name.into(), ..group.clone() }], "");
         assert!(named("--help").ends_with("\nlogbus groups delete --yes -- '--help'\n"));
         assert!(named("a\nb").starts_with("#!/bin/bash\n"));

@@ -9,7 +9,6 @@ use crate::error::{CliError, Exit};
 use crate::interrupt::interrupted;
 use crate::output::Output;
 use crate::table::Table;
-use logbus_actions::Context;
 use logbus_model::visible_line;
 use logbus_runbooks::hook::Hook;
 use logbus_runbooks::runbook::{Line, Outcome, Report, Run, Runbook};
@@ -39,8 +38,7 @@ pub(crate) struct Common {
 impl Common {
     pub(crate) fn run(&self, runbook: &impl Runbook) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, _| Table::new(&COLUMNS))?;
-        let context =
-            Context { command_options: self.connect.typed_options(), ..Context::new(self.connect.cluster()?) };
+        let context = self.connect.context()?;
         let mut on_line = |line: &Line| self.print(line.kind.name(), &line.text);
         let run = Run::new(context, self.execute, self.step_timeout, &mut on_line);
         self.finish(block_on(run.follow(runbook, interrupted()))?)

@@ -1,7 +1,10 @@
 //! Converts the operations in the menu of `top` to actions, and their reports to its dialogs.
 
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 
+use super::profiles::ProfileSwitch;
 use crate::display;
 use crate::error::CliError;
 use crate::table::{Side, Table};
@@ -24,11 +27,12 @@ pub(super) struct Dialogs {
     throttle: u64,
     /// The latest previews, newest first.
     pending: Mutex<Vec<(Preview, Confirm)>>,
+    profiles: Arc<ProfileSwitch>,
 }
 
 impl Dialogs {
-    pub(super) fn new(context: Context, throttle: u64) -> Dialogs {
-        Dialogs { context, throttle, pending: Mutex::default() }
+    pub(super) fn new(context: Context, throttle: u64, profiles: Arc<ProfileSwitch>) -> Dialogs {
+        Dialogs { context, throttle, pending: Mutex::default(), profiles }
     }
 
     fn action(&self, operation: Operation) -> Result<Box<dyn AnyAction>, String> {
@@ -69,6 +73,17 @@ impl Dialogs {
 }
 
 impl Operator for Dialogs {
+    fn profile(&self) -> Option<String> {
+        self.profiles.current.clone()
+    }
+
+    fn select_next_profile(&self) -> Result<(), String> {
+        if self.context.watcher.as_ref().is_some_and(|drains| drains.running().is_some()) {
+            return Err("a drain is running, and top has to remove its throttle".to_owned());
+        }
+        self.profiles.select_next()
+    }
+
     async fn foresee(&self, act: Operation) -> OperationResult<Preview> {
         let action = self.action(act.clone()).map_err(|message| vec![message])?;
         let dialog = action.dialog(&self.context).await.map_err(|error| lines(&error))?;
@@ -92,7 +107,8 @@ impl Operator for Dialogs {
         let report = confirm(self.context.clone()).await.map_err(|error| lines(&error))?;
         let notes = report.errors().flat_map(lines).chain(report.undo.as_ref().and_then(Undo::hint));
         let notes = notes.map(|line| crate::follow_up::complete(&line));
-        let text = report.lines.iter().cloned().chain(notes).collect();
+        let warnings = report.warnings.iter().map(|text| format!("warning: {text}"));
+        let text = report.lines.iter().cloned().chain(notes).chain(warnings).collect();
         if report.problems.is_empty() { Ok(text) } else { Err(text) }
     }
 }

@@ -4,6 +4,7 @@ use crate::actions::Actions;
 use crate::commands::configs::set::{self, Mode};
 use crate::commands::configs::{self, ConfigResourceArgs};
 use crate::commands::partitions::execute::ExecuteArgs;
+use crate::confirm::Confirmation;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -25,12 +26,11 @@ pub struct Args {
     /// Set a topic config; may be repeated
     #[arg(short, long = "config", value_name = "NAME=VALUE", group = "what", value_parser = configs::parse_pair)]
     configs: Vec<(String, String)>,
-    /// Skip the confirmation of a config change that deletes records
-    #[arg(short, long, alias = "execute", conflicts_with_all = ["dry_run", "partitions", "replication_factor"])]
-    yes: bool,
     /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
     #[command(flatten)]
     carrying: ExecuteArgs,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         if !self.configs.is_empty() {
-            let mode = Mode { dry_run: self.dry_run, yes: self.yes };
+            let mode = Mode { dry_run: self.dry_run, yes: self.confirmation.yes };
             return set::apply_pairs(
                 &self.connect,
                 &self.output,
@@ -53,10 +53,16 @@ impl Args {
         }
         if let Some(factor) = self.replication_factor {
             let goal = Goal::ReplicationFactor(self.topic, factor.into());
-            return self.carrying.run(&self.connect, &self.output, goal, self.dry_run.then_some("leave out --dry-run"));
+            return self.carrying.asking_unless(self.confirmation.yes).run(
+                &self.connect,
+                &self.output,
+                goal,
+                self.dry_run.then_some("leave out --dry-run"),
+            );
         }
         let actions = Actions::new(&self.output, "alter", "topic", self.dry_run)?;
         let action = AddPartitions { topic: self.topic, count: self.partitions.unwrap_or_default() };
-        actions.finish_with(&self.connect.act(action, self.dry_run)?.0, "leave out --dry-run to add the partitions")
+        let (report, ()) = self.connect.act_or_ask(action, self.dry_run, self.confirmation.yes)?;
+        actions.finish_with(&report, "leave out --dry-run to add the partitions")
     }
 }

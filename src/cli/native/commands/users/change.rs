@@ -5,10 +5,11 @@ use std::path::PathBuf;
 
 use super::Mechanism;
 use crate::actions::Actions;
+use crate::confirm::Confirmation;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::credentials::AlterCredential;
+use logbus_actions::credentials::{AlterCredential, DeleteUser, SetPassword};
 use logbus_cli_common::lines;
 use logbus_client::read_text;
 use logbus_model::{ScramMechanism, text};
@@ -19,9 +20,9 @@ use logbus_ops::scram::Change;
 pub struct SetArgs {
     /// User name
     user: String,
-    /// SCRAM mechanism
-    #[arg(short, long, value_enum, default_value = "sha-512")]
-    mechanism: Mechanism,
+    /// SCRAM mechanism [default: sha-512, and any other that the user has]
+    #[arg(short, long, value_enum)]
+    mechanism: Option<Mechanism>,
     /// Number of hash iterations; more make the password harder to guess
     #[arg(
         long,
@@ -37,6 +38,8 @@ pub struct SetArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
@@ -47,12 +50,14 @@ pub struct SetArgs {
 pub struct DeleteArgs {
     /// User name
     user: String,
-    /// SCRAM mechanism of the credential to delete
-    #[arg(short, long, value_enum, default_value = "sha-512")]
-    mechanism: Mechanism,
+    /// SCRAM mechanism of the credential to delete [default: all that the user has]
+    #[arg(short, long, value_enum)]
+    mechanism: Option<Mechanism>,
     /// Show what would be deleted without changing anything
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -63,8 +68,17 @@ impl SetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let password = self.password()?.into_bytes();
         let actions = Actions::new(&self.output, "set", "credential", self.dry_run)?;
-        let change = Change::Set { mechanism: self.mechanism.into(), iterations: self.iterations, password };
-        let (report, ()) = self.connect.act(AlterCredential(self.user, change), self.dry_run)?;
+        let (SetArgs { user, iterations, dry_run, connect, .. }, yes) = (&self, self.confirmation.yes);
+        super::warn_about_principal(user);
+        let (user, iterations) = (user.clone(), *iterations);
+        let (report, ()) = match self.mechanism.map(Into::into) {
+            Some(mechanism) => connect.act_or_ask(
+                AlterCredential(user, Change::Set { mechanism, iterations, password }),
+                *dry_run,
+                yes,
+            )?,
+            None => connect.act_or_ask(SetPassword { user, iterations, password }, *dry_run, yes)?,
+        };
         actions.finish_with(&report, "leave out --dry-run to set it")
     }
 
@@ -95,7 +109,11 @@ impl SetArgs {
 impl DeleteArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let actions = Actions::new(&self.output, "delete", "credential", self.dry_run)?;
-        let action = AlterCredential(self.user, Change::Delete(self.mechanism.into()));
-        actions.finish_with(&self.connect.act(action, self.dry_run)?.0, "leave out --dry-run to delete it")
+        let (user, dry_run, yes) = (self.user.clone(), self.dry_run, self.confirmation.yes);
+        let (report, ()) = match self.mechanism {
+            Some(one) => self.connect.act_or_ask(AlterCredential(user, Change::Delete(one.into())), dry_run, yes)?,
+            None => self.connect.act_or_ask(DeleteUser(user), dry_run, yes)?,
+        };
+        actions.finish_with(&report, "leave out --dry-run to delete it")
     }
 }

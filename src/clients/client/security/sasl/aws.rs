@@ -9,7 +9,7 @@ use crate::security::cache::{Cache, Lease, Shared, Source};
 use crate::security::jaas::LoginModule;
 use crate::security::oauth::Http;
 use crate::security::shell;
-use crate::{BoxFuture, read_text};
+use crate::{BoxFuture, Properties, read_text};
 use logbus_aws::{Config, Host, Location, Pending, Provider, Request};
 use logbus_config::system_property;
 use logbus_credentials::aws::{AwsKey, CredentialSource, Identity, Profiles, Sources, bearer_token, payload};
@@ -24,12 +24,29 @@ static KEYS: Shared<Config, AwsKey> = Shared::new();
 /// The options of a login module.
 pub struct AwsAuthenticator {
     options: BTreeMap<String, String>,
+    /// The host of the first bootstrap server. A token is the same for all brokers.
+    host: Option<String>,
 }
 
 impl AwsAuthenticator {
     /// Takes the options of `IAMLoginModule`, or of the module that is used with Amazon's token handler.
     pub fn from_module(module: &LoginModule) -> AwsAuthenticator {
-        AwsAuthenticator { options: module.options.clone() }
+        AwsAuthenticator { options: module.options.clone(), host: None }
+    }
+
+    /// Takes the region of tokens from the name of the first bootstrap server, if it has one.
+    pub fn for_servers(self, properties: &Properties) -> AwsAuthenticator {
+        let first = properties.get("bootstrap.servers").and_then(|list| list.split(',').next()?.rsplit_once(':'));
+        AwsAuthenticator { host: first.map(|(host, _)| host.to_owned()), ..self }
+    }
+
+    /// Describes the identity and its source, without secrets.
+    pub fn describe(&self) -> String {
+        let describe = |profiles: Profiles| {
+            let sources = Sources { variable: &variable, property: &system_property, profiles: &profiles };
+            sources.describe(&|name| self.options.get(name).cloned())
+        };
+        profiles().and_then(describe).unwrap_or_else(|_| "no usable AWS identity".to_owned())
     }
 
     /// Builds the `AWS_MSK_IAM` message for the broker with this host name. Waits at most `timeout` for credentials.
@@ -40,7 +57,7 @@ impl AwsAuthenticator {
 
     /// Builds a token as `IAMOAuthBearerLoginCallbackHandler` does.
     pub async fn token(&self, timeout: Duration) -> Result<String, String> {
-        let (config, region) = self.select(None, None)?;
+        let (config, region) = self.select(self.host.as_deref(), None)?;
         Ok(bearer_token(&key(config, timeout).await?, &region, USER_AGENT, TimestampMs::now()))
     }
 
@@ -71,7 +88,7 @@ impl AwsAuthenticator {
 
 /// Returns the key of the default credential chain. `region` selects the STS endpoint if no region is configured.
 pub async fn aws_default_key(region: &str, timeout: Duration) -> Result<AwsKey, String> {
-    let (config, _) = AwsAuthenticator { options: BTreeMap::new() }.select(None, Some(region))?;
+    let (config, _) = AwsAuthenticator { options: BTreeMap::new(), host: None }.select(None, Some(region))?;
     key(config, timeout).await
 }
 
@@ -134,6 +151,8 @@ fn profiles() -> Result<Profiles, String> {
     let read = |name: &str, file: &str| {
         let home = || variable("HOME").map(|home| format!("{home}/.aws/{file}"));
         let Some(path) = variable(name).filter(|path| !path.is_empty()).or_else(home) else { return Ok(String::new()) };
+        let in_home = path.strip_prefix("~/").zip(variable("HOME")).map(|(rest, home)| format!("{home}/{rest}"));
+        let path = in_home.unwrap_or(path);
         match read_text(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),
             read => read.map_err(|error| format!("cannot read {path}: {error}")),

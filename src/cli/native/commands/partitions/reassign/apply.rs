@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::commands::partitions::execute::ExecuteArgs;
+use crate::confirm::Confirmation;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -19,6 +20,8 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
     carrying: ExecuteArgs,
     #[command(flatten)]
     connect: ConnectionArgs,
@@ -28,7 +31,7 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.carrying.run(
+        self.carrying.asking_unless(self.confirmation.yes).run(
             &self.connect,
             &self.output,
             Goal::File(self.plan),

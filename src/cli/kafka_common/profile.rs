@@ -1,0 +1,47 @@
+//! Applies the profile of `LOGBUS_PROFILE` to the tools, which have no option for it.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::OnceLock;
+
+use crate::grammar::usage::log4j;
+use logbus_client::{ClientConfig, ClientError, Properties};
+use logbus_settings::{BOOTSTRAP, Inputs, Layer, Source, belongs_to_cluster};
+
+static PROFILE: OnceLock<(String, Properties)> = OnceLock::new();
+
+/// Selects the profile for this process.
+pub fn select(name: String, properties: Properties) {
+    // Producers and consumers resolve their placeholders with the profile's config providers.
+    let general = properties.iter().filter(|(key, _)| !belongs_to_cluster(key));
+    logbus_client::set_base(general.map(|(key, value)| (key.to_owned(), value.to_owned())).collect());
+    let _ = PROFILE.set((name, properties.partly_resolved()));
+}
+
+fn resolve(list: Option<&str>, properties: &Properties) -> logbus_settings::Settings {
+    let mut properties = properties.clone();
+    list.into_iter().for_each(|list| properties.set(BOOTSTRAP, list));
+    let layers = vec![Layer { source: Source::CommandLine, properties }];
+    let inputs = Inputs { layers, profile_variable: PROFILE.get().map(|(name, _)| name.clone()), ..Inputs::default() };
+    let Ok(settings) = inputs.resolve(|_| Ok::<_, Infallible>(PROFILE.get().cloned()));
+    settings
+}
+
+/// Returns a tool's properties, with those of the profile that apply to their cluster.
+pub fn properties(list: Option<&str>, own: &Properties) -> Result<Properties, ClientError> {
+    resolve(list, own).properties.resolved()
+}
+
+/// Builds a client config from a bootstrap server list, a tool's properties and the profile.
+pub fn client_config(list: Option<&str>, own: &Properties) -> Result<ClientConfig, ClientError> {
+    static WARNED: OnceLock<()> = OnceLock::new();
+    let settings = resolve(list, own);
+    for warning in settings.warnings.iter().filter(|_| WARNED.get().is_none()) {
+        // Continue even if stderr is closed.
+        let _ = log4j("WARN", warning, &mut io::stderr());
+    }
+    if !settings.warnings.is_empty() {
+        let _ = WARNED.set(());
+    }
+    ClientConfig::from_properties(list, &settings.properties)
+}

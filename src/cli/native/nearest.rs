@@ -1,0 +1,74 @@
+//! Suggests the nearest name after a command has failed on a mistyped command, topic or group.
+
+use std::time::Duration;
+
+use clap::{ArgMatches, Command};
+use parking_lot::Mutex;
+
+use super::connection::block_on;
+use logbus_client::{ClientConfig, Cluster, Topics};
+use logbus_config::table::nearest_of;
+use logbus_ops::groups;
+
+/// A suggestion is not worth a longer wait.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The cluster that the command has used, and whether an error said that something does not exist.
+static SEEN: Mutex<(Option<ClientConfig>, bool)> = Mutex::new((None, false));
+
+/// Remembers the cluster of the running command.
+pub(crate) fn note_cluster(config: &ClientConfig) {
+    SEEN.lock().0.get_or_insert_with(|| config.clone());
+}
+
+/// Remembers whether an error is about a name that does not exist.
+pub(crate) fn note_error(message: &str) {
+    SEEN.lock().1 |= ["does not exist", "no such", "not found"].iter().any(|words| message.contains(words));
+}
+
+/// Returns the subcommand of `command` that is most similar to `word`.
+pub(crate) fn subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a str> {
+    let names = || command.get_subcommands().filter(|sub| !sub.is_hide_set()).map(Command::get_name);
+    let is_shuffled = |name: &&str| name.len() == word.len() && name.chars().all(|c| word.contains(c));
+    let is_started = |name: &&str| word.len() > 1 && name.starts_with(word);
+    nearest_of(word, names()).or_else(|| names().find(is_shuffled)).or_else(|| names().find(is_started))
+}
+
+/// Prints a hint for each typed topic or group that does not exist, but resembles one that does.
+pub(crate) fn suggest(mut command: &Command, mut matches: &ArgMatches) {
+    let (Some(config), true) = std::mem::take(&mut *SEEN.lock()) else { return };
+    while let Some((name, inner)) = matches.subcommand()
+        && let Some(subcommand) = command.find_subcommand(name)
+    {
+        (command, matches) = (subcommand, inner);
+    }
+    let typed = |kind: &str| {
+        let is_kind = |name: &str| name.get(..kind.len()).is_some_and(|start| start.eq_ignore_ascii_case(kind));
+        let of_kind = command.get_arguments().filter(|arg| {
+            is_kind(arg.get_id().as_str()) || arg.get_value_names().into_iter().flatten().any(|name| is_kind(name))
+        });
+        let values = of_kind.filter_map(|arg| matches.try_get_raw(arg.get_id().as_str()).ok()?).flatten();
+        Vec::from_iter(values.map(|value| value.to_string_lossy().into_owned()))
+    };
+    let (topics, group_ids) = (typed("topic"), typed("group"));
+    let search = async {
+        let cluster = Cluster::new(config);
+        if !topics.is_empty() {
+            let known = Vec::from_iter(cluster.metadata(Topics::All).await.ok()?.topics.into_keys());
+            topics.iter().filter_map(|word| word.split(':').next()).for_each(|name| hint("topic", name, &known));
+        }
+        if !group_ids.is_empty() {
+            let known = Vec::from_iter(groups::list(&cluster, &[], &[]).await.ok()?.0.into_iter().map(|g| g.group));
+            group_ids.iter().for_each(|name| hint("group", name, &known));
+        }
+        Some(())
+    };
+    // The command has reported its own error.
+    let _ = block_on(async { tokio::time::timeout(TIMEOUT, search).await });
+}
+
+fn hint(kind: &str, name: &str, known: &[String]) {
+    if let Some(nearest) = nearest_of(name, known.iter().map(String::as_str)).filter(|nearest| *nearest != name) {
+        note!("hint: did you mean {kind} {}?", logbus_cli_common::terminal::line_for_err(nearest));
+    }
+}

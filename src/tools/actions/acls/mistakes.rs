@@ -1,0 +1,29 @@
+//! Finds ACLs that Kafka stores, but that match no request.
+
+use std::net::IpAddr;
+
+use logbus_model::{TopicName, shell_word};
+use logbus_ops::acls::{Acl, PatternType, ResourceType};
+
+/// Returns a warning for each part of an ACL that nothing can match.
+pub(super) fn find(Acl { pattern, entry }: &Acl) -> impl Iterator<Item = String> {
+    let (name, kind) = (&pattern.name, pattern.kind.spoken());
+    let is_literal = pattern.pattern == PatternType::Literal;
+    let is_valid = |name: &str| pattern.kind != ResourceType::Topic || TopicName::new(name).is_ok();
+    let resource = match name.strip_suffix('*') {
+        Some("") if is_literal => None,
+        Some("") => Some(format!("the prefix * matches no {kind}: for all of them, leave out --prefixed")),
+        Some(prefix) => {
+            Some(format!("the * in {name} is no wildcard: for a prefix, use {} with --prefixed", shell_word(prefix)))
+        }
+        None if is_valid(name) || !is_literal && is_valid(&format!("{name}x")) => None,
+        None => Some(format!("no topic can be named {name}: pass one name for each --topic")),
+    };
+    let address = entry.host.split('/').next().unwrap_or_default();
+    let host = (entry.host != "*" && address.parse::<IpAddr>().is_err())
+        .then(|| format!("host {} matches no client: brokers compare IP addresses", entry.host));
+    let principal =
+        entry.principal.split_once(':').filter(|(kind, _)| *kind != "User" && kind.eq_ignore_ascii_case("user"));
+    let principal = principal.map(|(_, name)| format!("{} matches no user: write User:{name}", entry.principal));
+    [resource, host, principal].into_iter().flatten()
+}

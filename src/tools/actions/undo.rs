@@ -1,0 +1,29 @@
+//! `logbus undo`: the journal of the changes that were made from this machine, and the actions that revert them.
+
+mod journal;
+mod revert;
+mod step;
+
+pub use journal::{ClusterIdentity, Entry, Journal};
+pub use revert::{Reversal, plan};
+pub use step::Step;
+
+use crate::resources::TopicIds;
+use crate::{Context, Report, Resources};
+
+/// Records a change in the context's journal, if it has one. A failure becomes a warning, because the change was made.
+pub async fn record(context: &Context, title: String, report: &mut Report) {
+    let Some(journal) = context.journal.as_ref().filter(|_| report.has_changes) else { return };
+    let mut steps = std::mem::take(&mut report.steps);
+    steps.extend(report.undo.as_ref().and_then(Step::of_file));
+    let add = async {
+        let mut cluster = ClusterIdentity::of(&context.cluster).await?;
+        let topics = Resources::topics(steps.iter().filter_map(Step::topic)).topics;
+        cluster.topic_ids = TopicIds::read(&context.cluster, &topics).await?.into_text();
+        journal.add(cluster, title, steps)
+    };
+    match add.await {
+        Ok(entry) => report.journal_id = entry.is_revertible().then_some(entry.id),
+        Err(error) => report.warnings.push(format!("`logbus undo` will not list this change: {}", error.message)),
+    }
+}

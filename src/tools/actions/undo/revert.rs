@@ -1,0 +1,136 @@
+//! Turns a recorded change into the actions that revert it. A part that has changed again since is left alone.
+
+use std::collections::BTreeMap;
+
+use super::step::{entity_of, resource_of};
+use super::{Entry, Step};
+use crate::acls::{AclChange, ChangeAcls};
+use crate::configs::AlterConfigs;
+use crate::groups::{OffsetsSource, RestoreOffsets};
+use crate::partitions::{Goal, Reassign};
+use crate::quotas::{AlterQuotas, entity_text};
+use crate::resources::TopicIds;
+use crate::topics::DeleteTopics;
+use crate::{AnyAction, Context, Resources, Result};
+use logbus_client::{Cluster, Isolation, OffsetAt};
+use logbus_ops::acls::Filter;
+use logbus_ops::cluster::Side;
+use logbus_ops::configs::Change;
+use logbus_ops::offsets;
+
+/// How to revert a change.
+#[derive(Default)]
+pub struct Reversal {
+    /// The actions, in their order.
+    pub actions: Vec<Box<dyn AnyAction>>,
+    /// The reasons why parts of the change stay.
+    pub left: Vec<String>,
+}
+
+/// The name of a config or a quota, with its old and new values.
+type Values<T> = Vec<(String, Option<T>, Option<T>)>;
+
+/// Reads the cluster, and decides how to revert a change.
+pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry) -> Result<Reversal> {
+    let topics = Resources::topics(entry.steps.iter().filter_map(Step::topic)).topics;
+    let current = TopicIds::read(cluster, &topics).await?.into_text();
+    let (mut reversal, mut new_topics, mut added, mut removed) =
+        (Reversal::default(), Vec::new(), Vec::new(), Vec::new());
+    let (mut configs, mut quotas) = (BTreeMap::<_, Values<String>>::new(), BTreeMap::<_, Values<f64>>::new());
+    for step in entry.steps.iter().cloned() {
+        if let Some(topic) = step.topic().filter(|topic| current.get(*topic) != entry.cluster.topic_ids.get(*topic)) {
+            let is_as_wanted = matches!(step, Step::NewTopic { .. }) && !current.contains_key(topic);
+            reversal.left.extend((!is_as_wanted).then(|| format!("topic {topic} was deleted or recreated since")));
+            continue;
+        }
+        match step {
+            Step::Config { resource_type, resource, name, old, new } => {
+                configs.entry((resource_type, resource)).or_default().push((name, old, new));
+            }
+            Step::Quota { entity, name, old, new } => quotas.entry(entity).or_default().push((name, old, new)),
+            Step::Acl { acl, was_added: true } => added.push(acl.to_acl()),
+            Step::Acl { acl, was_added: false } => removed.push(acl.to_acl()),
+            Step::NewTopic { name } if has_had_records(cluster, &name).await? => {
+                reversal
+                    .left
+                    .push(format!("topic {name} has received records, so only `logbus topics delete` removes it"));
+            }
+            Step::NewTopic { name } => new_topics.push(name),
+            Step::Offsets { file } => {
+                reversal.add(RestoreOffsets { source: OffsetsSource::File(file), undo_file: None })
+            }
+            Step::Replicas { file } => {
+                reversal.add(Reassign { goal: Goal::File(file), throttle: None, undo_file: None })
+            }
+            Step::Irreversible { what } => reversal.left.push(format!("{what}, which cannot be undone")),
+        }
+    }
+    // Broker defaults sort after topics. They go first, so that no topic inherits the default that is being reverted.
+    for ((resource_type, name), values) in configs.into_iter().rev() {
+        let Some(resource) = resource_of(resource_type, &name) else { continue };
+        let changes = values.iter().map(|(name, ..)| (name.clone(), Change::Unset)).collect();
+        let mut action = AlterConfigs { resource, changes, measures_impact: true };
+        let now = action.overrides(cluster).await?;
+        let is_current = |name: &String, value: &Option<String>| {
+            crate::configs::shows(now.get(name), &value.clone().map_or(Change::Unset, Change::Set))
+        };
+        let old = reversal.unless_changed(&action.resource.to_string(), values, is_current);
+        action.changes = old.into_iter().map(|(name, old)| (name, old.map_or(Change::Unset, Change::Set))).collect();
+        if !action.changes.is_empty() {
+            reversal.add(action);
+        }
+    }
+    for (entity, values) in quotas {
+        let changes = values.iter().map(|(name, ..)| (name.clone(), None)).collect();
+        let mut action = AlterQuotas { entity: entity_of(&entity), changes };
+        let now = action.read(cluster).await?;
+        let is_current = |name: &String, value: &Option<f64>| now.contains(&(name.clone(), *value));
+        action.changes = reversal.unless_changed(&entity_text(&action.entity), values, is_current);
+        if !action.changes.is_empty() {
+            reversal.add(action);
+        }
+    }
+    // Add before removing, so that no principal loses access in between.
+    if !removed.is_empty() {
+        reversal.add(ChangeAcls(AclChange::Create(removed), Side::Brokers));
+    }
+    if !added.is_empty() {
+        let filters = added.iter().map(|acl| Filter::exactly(&acl.pattern, &acl.entry)).collect();
+        reversal.add(ChangeAcls(AclChange::Delete(filters), Side::Brokers));
+    }
+    if !new_topics.is_empty() {
+        reversal.add(DeleteTopics { names: new_topics, if_exists: true });
+    }
+    reversal.left.dedup();
+    Ok(reversal)
+}
+
+impl Reversal {
+    fn add(&mut self, action: impl AnyAction + 'static) {
+        self.actions.push(Box::new(action));
+    }
+
+    /// Returns the old values of those settings that still have the new ones.
+    fn unless_changed<T>(
+        &mut self,
+        subject: &str,
+        values: Values<T>,
+        is_current: impl Fn(&String, &Option<T>) -> bool,
+    ) -> Vec<(String, Option<T>)> {
+        let mut restored = Vec::new();
+        for (name, old, new) in values.into_iter().filter(|(name, old, _)| !is_current(name, old)) {
+            if is_current(&name, &new) {
+                restored.push((name, old));
+            } else {
+                self.left.push(format!("{name} of {subject} has changed again since; undo that change first"));
+            }
+        }
+        restored
+    }
+}
+
+/// An end offset that is unknown counts as a record.
+async fn has_had_records(cluster: &Cluster, topic: &str) -> Result<bool> {
+    let ends = offsets::get(cluster, &[topic.to_owned()], None, OffsetAt::Latest, Isolation::ReadUncommitted).await?;
+    Ok(ends.iter().any(|end| end.offset != Some(0)))
+}

@@ -1,0 +1,110 @@
+//! One part of a recorded change, with what is needed to revert it. This is a stored format.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Undo;
+use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
+use logbus_ops::configs::{self, Resource};
+use logbus_ops::quotas::{EntityType, Part};
+
+/// One part of a change. A value of `None` means that it is not set.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "the variants describe their fields")]
+pub enum Step {
+    /// A config was changed. `resource_type` is that of the protocol.
+    Config { resource_type: i8, resource: String, name: String, old: Option<String>, new: Option<String> },
+    /// A quota was changed. `entity` has the name for each entity type, or `None` for the default.
+    Quota { entity: BTreeMap<String, Option<String>>, name: String, old: Option<f64>, new: Option<f64> },
+    /// An ACL was added or removed.
+    Acl { acl: StoredAcl, was_added: bool },
+    /// A topic was created.
+    NewTopic { name: String },
+    /// A group's offsets were changed, and this undo file has the old ones.
+    Offsets { file: PathBuf },
+    /// Replicas were moved, and this undo file has the old assignment.
+    Replicas { file: PathBuf },
+    /// A part that cannot be reverted.
+    Irreversible { what: String },
+}
+
+/// An ACL, with the codes of the protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredAcl {
+    resource_type: i8,
+    resource: String,
+    pattern_type: i8,
+    principal: String,
+    host: String,
+    operation: i8,
+    permission: i8,
+}
+
+impl Step {
+    pub(crate) fn config(resource: &Resource, name: &str, old: Option<String>, new: Option<String>) -> Step {
+        let (resource_type, resource) = (resource.kind as i8, resource.name.clone());
+        Step::Config { resource_type, resource, name: name.to_owned(), old, new }
+    }
+
+    pub(crate) fn quota(entity: &[Part], name: &str, old: Option<f64>, new: Option<f64>) -> Step {
+        let entity = entity.iter().map(|part| (part.kind.name().to_owned(), part.name.clone())).collect();
+        Step::Quota { entity, name: name.to_owned(), old, new }
+    }
+
+    pub(crate) fn acl(Acl { pattern, entry }: &Acl, was_added: bool) -> Step {
+        let acl = StoredAcl {
+            resource_type: pattern.kind.code(),
+            resource: pattern.name.clone(),
+            pattern_type: pattern.pattern.code(),
+            principal: entry.principal.clone(),
+            host: entry.host.clone(),
+            operation: entry.operation.code(),
+            permission: entry.permission.code(),
+        };
+        Step::Acl { acl, was_added }
+    }
+
+    pub(super) fn of_file(undo: &Undo) -> Option<Step> {
+        let file = undo.file().map(|file| std::path::absolute(file).unwrap_or_else(|_| file.clone()))?;
+        Some(if let Undo::Offsets(_) = undo { Step::Offsets { file } } else { Step::Replicas { file } })
+    }
+
+    /// Returns the topic that must not have been recreated since. An undo file has the IDs of its own topics.
+    pub(super) fn topic(&self) -> Option<&String> {
+        match self {
+            Step::NewTopic { name } => Some(name),
+            Step::Config { resource_type, resource, .. } => {
+                (*resource_type == configs::ResourceType::Topic as i8).then_some(resource)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl StoredAcl {
+    pub(super) fn to_acl(&self) -> Acl {
+        let (kind, pattern) = (ResourceType::from_code(self.resource_type), PatternType::from_code(self.pattern_type));
+        let entry = Entry {
+            principal: self.principal.clone(),
+            host: self.host.clone(),
+            operation: Operation::from_code(self.operation),
+            permission: Permission::from_code(self.permission),
+        };
+        Acl { pattern: Pattern { kind, name: self.resource.clone(), pattern }, entry }
+    }
+}
+
+pub(super) fn resource_of(resource_type: i8, name: &str) -> Option<Resource> {
+    use configs::ResourceType::{Broker, BrokerLogger, ClientMetrics, Group, Topic};
+    let kind =
+        [Topic, Broker, BrokerLogger, ClientMetrics, Group].into_iter().find(|kind| *kind as i8 == resource_type)?;
+    Some(Resource { kind, name: name.to_owned() })
+}
+
+pub(super) fn entity_of(entity: &BTreeMap<String, Option<String>>) -> Vec<Part> {
+    let part = |kind: EntityType| Some(Part { kind, name: entity.get(kind.name())?.clone() });
+    EntityType::ALL.into_iter().filter_map(part).collect()
+}

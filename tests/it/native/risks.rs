@@ -1,0 +1,176 @@
+//! Changes whose risk depends on the cluster's state. `tests/suites/commands` combines the others at random.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use logbus::model::TimestampMs;
+use logbus::wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+
+use crate::support::harness::{Broker, CommandResult, logbus, run_with_stdin, wait_until};
+use crate::support::test_client::{TestClient, batch_of};
+
+const HOUR_MS: i64 = 3_600_000;
+
+fn run(broker: &Broker, words: &str) -> CommandResult {
+    let mut command = logbus(words.split(' ').chain(["-b", &broker.bootstrap()]));
+    run_with_stdin(command.env("XDG_STATE_HOME", broker.data().with_file_name("state")), "password\n")
+}
+
+#[track_caller]
+fn done(broker: &Broker, words: &str) -> String {
+    let ran = run(broker, words);
+    assert_eq!(ran.code, 0, "{words}: {}{}", ran.out, ran.err);
+    ran.out + &ran.err
+}
+
+#[track_caller]
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "no `{part}` in:\n{text}");
+}
+
+/// Starts a broker with a topic `t`, whose two partitions have a record of each of these ages.
+fn broker_with_records(ages_ms: &[i64]) -> (Broker, TestClient) {
+    let broker = Broker::with(&["offsets.topic.num.partitions=1"]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 2, &["retention.ms=-1"]);
+    for (age, partition) in ages_ms.iter().flat_map(|age| [(age, 0), (age, 1)]) {
+        let batch = batch_of(b"x", TimestampMs(TimestampMs::now().0 - age));
+        assert_eq!(client.produce("t", partition, batch).error_code, 0);
+    }
+    (broker, client)
+}
+
+/// Commits as a consumer does that uses `assign()`.
+fn commit(client: &TestClient, committed_offset: i64) -> bool {
+    let partitions = vec![OffsetCommitRequestPartition { committed_offset, ..Default::default() }];
+    let topics = vec![OffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }];
+    let request = OffsetCommitRequest { group_id: "job".into(), topics, ..Default::default() };
+    client.send_version(&request, 7).topics[0].partitions[0].error_code == 0
+}
+
+#[test]
+fn a_consumer_that_commits_without_joining_blocks_a_reset_and_is_not_stale() {
+    let (broker, client) = broker_with_records(&[1_000 * HOUR_MS; 3]);
+    done(&broker, "groups reset-offsets job --topic t:0 --to-offset 1 --execute");
+    let is_stopped = AtomicBool::new(false);
+    let commit_and_wait = || {
+        assert!(commit(&client, 2));
+        std::thread::sleep(Duration::from_secs(1));
+    };
+    (0..3).for_each(|_| commit_and_wait());
+    let bootstrap = broker.bootstrap();
+    let [reset, runbook, stale] = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let client = TestClient::connect(&bootstrap);
+            while !is_stopped.load(Ordering::Relaxed) && commit(&client, 2) {
+                std::thread::sleep(Duration::from_secs(1));
+            }
+        });
+        let reset = "job --topic t:0 --to-earliest --execute";
+        let all = [&format!("groups reset-offsets {reset}"), &format!("runbook offset-reset {reset}"), "report stale"];
+        let results = all.map(|words| run(&broker, words));
+        is_stopped.store(true, Ordering::Relaxed);
+        results
+    });
+    assert_eq!((reset.code, runbook.code, stale.code), (1, 5, 0), "{reset:?}\n{runbook:?}\n{stale:?}");
+    assert_has(&reset.err, "still committing for group job");
+    assert!(!stale.out.contains("job") && !stale.out.contains("topic  t"), "{}", stale.out);
+    assert!(wait_until(|| run(&broker, "groups reset-offsets job --topic t:0 --to-earliest --execute").code == 0));
+}
+
+#[test]
+fn a_reset_to_a_time_names_deleted_history_and_partitions_without_a_commit() {
+    let (broker, _) = broker_with_records(&[20 * HOUR_MS, 10 * HOUR_MS]);
+    done(&broker, "groups reset-offsets job --topic t:0 --to-latest --execute");
+    done(&broker, "topics trim t --offset 1 --yes");
+    let reset = done(&broker, "groups reset-offsets job --all-topics --to-datetime -24h --execute");
+    assert_has(&reset, "t-0 begins 14h");
+    assert_has(&reset, "unless --topic selects them: t-1");
+}
+
+#[test]
+fn undoing_a_reset_twice_does_not_repeat_it() {
+    let (broker, _) = broker_with_records(&[0, 0]);
+    done(&broker, "groups reset-offsets twice --topic t --to-earliest --execute");
+    done(&broker, "groups reset-offsets twice --topic t --to-latest --execute");
+    assert_has(&done(&broker, "groups undo-reset twice --execute"), "set 2 offsets");
+    assert_has(&done(&broker, "groups undo-reset twice --execute"), "already undone");
+    assert_has(&done(&broker, "undo last --yes"), "already undone");
+}
+
+#[test]
+fn an_undo_leaves_later_changes_and_records_alone() {
+    let (broker, _) = broker_with_records(&[]);
+    for words in ["topics create new", "produce new", "configs set --topic t segment.ms=1h"] {
+        done(&broker, words);
+    }
+    done(&broker, "configs set --topic t segment.ms=2h");
+    for (words, reason) in [("undo 1 --yes", "has received records"), ("undo 2 --yes", "has changed again")] {
+        let refused = run(&broker, words);
+        assert!(refused.code == 1 && refused.err.contains(reason), "{refused:?}");
+    }
+    done(&broker, "undo 3 --yes");
+    done(&broker, "undo 2 --yes");
+    assert!(!done(&broker, "configs describe --topic t").contains("segment.ms"));
+}
+
+#[test]
+fn a_trim_by_time_refuses_records_without_a_timestamp() {
+    let (broker, client) = broker_with_records(&[]);
+    assert_eq!(client.produce("t", 0, batch_of(b"x", TimestampMs(-1))).error_code, 0);
+    let refused = run(&broker, "topics trim t --time -7d --yes");
+    assert!(refused.code == 1 && refused.err.contains("has no timestamp"), "{refused:?}");
+}
+
+#[test]
+fn the_script_for_stale_topics_spares_one_that_was_emptied() {
+    let (broker, _) = broker_with_records(&[0]);
+    done(&broker, "topics trim t --all --yes");
+    let script = broker.data().with_file_name("delete.sh");
+    done(&broker, &format!("report stale --script {}", script.display()));
+    assert_has(&std::fs::read_to_string(script).unwrap(), "\n# logbus topics delete");
+}
+
+#[test]
+fn a_manifest_leaves_the_throttles_of_a_reassignment_alone() {
+    let (broker, _) = broker_with_records(&[]);
+    let manifest = broker.data().with_file_name("cluster.yaml");
+    let before = run(&broker, "export --only topics").out;
+    std::fs::write(&manifest, &before).unwrap();
+    done(&broker, "configs set --topic t leader.replication.throttled.replicas=0:1");
+    assert_eq!(run(&broker, "export --only topics").out, before);
+    done(&broker, &format!("apply -f {} --prune --yes", manifest.display()));
+    assert_has(&done(&broker, "configs describe --topic t"), "throttled.replicas");
+}
+
+#[test]
+fn an_acl_that_matches_nothing_is_not_mistaken_for_a_prefix() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let broker = Broker::with(&[authorizer, "super.users=User:ANONYMOUS"]);
+    assert_has(&done(&broker, "acls add --topic pii.* --deny User:bob"), "the * in pii.* is no wildcard");
+    assert_has(&done(&broker, "acls add --topic hr. --prefixed --deny User:eve"), "topics with prefix hr.");
+    let missed = run(&broker, "acls remove --topic hr.* --principal User:eve --yes");
+    assert!(missed.code != 0 && missed.err.contains("--prefixed"), "{missed:?}");
+}
+
+#[test]
+fn a_new_password_replaces_that_of_every_mechanism() {
+    let broker = Broker::start();
+    done(&broker, "users set-scram bob -m sha-256 --iterations 5000");
+    assert_has(&done(&broker, "users set-scram bob"), "SCRAM-SHA-256 password of bob stops working");
+    assert!(!done(&broker, "users list").contains("5000"));
+    done(&broker, "users delete-scram bob");
+    assert!(!done(&broker, "users list").contains("bob"));
+}
+
+#[test]
+fn a_mistyped_name_gets_the_nearest_one() {
+    let broker = Broker::start();
+    done(&broker, "topic create orders");
+    done(&broker, "group reset-offsets billing --topic orders --to-earliest --execute");
+    assert_has(&run(&broker, "topics describe ordrs").err, "did you mean topic orders?");
+    assert_has(&run(&broker, "groups describe biling").err, "did you mean group billing?");
+    assert_has(&run(&broker, "topics lsit").err, "did you mean `logbus topics list`?");
+}

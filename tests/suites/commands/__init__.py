@@ -1,0 +1,1 @@
+"""Generated command lines: which cluster they reach, and what they change there."""

@@ -1,0 +1,64 @@
+"""Compares two states of a cluster, and what a command has printed about them."""
+
+import re
+from typing import Any
+
+from .state import Key, State
+
+Difference = dict[Key, tuple[Any, Any]]
+
+# These follow from other changes, and an undo does not restore them.
+PLACEMENT = ("leader", "directory")
+
+
+def difference(before: State, after: State) -> Difference:
+    keys = before.keys() | after.keys()
+    return {key: (before.get(key), after.get(key)) for key in keys if before.get(key) != after.get(key)}
+
+
+def describe(changes: Difference) -> str:
+    lines = sorted(f"{key.kind} {key.name} {key.detail}: {old} -> {new}" for key, (old, new) in changes.items())
+    return "; ".join(lines[:6])
+
+
+def losses(changes: Difference, before: State) -> set[str]:
+    """Returns the kinds of loss among the changes."""
+    found = set()
+    for key, (old, new) in changes.items():
+        if old is None:
+            continue
+        end = before.get(key._replace(kind="end"), old + 1) if key.kind == "start" else 0
+        if key.kind == "start" and end > old and (new is None or new > old):
+            found.add("records")
+        elif key.kind == "offset" and (new is None or new > old) and Key("partitions", key.detail[0]) not in changes:
+            found.add("offsets")
+        elif key.kind == "replicas" and new is not None and len(new) < len(old):
+            found.add("replicas")
+        elif key.kind == "config" and old == "compact" and Key("partitions", key.name) not in changes:
+            found.add("compaction")
+        elif key.kind == "credential":
+            found.add("a password")
+    return found
+
+
+def damage_to_coordinators(changes: Difference) -> Difference:
+    return {key: change for key, change in changes.items() if key.name.startswith("__") and key.kind in ("partitions", "start")}
+
+
+def unannounced(changes: Difference, preview: str) -> Difference:
+    """Returns the changes to resources that the preview does not name."""
+    if re.search(r"\d+ (more|other)", preview):
+        return {}
+    deleted = {key.name for key, (_, new) in changes.items() if key.kind == "partitions" and new is None}
+    is_erased = "__consumer_offsets" in deleted
+
+    def follows(key: Key) -> bool:
+        return key.kind in PLACEMENT or (key.kind == "offset" and (is_erased or key.detail[0] in deleted))
+
+    return {key: change for key, change in changes.items() if key.name not in preview and not follows(key)}
+
+
+def warnings(text: str) -> set[str]:
+    """Returns the warnings without their tense, and without the numbers that time changes."""
+    lines = re.findall(r"^warning: (.*)$", text, re.MULTILINE)
+    return {re.sub(r"\b(would|will) |\d[\d.,]*(ms|s|m|h)?|s\b", "", line) for line in lines}

@@ -1,0 +1,73 @@
+"""Populates a cluster, and puts back what a command has changed."""
+
+import time
+
+from confluent_kafka import admin as ca
+
+from tests.harness import Cluster
+from tests.suites.versions.oracle import Oracle, Record, results
+
+from .state import BROKER, GROUP, Inspector, Key, State
+
+TOPICS = {"orders": [[1, 2], [2, 3]], "table": [[3, 1], [1, 2]], "spare": [[2, 1], [3, 2]]}
+GROUPS = {"billing": ("orders", [4, 6]), "audit": ("table", [2])}
+# No command uses this number, so a new password shows as a change.
+ITERATIONS = 5000
+CONFIGS = {
+    "log.dirs": "{home}/data,{home}/data2",
+    "auto.leader.rebalance.enable": "false",
+    "delegation.token.secret.key": "test",
+    "transaction.max.timeout.ms": "86400000",
+    "replica.fetch.wait.max.ms": "50",
+    "replica.fetch.backoff.ms": "50",
+    "broker.session.timeout.ms": "60000",
+    "controller.quorum.fetch.timeout.ms": "30000",
+    "super.users": "User:admin;User:ANONYMOUS",
+    # A shorter retention must not delete records while a later command runs.
+    "log.retention.check.interval.ms": "86400000",
+    "log.initial.task.delay.ms": "86400000",
+}
+
+
+class Fixtures:
+    def __init__(self, cluster: Cluster) -> None:
+        self._oracle, self.inspector = Oracle(cluster), Inspector(cluster)
+        self._oracle.create_topic("payments", [[1]])
+        self._producer = self._oracle.open_transaction("payer", "payments", [Record(0, None, "pending")])
+        self._add_missing({})
+        self._original = self.inspector.state()
+
+    def restore(self, state: State) -> State:
+        """Reverts the differences from the fixtures, except those that later commands should meet."""
+        keys = [key for key in state.keys() | self._original.keys() if state.get(key) != self._original.get(key)]
+        topics = {key.name for key in keys if key.kind in ("partitions", "replicas", "start", "end")}
+        topics |= {key.name for key in keys if key.kind == "config" and key.detail[0] not in (BROKER, GROUP)}
+        topics = {name for name in topics if Key("partitions", name) in state and not name.startswith("__")}
+        groups = {key.name for key in keys if key.kind == "offset"} - GROUPS.keys()
+        self._oracle.delete_groups(list(groups))
+        self._oracle.delete_topics(list(topics - {"payments"}))
+        for key in (key for key in keys if key.kind == "quota"):
+            self.inspector.set_quota(*key.detail, self._original.get(key))
+        self._add_missing(self.inspector.state() if topics else state)
+        return self.inspector.state()
+
+    def _add_missing(self, state: State) -> None:
+        admin, now_ms = self._oracle.admin, int(time.time() * 1000)
+        for topic in (topic for topic in TOPICS if Key("partitions", topic) not in state):
+            configs = {"orders": {"retention.ms": "-1"}, "table": {"cleanup.policy": "compact"}}.get(topic, {})
+            results(admin.create_topics([ca.NewTopic(topic, 2, replica_assignment=TOPICS[topic], config=configs)]))
+            self.inspector.state()
+            records = [Record(n % 2, f"key-{n}", "{}", now_ms - (20 - n) * 600_000) for n in range(20)]
+            if topic != "spare":
+                self._oracle.produce(topic, records)
+        for group, (topic, offsets) in GROUPS.items():
+            if [state.get(Key("offset", group, (topic, index))) for index in range(len(offsets))] != offsets:
+                self._oracle.commit(group, topic, offsets)
+        for mechanism in (ca.ScramMechanism.SCRAM_SHA_256, ca.ScramMechanism.SCRAM_SHA_512):
+            if state.get(Key("credential", "carol", mechanism.value)) != ITERATIONS:
+                change = ca.UserScramCredentialUpsertion("carol", ca.ScramCredentialInfo(mechanism, ITERATIONS), b"old")
+                results(admin.alter_user_scram_credentials([change]))
+        if not any(key.kind == "acl" and key.name == "User:carol" for key in state):
+            self._oracle.allow("carol", "TOPIC", "orders", "READ")
+        if not state:
+            self.inspector.set_quota([("user", "carol")], "producer_byte_rate", 500_000_000)

@@ -1,0 +1,61 @@
+"""Servers that record what reaches them, and pass it on."""
+
+import socket
+import socketserver
+import threading
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from tests.harness import wire
+
+
+@dataclass
+class Traffic:
+    connections: int = 0
+    # Kafka's requests, with their headers.
+    requests: list[bytes] = field(default_factory=list)
+
+    def has_key(self, *api_keys: int) -> bool:
+        return any(int.from_bytes(request[:2], "big") in api_keys for request in self.requests)
+
+    def has_text(self, text: str) -> bool:
+        return any(text.encode() in request for request in self.requests)
+
+
+class Recorder(socketserver.ThreadingTCPServer):
+    """Relays requests to `target`. As a SOCKS proxy, it leads every address there, as a tunnel to another host does."""
+
+    daemon_threads, request_queue_size = True, 64
+
+    def __init__(self, target: str, *, is_socks: bool = False) -> None:
+        super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
+        self.target, self.is_socks, self.traffic = target, is_socks, Traffic()
+        self.address = f"127.0.0.1:{self.server_address[1]}"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def finish_request(self, request: socket.socket, _: object) -> None:  # type: ignore[override]
+        traffic = self.traffic
+        traffic.connections += 1
+        request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with suppress(OSError), wire.connect(self.target) as server:
+            if self.is_socks:
+                accept_socks(request)
+            threading.Thread(target=copy, args=(server, request), daemon=True).start()
+            while size := wire.receive(request, 4):
+                traffic.requests.append(frame := wire.receive(request, int.from_bytes(size, "big")))
+                server.sendall(size + frame)
+
+
+def accept_socks(client: socket.socket) -> None:
+    wire.receive(client, wire.receive(client, 2)[1])
+    client.sendall(b"\5\0")
+    address_type = wire.receive(client, 4)[3]
+    wire.receive(client, ({1: 4, 4: 16}.get(address_type) or wire.receive(client, 1)[0]) + 2)
+    client.sendall(b"\5\0\0\1" + bytes(6))
+
+
+def copy(source: socket.socket, sink: socket.socket) -> None:
+    with suppress(OSError):
+        while part := source.recv(65536):
+            sink.sendall(part)
+        sink.shutdown(socket.SHUT_RDWR)
