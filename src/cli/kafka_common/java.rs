@@ -116,6 +116,12 @@ impl TopicPattern {
     }
 }
 
+/// Splits a list like `String.split(",")`, which drops trailing empty parts. The empty text has one part.
+pub fn split_list(text: &str) -> impl Iterator<Item = &str> {
+    let list = text.trim_end_matches(',');
+    list.split(',').filter(move |_| !list.is_empty() || text.is_empty())
+}
+
 /// Returns whether every entry of a bootstrap list has the form `host:port` (`ToolsUtils.validateBootstrapServer`).
 pub fn plain_addresses(list: &str) -> bool {
     let plain = |address: &str| {

@@ -128,7 +128,8 @@ impl CommandLine {
             let source =
                 ConnectionArgs::new(value(BOOTSTRAP), value(PROFILE), value(COMMAND_CONFIG).map(PathBuf::from));
             // `-b` turns the current profile off, so it has to be named.
-            options.extend(source.effective_profile().ok().flatten().map(|name| (PROFILE, name)));
+            let profile = value(PROFILE).or_else(|| source.effective_profile().ok().flatten());
+            options.extend(profile.map(|name| (PROFILE, name)));
             options.extend(self.options.iter().filter(|(name, _)| ![BOOTSTRAP, PROFILE].contains(name)).cloned());
         }
         options

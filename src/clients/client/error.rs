@@ -110,7 +110,7 @@ pub enum ClientError {
         failure: SaslFailure,
     },
     /// The active profile forbids the request. Nothing was sent.
-    #[error("blocked by profile {profile}: {what}")]
+    #[error("blocked by {}: {what}", if profile.is_empty() { "the client's settings".to_owned() } else { format!("profile {profile}") })]
     Guarded {
         /// The profile.
         profile: String,

@@ -38,6 +38,8 @@ pub struct Report {
     pub undo: Option<Undo>,
     /// After a run, the parts of the change that have no undo file. The journal takes them.
     pub steps: Vec<Step>,
+    /// Whether the run has reverted a change of the journal. It is not recorded, or `undo last` would repeat the mistake.
+    pub is_undo: bool,
     /// After a run, the number under which `logbus undo` can revert it.
     pub journal_id: Option<u64>,
 }

@@ -19,8 +19,6 @@ pub mod translated;
 mod unavailable;
 pub mod undo_file;
 pub(crate) mod undoable;
-#[doc(hidden)]
-pub mod usage;
 
 pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};
 pub use deliveries::{Deliveries, ReportedDeliveries};

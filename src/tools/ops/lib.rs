@@ -47,6 +47,8 @@ pub mod topic_patterns;
 pub mod topics;
 pub mod transactions;
 pub mod undo;
+#[doc(hidden)]
+pub mod usage;
 pub mod wait;
 pub mod workflows;
 

@@ -24,7 +24,7 @@ fn resolve(typed: &str, file: &str, choice: ProfileChoice, profile: &str) -> Set
 #[test]
 fn an_exported_profile_keeps_only_its_guards_for_another_address() {
     let settings = resolve("bootstrap.servers=other:1", "", ProfileChoice::Variable, FAR);
-    assert_eq!(settings.properties, properties("bootstrap.servers=other:1 logbus.protect=keep*"));
+    assert_eq!(settings.properties, properties("logbus.protect=keep* bootstrap.servers=other:1"));
     assert_eq!((settings.warnings.len(), settings.cluster_notice()), (1, None));
 }
 

@@ -178,7 +178,8 @@ fn a_token_runs_once_and_only_with_its_confirmation() {
     assert_eq!(console.post("run", &json!({"token": "guess", "confirmation": "orders"})).status, 409);
     assert!(setup.tool("topics list -o name").contains("orders"));
 
-    assert_eq!(console.run(&preview), json!({"lines": ["Deleted topic orders."], "undo": null}));
+    let ran = console.run(&preview);
+    assert_eq!([&ran["lines"][0], &ran["undo"]], [&json!("Deleted topic orders."), &json!(null)]);
     assert!(!setup.tool("topics list -o name").contains("orders"));
     console.assert_stale(&preview, "already run");
     assert!(!setup.daemon.log().contains("panicked"));

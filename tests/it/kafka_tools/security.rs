@@ -62,7 +62,7 @@ fn native_and_kafka_named_tools_add_list_and_remove_acls() {
         let command_line =
             format!("kafka-acls {server} --remove --topic clicks --allow-principal User:alice --operation read");
         let prompted = run_with_stdin(&mut logbus(command_line.split(' ')), answer);
-        assert_eq!(prompted.code, 0, "{}{}", prompted.out, prompted.err);
+        assert_eq!(prompted.code, i32::from(answer.is_empty()), "{}{}", prompted.out, prompted.err);
         assert!(
             prompted.out.starts_with("Are you sure you want to remove ACLs: \n \t(principal=User:alice,"),
             "{}",

@@ -250,7 +250,7 @@ fn quotas_and_scram_credentials_are_set_and_removed() {
     assert_eq!(run("users list alice bob").code, 4);
     assert_eq!(run("users delete-scram alice -m sha-256").code, 1);
     assert_eq!(run("users delete-scram alice -m sha-256 --dry-run").code, 1);
-    let tried = done("users delete-scram alice --dry-run");
+    let tried = done("users delete-scram alice -m sha-512 --dry-run");
     assert!(
         tried.starts_with(
             "would delete the SCRAM-SHA-512 credential of user alice; the user could no longer authenticate "
@@ -289,12 +289,12 @@ fn a_dry_run_describes_the_change_without_applying_it() {
         ("configs set --topic clicks retention.ms=5", "would change retention.ms of topic clicks"),
         ("brokers throttle --rate 5MB --topic clicks", "would throttle replication of 1 topic to 5000000 B/s"),
         ("brokers throttle --clear", "No throttle is set."),
-        (move_dir.as_str(), "TOPIC   P  BROKER  TO"),
     ] {
         let output = done(&broker, &format!("{words} --dry-run"));
         assert!(output.starts_with(prefix), "{words}: {output}");
         assert!(prefix.starts_with("No") || output.contains("Nothing was changed: "), "{words}: {output}");
     }
+    assert!(done(&broker, &format!("{move_dir} --dry-run")).ends_with("already there\n"));
     assert_eq!(state(), before);
     for words in [
         "topics delete nothing",

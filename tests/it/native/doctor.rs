@@ -62,7 +62,8 @@ fn a_healthy_cluster_passes_every_step() {
     assert_eq!((report.code, report.err.as_str()), (0, ""), "{}", report.out);
     let steps: Vec<&str> = report.out.lines().filter_map(|line| line.get(6..)?.split_whitespace().next()).collect();
     let expected = ["dns", "tcp", "tls", "api-versions", "advertised", "describe-cluster", "list-topics"];
-    assert_eq!(&steps[..7], expected, "{}", report.out);
+    assert_eq!(&steps[..3], ["cluster", "route", "protocol"], "{}", report.out);
+    assert_eq!(&steps[3..10], expected, "{}", report.out);
     assert!(report.out.contains("CN=broker, O=Test for localhost, 127.0.0.1, signed by CN=TestCA, valid until 2119-"));
     let json = doctor(&address, &ssl("trust.jks"), &["-o", "json"]);
     let json: serde_json::Value = serde_json::from_str(&json.out).unwrap();

@@ -289,9 +289,9 @@ fn top_switches_to_the_next_profile() {
     let mut command = logbus(["top", "-C", "two"]);
     command.env("XDG_CONFIG_HOME", home.path());
     let Some(top) = Terminal::of("top_switches_to_the_next_profile", &command) else { return };
-    top.wait_for_text("logbus top  two");
+    top.wait_for_text("logbus top   two");
     top.type_text("P");
-    top.wait_for_text("logbus top  one");
+    top.wait_for_text("logbus top   one");
     top.type_text("2");
     top.wait_for_text("topic-of-one");
 }

@@ -120,7 +120,7 @@ fn capacity_is_measured_or_given() {
 fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
     let broker = Broker::start();
     done(&broker, "topics create idle -p 3");
-    assert_eq!(run(&broker, "topics delete idle --yes").err, "");
+    assert_eq!(run(&broker, "topics delete idle --yes").err, "warning: the records are deleted permanently\n");
     done(&broker, "topics create busy -p 3");
     let stop = Arc::new(AtomicBool::new(false));
     let writer = std::thread::spawn({

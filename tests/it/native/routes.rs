@@ -142,8 +142,9 @@ fn clusters_with_the_default_id_of_the_container_images_are_told_apart() {
     done(&format!("produce t -b {}", local.bootstrap()));
     let mapped = format!("--map-address {}={}", local.bootstrap(), remote.bootstrap());
     done(&format!("produce t -b {} {mapped}", remote.bootstrap()));
-    let trim = run(&format!("topics trim t --all --yes -b {}", remote.bootstrap()));
-    assert!(trim.code != 0 && trim.err.contains("another cluster with the same default ID"), "{trim:?}");
+    assert_ne!(run(&format!("topics trim t --all --yes -b {}", remote.bootstrap())).code, 0);
+    let read = run(&format!("consume t --from-beginning --until end -b {}", remote.bootstrap()));
+    assert!(read.code == 3 && read.err.contains("another cluster with the same default ID"), "{read:?}");
     assert_eq!(done(&format!("consume t --from-beginning --until end -b {}", local.bootstrap())), "record\n");
 }
 

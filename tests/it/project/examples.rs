@@ -79,7 +79,8 @@ fn example_command(line: &str) -> &str {
 
 /// Collects every runnable command with its examples.
 fn commands(command: &clap::Command, path: &str, found: &mut Vec<(String, Vec<String>)>) {
-    let subcommands: Vec<&clap::Command> = command.get_subcommands().filter(|sub| !sub.is_hide_set()).collect();
+    let subcommands: Vec<&clap::Command> =
+        command.get_subcommands().filter(|sub| !sub.get_name().contains("complete")).collect();
     if !path.is_empty() && (subcommands.is_empty() || !command.is_subcommand_required_set()) {
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         let lines = help

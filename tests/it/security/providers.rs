@@ -60,7 +60,7 @@ fn brokers_tools_and_profiles_use_the_secret_and_not_its_placeholder() {
     for (words, env) in [
         (format!("topics create t --command-config {at}/client"), &env[..2]),
         (format!("kafka-topics --list --bootstrap-server {address} --command-config {at}/client"), &env[..2]),
-        (format!("profiles import {at}/client --name p"), &env[..3]),
+        (format!("profiles import {at}/client --name p --trust"), &env[..3]),
         ("topics list".to_owned(), &env[..]),
         (format!("kafka-topics --list --bootstrap-server {address}"), &env[..]),
     ] {

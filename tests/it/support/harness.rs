@@ -58,12 +58,14 @@ pub struct CommandResult {
     pub err: String,
 }
 
-/// Converts the output of a process to a [`CommandResult`].
+/// Converts the output of a process to a [`CommandResult`]. It drops the note that names the cluster of a variable, which
+/// `tests/suites/commands` checks.
 pub fn command_result(output: Output) -> CommandResult {
+    let is_note = |line: &&str| line.starts_with("note: cluster ") && line.ends_with(" LOGBUS_BOOTSTRAP_SERVER\n");
     CommandResult {
         code: output.status.code().unwrap_or(-1),
         out: String::from_utf8_lossy(&output.stdout).into_owned(),
-        err: String::from_utf8_lossy(&output.stderr).into_owned(),
+        err: String::from_utf8_lossy(&output.stderr).split_inclusive('\n').filter(|line| !is_note(line)).collect(),
     }
 }
 

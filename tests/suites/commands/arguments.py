@@ -90,7 +90,7 @@ OWN_LIMITS = {
     "bench produce": ["--rate", "100"],
 }
 # The walk passes the first four itself. With the others, a command does not end, or ends before its change does.
-LEFT_OUT = {"--dry-run", "--execute", "--yes", "--no-headers", "--help", "--version", "--follow", "--no-wait", "--mirror-maker"}
+LEFT_OUT = {"--dry-run", "--execute", "--yes", "--no-headers", "--help", "--version", "--follow", "--watch", "--no-wait", "--mirror-maker"}
 
 
 def generate(command: Command, names: Names, rng: Random) -> tuple[list[str], bool]:

@@ -46,8 +46,8 @@ def damage_to_coordinators(changes: Difference) -> Difference:
 
 
 def unannounced(changes: Difference, preview: str) -> Difference:
-    """Returns the changes to resources that the preview does not name."""
-    if re.search(r"\d+ (more|other)", preview):
+    """Returns the changes to resources that the preview and its command line neither name nor count."""
+    if re.search(r"\d+ (more|other|topics? (to|and))", preview):
         return {}
     deleted = {key.name for key, (_, new) in changes.items() if key.kind == "partitions" and new is None}
     is_erased = "__consumer_offsets" in deleted
@@ -55,7 +55,8 @@ def unannounced(changes: Difference, preview: str) -> Difference:
     def follows(key: Key) -> bool:
         return key.kind in PLACEMENT or (key.kind == "offset" and (is_erased or key.detail[0] in deleted))
 
-    return {key: change for key, change in changes.items() if key.name not in preview and not follows(key)}
+    named = (key for key in changes if key.name in preview or key.name.startswith("logbus-redrive-") or follows(key))
+    return {key: changes[key] for key in changes.keys() - set(named)}
 
 
 def warnings(text: str) -> set[str]:

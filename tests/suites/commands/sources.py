@@ -146,7 +146,7 @@ class World:
         login_module["sasl.jaas.config"] = f"{login(USERS[source.name])};"
         all_values = {
             "bootstrap.servers": source.cluster and self.recorders[source.cluster].address,
-            "logbus.proxy": source.has_tunnel and f"socks5://{self.tunnel.address}",
+            "logbus.proxy": source.has_tunnel and f"socks5h://{self.tunnel.address}",
             "logbus.read.only": source.read_only is not None and str(source.read_only).lower(),
             "logbus.protect": source.protect,
             "group.id": source.has_group and "billing",
@@ -172,7 +172,8 @@ class World:
         if "current" in case.profiles:
             (self.profiles.parent / "current").write_text("current\n")
         words += ["-C", "typed"] if "typed" in case.profiles else []
-        variables = {"LOGBUS_PROFILE": "exported"} if "exported" in case.profiles else {}
+        # Otherwise the console producer succeeds after an error, as Kafka's does.
+        variables = {"LOGBUS_STRICT": "1"} | ({"LOGBUS_PROFILE": "exported"} if "exported" in case.profiles else {})
         variables |= {"LOGBUS_BOOTSTRAP_SERVER": self.recorders[case.variable].address} if case.variable else {}
         for recorder in (self.tunnel, *self.recorders.values()):
             recorder.traffic = Traffic()

@@ -1,7 +1,6 @@
 """Reads the commands, their options and their examples from the binary's man pages."""
 
 import re
-import shlex
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
@@ -57,12 +56,12 @@ def parse(page: str) -> Command:
     required = re.search(r"<(-[^>]*)>", synopsis)
     alternatives = tuple(re.findall(r"--[\w-]+", required[1])) if required else ()
     lines = re.findall(rf"logbus {name}\b(.*?)(?:  | \| | \|\| | && | > | < |\)|\\$|$)", text, re.MULTILINE)
-    examples = [shape(line, options, short) for line in lines if "`" not in line and line.count("'") % 2 == 0]
+    examples = [shape(line, options, short) for line in lines if "`" not in line]
     return Command(name, options, tuple(positionals), alternatives, tuple(examples))
 
 
 def shape(example: str, options: dict[str, str], short: dict[str | None, str]) -> Shape:
-    used, positionals, words = [], 0, iter(shlex.split(example))
+    used, positionals, words = [], 0, iter(re.findall(r"""(?:'[^']*'?|"[^"]*"?|\S)+""", example))
     for word in words:
         option = short.get(word, word.partition("=")[0])
         if option not in options:

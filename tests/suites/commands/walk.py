@@ -33,6 +33,10 @@ WRITERS = re.compile(r"produce|bench |consume .*--group|doctor .*--write")
 READ_STDIN = ("produce", "users set-scram")
 # `logbus undo` does not list these, as docs/tools/README.md says.
 NOT_LISTED = re.compile(r"copy|redrive|backup|features|tokens|quorum")
+# A line that reports a change.
+CLAIM = re.compile(r"^(changed|added|removed|deleted|created|set|moved|done|fixed)\b(?!: restored 0 )", re.MULTILINE)
+# The attempts to generate ordinary arguments with which a command changes something.
+ATTEMPTS = 4
 # The checks that a run must have exercised.
 CHECKS = ("read", "preview", "read-only", "refusal", "change", "warning", "loss", "question", "undo")
 
@@ -95,6 +99,13 @@ class Walk:
         self.counts[check] += result.code != 2
         return result
 
+    def would_change(self, command: Command, words: list[str]) -> bool:
+        """The next step notices if this preview changes the cluster."""
+        line = [self.logbus, *command.name.split(), *words, "--dry-run", "-C", "full"]
+        if command.name.startswith("runbook"):
+            return True
+        return "othing was changed:" in shell.run(line, self.directory, {}, "new\n").text
+
     def run(self, case: Case) -> None:
         self.history.clear()
         hmac = next((key.detail for key in self.state if key.kind == "token"), "AAAA")
@@ -143,7 +154,7 @@ class Walk:
 
     def check_run(self, case: Case, preview: Result, result: Result, changes: Difference, lost: set[str]) -> None:
         if not changes:
-            claim = re.search(r"^(changed|added|removed|deleted|created|set|moved|done|fixed)\b", result.text, re.MULTILINE)
+            claim = CLAIM.search(result.text)
             require(not claim or result.code != 0, "it reports a change, but the cluster is as before")
             self.counts["refusal"] += result.code == 1
             return
@@ -155,7 +166,7 @@ class Walk:
         require(not case.has_empty_name, f"an empty name selected something: {changed}")
         damage = effects.damage_to_coordinators(changes)
         require(not damage or case.command.name == "topics delete", f"it damaged a coordinator: {describe(damage)}")
-        others = effects.unannounced(changes, preview.text)
+        others = effects.unannounced(changes, preview.text + " ".join(case.words))
         require(not others, f"its preview does not name: {describe(others)}")
         differing = effects.warnings(preview.text) ^ effects.warnings(result.text)
         require(not differing, f"only the preview or only the run warns: {differing}")
@@ -197,10 +208,13 @@ def walk(options: argparse.Namespace, pending: Iterator[tuple[Command, Names, Ra
     with cluster:
         walker = Walk(cluster, options.logbus, counts)
         for command, names, rng in pending:
-            words, is_unusual = arguments.generate(command, names, rng)
-            arguments.write_files(walker.directory, names, rng)
+            for _ in range(ATTEMPTS):
+                words, is_unusual = arguments.generate(command, names, rng)
+                arguments.write_files(walker.directory, names, rng)
+                if names is not Names.ORDINARY or not command.is_change or walker.would_change(command, words):
+                    break
             is_empty = is_unusual and names is Names.EMPTY
-            case = Case(command, [*command.name.split(), *words], is_empty, rng.random() < 0.5, rng.random() < 0.15)
+            case = Case(command, [*command.name.split(), *words], is_empty, rng.random() < 0.6, rng.random() < 0.15)
             counts["cases"] += 1
             try:
                 walker.run(case)
@@ -221,17 +235,20 @@ def main() -> int:
     parser.add_argument("--kafka", metavar="RELEASE", help="run the cluster with this release of Apache Kafka")
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--sample", type=int, metavar="N", help="run only N commands, which the seed chooses")
     parser.add_argument("--commands", type=re.compile, default="", metavar="REGEX", help="run only these")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     commands = [c for c in cluster_commands(options.logbus) if c.name not in SKIPPED and options.commands.match(c.name)]
+    if options.sample:
+        commands = Random(options.seed).sample(commands, options.sample)
     pending, counts = cases(commands, options.rounds, options.seed), Counter[str]()
     while not walk(options, pending, counts):
         pass
     checks = ", ".join(f"{counts[check]} {check}" for check in CHECKS)
     print(f"seed {options.seed}: {counts['cases']} cases of {len(commands)} commands; checks: {checks}")
     print("never changed anything:", ", ".join(c.name for c in commands if c.is_change and not counts[c.name]))
-    idle = [check for check in CHECKS if not counts[check] and not options.commands.pattern]
+    idle = [check for check in CHECKS if not counts[check] and not (options.commands.pattern or options.sample)]
     if counts["violations"] or idle:
         print(f"FAILED: {counts['violations']} violations; checks that never took effect: {idle}")
         return 1

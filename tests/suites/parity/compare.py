@@ -176,6 +176,8 @@ BELOW_USAGE = "of standard error the first line (all of a usage that argparse4j 
 ALLOWED = [
     (r"^kafka-run-class kafka\.admin\.ConfigCommand ", "the class has moved in Kafka 4.4; ours still goes by both names"),
     (r"^kafka-configs @B --describe --entity-type groups$", "Scala's sets of more than four come in an order of their own, ours are sorted"),
+    (r'(--create|--(delete|reset)-offsets --group @X-[gs]) --(input-)?topic ""', "Java's client refuses an empty topic name itself; we print the broker's words for the same exception"),
+    (r"^kafka-acls @B --remove (--allow-principal \S+ )?--topic @X-kept$", "without a terminal, both remove nothing and fail; Java's message is a NullPointerException"),
 ]
 ALLOWED = [(re.compile(pattern), reason) for pattern, reason in ALLOWED]
 

@@ -13,13 +13,17 @@ from tests.harness import Processes, free_port
 from .daemon import CLUSTER_PATH, Daemon
 from .table import REQUIRED, Row
 
+# These have no man page.
+HIDDEN = {"bench floor", "bench null-broker", "cluster health", "groups lag", "log-dirs describe"}
+HIDDEN |= {"sim", "sim check", "sim scale"}
+
 
 def commands(logbus: Path) -> set[str]:
     """Returns the native commands, which have man pages, and the Kafka-named tools, which have links."""
     with tempfile.TemporaryDirectory() as pages, tempfile.TemporaryDirectory() as links:
         subprocess.run([logbus, "man", "--dir", pages], check=True, capture_output=True)
         subprocess.run([logbus, "links", "install", links], check=True, capture_output=True)
-        found = {link.name.removesuffix(".sh") for link in Path(links).iterdir()}
+        found = HIDDEN | {link.name.removesuffix(".sh") for link in Path(links).iterdir()}
         for page in Path(pages).rglob("logbus-*.1"):
             text = page.read_text().replace("\\-", "-")
             # A command whose subcommand is optional also runs on its own.

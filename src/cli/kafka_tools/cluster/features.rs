@@ -245,7 +245,7 @@ pub(crate) fn dependencies<'a>(
 }
 
 /// Parses `feature=level`.
-fn parse_level(word: &str) -> Result<(String, i16), String> {
+pub(crate) fn parse_level(word: &str) -> Result<(String, i16), String> {
     let Some((name, level)) = word.split_once('=') else {
         return Err(format!("Can't parse feature=level string {word}: equals sign not found."));
     };
@@ -263,6 +263,9 @@ fn requested_levels(command: &str, options: &Namespace, out: &mut dyn Write) -> 
         None => Ok(()),
     };
     if command == "disable" {
+        if options.all("--feature").any(|name| name.trim().is_empty()) {
+            return Err(Stop::Failure("Provided feature can not be empty.".to_owned()));
+        }
         options.all("--feature").try_for_each(|name| add(name.to_owned(), 0))?;
         if levels.is_empty() {
             return Err(Stop::Failure("You must specify at least one feature to disable".to_owned()));

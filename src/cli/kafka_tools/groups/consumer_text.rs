@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use logbus_client::At;
 use logbus_kafka_common::grammar::usage::Streams;
+use logbus_kafka_common::java::split_list;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member, PartitionLag};
 
@@ -28,7 +29,7 @@ pub(crate) fn parse_states(words: &str) -> Result<Vec<String>, String> {
         let word = word.trim().to_ascii_lowercase();
         STATES.iter().skip(1).find(|(typed, _)| *typed == word).map(|(_, name)| (*name).to_owned())
     };
-    words.split(',').map(read).collect::<Option<Vec<String>>>().ok_or_else(|| {
+    split_list(words).map(read).collect::<Option<Vec<String>>>().ok_or_else(|| {
         let valid: Vec<&str> = STATES.iter().skip(1).map(|(_, name)| *name).collect();
         format!("Invalid state list '{words}'. Valid states are: {}", valid.join(", "))
     })
@@ -42,7 +43,7 @@ pub(crate) fn parse_types(words: &str) -> Result<Vec<String>, String> {
         _ => None,
     };
     let refuse = || format!("Invalid types list '{words}'. Valid types are: Consumer, Classic");
-    words.split(',').map(read).collect::<Option<Vec<String>>>().ok_or_else(refuse)
+    split_list(words).map(read).collect::<Option<Vec<String>>>().ok_or_else(refuse)
 }
 
 fn widest<'a>(min: usize, cells: impl Iterator<Item = &'a str>) -> usize {

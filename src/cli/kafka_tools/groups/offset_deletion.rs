@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use crate::groups::consumer_text::print_deleted;
 use logbus_client::{At, ClientError, Cluster};
 use logbus_kafka_common::cluster::Failure;
+use logbus_kafka_common::java::split_list;
 use logbus_kafka_common::report;
 use logbus_model::ErrorCode;
 use logbus_ops::{OpsError, Refusal, groups};
@@ -33,7 +34,7 @@ pub(crate) fn parse_topic_args(words: &[&str]) -> Result<Vec<TopicArg>, String> 
             let bad = || format!("Invalid partition '{text}' specified in topic arg '{word}''");
             text.parse::<i32>().map_err(|_| bad())
         };
-        Ok((topic.to_owned(), Some(partitions.split(',').map(number).collect::<Result<Vec<i32>, String>>()?)))
+        Ok((topic.to_owned(), Some(split_list(partitions).map(number).collect::<Result<Vec<i32>, String>>()?)))
     };
     words.iter().map(read).collect()
 }

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use logbus_client::At;
 use logbus_kafka_common::cluster::Failure;
 use logbus_kafka_common::grammar::usage::Streams;
+use logbus_kafka_common::java::split_list;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::share::StartOffset;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member};
@@ -19,7 +20,7 @@ pub(crate) fn parse_states(words: &str) -> Result<Vec<String>, String> {
     let read =
         |word: &str| STATES.iter().find(|state| state.eq_ignore_ascii_case(word.trim())).map(|s| (*s).to_owned());
     let refuse = || format!("Invalid state list '{words}'. Valid states are: {}", STATES.join(", "));
-    words.split(',').map(read).collect::<Option<Vec<String>>>().ok_or_else(refuse)
+    split_list(words).map(read).collect::<Option<Vec<String>>>().ok_or_else(refuse)
 }
 
 fn widest<'a>(min: usize, cells: impl Iterator<Item = &'a str>) -> usize {

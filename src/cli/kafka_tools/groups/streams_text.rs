@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use logbus_client::At;
 use logbus_kafka_common::cluster::Failure;
+use logbus_kafka_common::java::split_list;
 use logbus_ops::groups::streams::{StreamsGroup, StreamsMember, TaskIds};
 use logbus_ops::groups::{ListedGroup, PartitionLag};
 
@@ -18,8 +19,7 @@ const STATES: [&str; 6] = ["Empty", "NotReady", "Stable", "Assigning", "Reconcil
 pub(crate) fn parse_states(words: &str) -> Result<Vec<String>, String> {
     let read =
         |word: &str| STATES.iter().find(|state| state.eq_ignore_ascii_case(word.trim())).map(|s| (*s).to_owned());
-    words
-        .split(',')
+    split_list(words)
         .map(read)
         .collect::<Option<Vec<String>>>()
         .ok_or_else(|| format!("Invalid state list '{words}'. Valid states are: {}", STATES.join(", ")))

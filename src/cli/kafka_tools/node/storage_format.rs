@@ -144,7 +144,8 @@ fn levels(release: i16, options: &Namespace, is_static: bool) -> Result<BTreeMap
     let mut levels: BTreeMap<String, i16> =
         features::levels_of(release).map(|(name, level)| (name.to_owned(), level)).collect();
     for word in options.all("--feature") {
-        let (name, level) = parse_level(word).map_err(Stop::Failure)?;
+        let invalid = |text| Stop::uncaught("java.lang.RuntimeException", text);
+        let (name, level) = crate::cluster::features::parse_level(word).map_err(invalid)?;
         if name == METADATA_VERSION {
             return failed(
                 "Use --release-version instead of --feature metadata.version=X to avoid ambiguity.".to_owned(),

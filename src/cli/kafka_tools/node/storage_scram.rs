@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use logbus_kafka_common::java::split_list;
 use logbus_model::{ScramMechanism, Uuid, base64_decode};
 use logbus_wire::records::metadata::UserScramCredentialRecord;
 
@@ -23,14 +24,10 @@ pub fn parse(word: &str) -> Result<UserScramCredentialRecord, String> {
     credential(mechanism, components(list)?)
 }
 
-/// Parses comma-separated `key=value` pairs. Like Java's `split`, it drops trailing empty parts.
+/// Parses comma-separated `key=value` pairs.
 fn components(list: &str) -> Result<BTreeMap<&str, &str>, String> {
-    let mut parts: Vec<&str> = list.split(',').collect();
-    while parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
-        parts.pop();
-    }
     let mut pairs = BTreeMap::new();
-    for part in parts {
+    for part in split_list(list) {
         let (name, value) =
             part.split_once('=').ok_or_else(|| format!("No equals sign found in SCRAM component: {part}"))?;
         let quoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));

@@ -7,6 +7,7 @@ use logbus_client::{Isolation, OffsetAt};
 use logbus_kafka_common::cluster::{Failure, block_on, connect, warn_if_incomplete};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use logbus_kafka_common::java::split_list;
 use logbus_kafka_common::java::{TopicPattern, plain_addresses};
 use logbus_kafka_common::report;
 use logbus_model::TimestampMs;
@@ -160,11 +161,11 @@ impl Rule {
 fn rules(options: &Options) -> Result<Vec<Rule>, Stop> {
     let pattern = |text: &str| TopicPattern::new(text).map_err(|text| error_occurred(&text));
     if let Some(list) = options.value("topic-partitions").map_err(option_error)? {
-        return list.split(',').map(|text| rule(text, pattern)).collect();
+        return split_list(list).map(|text| rule(text, pattern)).collect();
     }
     let topic = pattern(options.value("topic").map_err(option_error)?.unwrap_or(".*"))?;
     let text = options.value("partitions").map_err(option_error)?.unwrap_or_default();
-    let ids = text.split(',').filter(|_| !text.is_empty()).map(str::parse);
+    let ids = split_list(text).filter(|_| !text.is_empty()).map(str::parse);
     let set = ids.collect::<Result<BTreeSet<i32>, _>>().map_err(|_| {
         error_occurred(&format!(
             "--partitions expects a comma separated list of numeric partition ids, but received: {text}"

@@ -11,6 +11,7 @@ use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse}
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
 use logbus_kafka_common::java::hash_map_order;
+use logbus_kafka_common::java::split_list;
 
 /// `kafka-configs`.
 pub(crate) const TOOL: Tool = Tool {
@@ -280,7 +281,7 @@ pub(crate) fn plan(options: &Options, load: impl FnOnce(&str) -> Result<Properti
     }
     hash_map_order(&mut set, |(key, _)| key);
     let words = options.values("delete-config");
-    let unset = words.iter().flat_map(|word| word.split(','));
+    let unset = words.iter().flat_map(|word| split_list(word));
     let unset = unset.map(|name| name.trim().to_owned()).collect();
     Ok(Plan { types, names, all, changes: Some(Changes { set, unset }) })
 }

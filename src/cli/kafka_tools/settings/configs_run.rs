@@ -175,13 +175,14 @@ impl ConfigsClient<'_> {
             bad_add.extend(added(&is_scram));
             bad_delete.extend(deleted(&is_scram));
         }
-        let (bad_add, bad_delete) = (bad_add.join(","), bad_delete.join(","));
         if !bad_add.is_empty() {
+            let bad_add = bad_add.join(",");
             return fail(format!(
                 "Only quota{and_scram} configs can be added for '{kind}' using --bootstrap-server. Unexpected config names: {bad_add}"
             ));
         }
         if !bad_delete.is_empty() {
+            let bad_delete = bad_delete.join(",");
             return fail(format!(
                 "Only quota{and_scram} configs can be deleted for '{kind}' using --bootstrap-server. Unexpected config names: {bad_delete}"
             ));

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use crate::{ActionError, Failure, Result};
 use logbus_client::{At, Cluster};
 use logbus_ops::groups::saved::{self, SavedOffset};
-use logbus_ops::groups::{undo_file, usage};
+use logbus_ops::groups::undo_file;
+use logbus_ops::usage;
 
 /// A group's offsets before their deletion.
 pub(super) struct Backup {

@@ -9,7 +9,7 @@ use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::groups::reset::check_inactive;
 use logbus_ops::groups::saved::{self, Restored};
-use logbus_ops::groups::usage::{self, Committing};
+use logbus_ops::usage::{self, Committing};
 use logbus_text::{display, style::Style, table::Table};
 
 /// The change of one committed offset.

@@ -65,6 +65,9 @@ impl Action for DeleteGroup {
         }
         report.confirm_with = (!report.warnings.is_empty()).then(|| self.0.clone());
         report.warnings.extend(plan.hidden.clone().filter(|_| report.has_changes));
+        if report.has_changes && plan.backup.offsets.as_ref().is_ok_and(|offsets| !offsets.is_empty()) {
+            report.warnings.push("a consumer that uses this group again starts at auto.offset.reset".to_owned());
+        }
         Ok((report, ()))
     }
 

@@ -139,7 +139,7 @@ impl Action for RestoreOffsets {
             let restored = offset_reset::restore(&context.cluster, &plan.saved, file.as_deref()).await?;
             report.undo = Some(Undo::Offsets(restored.undo_file));
             if let Some((applied, journal)) = plan.file.as_ref().zip(context.journal.as_ref()) {
-                report.warnings.extend(journal.mark_applied(applied).err().map(|error| error.message));
+                journal.mark_applied(applied, &mut report);
             }
         }
         Ok((report, plan.changes.clone()))

@@ -40,11 +40,14 @@ impl Action for MoveToLogDirs {
     }
 
     async fn preview(&self, context: &Context, (): &()) -> Result<(Report, Codes)> {
-        Ok(self.report("would move", requests::try_log_dirs(&context.cluster, &self.0).await?))
+        let (report, codes) = self.report("would move", requests::try_log_dirs(&context.cluster, &self.0).await?);
+        Ok((Report { has_changes: report.has_changes && !self.is_done(context).await, ..report }, codes))
     }
 
     async fn run(&self, context: &Context, (): &()) -> Result<(Report, Codes)> {
-        Ok(self.report("moving", requests::alter_log_dirs(&context.cluster, &self.0).await?))
+        let was_done = self.is_done(context).await;
+        let (report, codes) = self.report("moving", requests::alter_log_dirs(&context.cluster, &self.0).await?);
+        Ok((Report { has_changes: report.has_changes && !was_done, ..report }, codes))
     }
 
     async fn verify(&self, context: &Context, (): &(), codes: &Codes) -> Result<bool> {
@@ -60,6 +63,15 @@ impl MoveToLogDirs {
     pub fn command((topic, partition): &At, broker: i32, to: &str) -> SuggestedCommand {
         let command = SuggestedCommand::new("partitions move-dir").arg(format!("{topic}:{partition}"));
         command.option("--broker", broker).option("--to", to)
+    }
+
+    /// Returns whether every replica is known to be in its directory.
+    async fn is_done(&self, context: &Context) -> bool {
+        let now = requests::on_disk(&context.cluster, &self.0.keys().cloned().collect()).await.unwrap_or_default();
+        self.0.iter().all(|(replica, to)| {
+            let current = now.get(replica).filter(|dirs| dirs.future.is_none()).and_then(|dirs| dirs.current.as_ref());
+            current.map(Path::new) == Some(Path::new(to))
+        })
     }
 
     fn report(&self, verb: &str, codes: Codes) -> (Report, Codes) {

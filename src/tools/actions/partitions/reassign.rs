@@ -179,7 +179,7 @@ impl Action for Reassign {
             });
         }
         if let (Goal::File(applied), Some(journal)) = (&self.goal, &context.journal) {
-            report.warnings.extend(journal.mark_applied(applied).err().map(|error| error.message));
+            journal.mark_applied(applied, &mut report);
         }
         Ok((Report { undo: Some(Undo::Replicas(file)), ..report }, started))
     }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::Step;
-use crate::{ActionError, Result};
+use crate::{ActionError, Report, Result};
 use logbus_client::{Cluster, Topics, is_loopback};
 use logbus_model::TimestampMs;
 
@@ -155,8 +155,14 @@ impl Journal {
         replaced.map_err(|error| ActionError::file("write", &path, &error))
     }
 
-    /// Records that another command has applied an undo file.
-    pub(crate) fn mark_applied(&self, file: &Path) -> Result<()> {
+    /// Records that another command has applied an undo file, if it is that of a change.
+    pub(crate) fn mark_applied(&self, file: &Path, report: &mut Report) {
+        let marked = self.entry_of(file).and_then(|found| found.map(|entry| self.mark_undone(&entry)).transpose());
+        report.is_undo = matches!(marked, Ok(Some(())));
+        report.warnings.extend(marked.err().map(|error| error.message));
+    }
+
+    fn entry_of(&self, file: &Path) -> Result<Option<Entry>> {
         let file = fs::canonicalize(file).ok();
         let is_applied = |entry: &Entry| match &entry.steps[..] {
             [Step::Offsets { file: own } | Step::Replicas { file: own }] => {
@@ -166,8 +172,7 @@ impl Journal {
             }
             _ => false,
         };
-        let found = self.ids()?.into_iter().filter_map(|id| self.read(id).ok()).find(is_applied);
-        found.map_or(Ok(()), |entry| self.mark_undone(&entry))
+        Ok(self.ids()?.into_iter().filter_map(|id| self.read(id).ok()).find(is_applied))
     }
 }
 

@@ -7,8 +7,9 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::configs::{self, Resource};
-use crate::groups::{self, DescribedGroup, PartitionLag, usage};
+use crate::groups::{self, DescribedGroup, PartitionLag};
 use crate::topics::{self, ListedTopic};
+use crate::usage;
 use crate::{OpsError, Result};
 use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};

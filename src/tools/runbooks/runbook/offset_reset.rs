@@ -11,8 +11,8 @@ use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::groups::reset::{ClampReason, ResetTo, Scope};
 use logbus_ops::groups::saved;
-use logbus_ops::groups::usage::Committing;
 use logbus_ops::undo;
+use logbus_ops::usage::Committing;
 use logbus_ops::wait::{self, Condition};
 
 /// Resets a group's offsets.

@@ -56,6 +56,8 @@ impl Runbook for SkewedPartitions {
         let is_balanced = plan.moves.is_empty() && displaced == 0;
         if !plan.moves.is_empty() {
             run.found(format!("the brokers are unbalanced: {}", summary(&plan)));
+            let topics = std::collections::BTreeSet::from_iter(plan.moves.iter().map(|m| m.topic.clone()));
+            run.note(format!("the plan covers the whole cluster, and changes {}", logbus_actions::list(topics)));
             self.reassign(run, plan).await?;
         }
         if !is_balanced {

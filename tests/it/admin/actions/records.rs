@@ -27,7 +27,12 @@ fn deletes_exactly_the_previewed_records_and_names_the_groups_that_lose_some() {
     assert_eq!((&preview["confirm_with"], &preview["is_destructive"]), (&json!("orders"), &json!(true)));
     assert_says(&preview, "warnings", "have not consumed all of the records: slow (3 unread).");
     assert_eq!(starts(&setup), ["0", "0"]);
-    assert_eq!(console.run(&preview), json!({"lines": ["Deleted 4 records in 1 partition."], "undo": null}));
+    let lines = [
+        "Deleted 4 records in 1 partition.",
+        "warning: the records are deleted permanently.",
+        "warning: these groups have not consumed all of the records: slow (3 unread).",
+    ];
+    assert_eq!(console.run(&preview), json!({"lines": lines, "undo": null}));
     assert_eq!(starts(&setup), ["4", "0"]);
     assert_eq!(console.preview(&delete(json!({"time": "-1h"})))["token"], json!(null));
 

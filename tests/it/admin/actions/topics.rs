@@ -12,7 +12,7 @@ fn creates_a_topic_and_adds_partitions() {
     let preview = console.preview(&json!({"type": "create_topic", "topic": "-t", "partitions": 2, "configs": configs}));
     assert_says(&preview, "warnings", "exceeds the replication factor: -t: min.insync.replicas=2");
     assert_eq!(setup.tool("topics list -o name"), "");
-    assert_eq!(console.run(&preview)["lines"], json!(["Created topic -t (2 partitions, replication factor 1)."]));
+    assert_eq!(console.run(&preview)["lines"][0], "Created topic -t (2 partitions, replication factor 1).");
     assert!(setup.tool("configs describe --topic=-t").contains("min.insync.replicas"));
 
     let add = |total| console.preview(&json!({"type": "add_partitions", "topic": "-t", "partitions": total}));

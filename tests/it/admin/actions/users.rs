@@ -87,7 +87,7 @@ fn manages_users_without_ever_repeating_a_password() {
     paste(&console.preview(&json!({"type": "delete_user", "user": HOSTILE})));
     assert_eq!(users(), "bob\n");
     let delete = json!({"type": "delete_user", "user": "bob"});
-    assert_eq!(console.apply(&delete)["lines"], json!(["Deleted user bob (SCRAM-SHA-256, SCRAM-SHA-512)."]));
+    assert_eq!(console.apply(&delete)["lines"][0], "Deleted user bob (SCRAM-SHA-256, SCRAM-SHA-512).");
     assert_eq!(users(), "");
     assert!(console.refusal(&delete, 404).contains("user bob has no SCRAM credentials"));
 

@@ -351,6 +351,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("report stale", "", true, &[("--script /nowhere/x.sh", "cannot write /nowhere/x.sh: ")]),
     row("report capacity", "", true, &[("nothing", "nothing: ")]),
     row("topics skew", "clicks", true, &[("nothing", "nothing: ")]),
+    row("undo", "", true, &[("99999", "there is no such change")]),
     row("isr", "", true, &[("nothing", "cannot describe nothing: ")]),
     row("quorum describe", "", true, &[]),
     row(

@@ -48,7 +48,11 @@ fn acls_are_added_listed_explained_and_removed_with_native_and_kafka_named_tools
     );
     let denied = explain("--principal User:eve --operation read --topic clicks --host 10.0.0.7");
     assert_eq!(denied.code, 5);
-    assert!(denied.out.starts_with("not allowed: deny User:eve All on topic cl* from 10.0.0.0/8\n"), "{}", denied.out);
+    assert!(
+        denied.out.starts_with("not allowed: deny User:eve All on topics with prefix cl from 10.0.0.0/8\n"),
+        "{}",
+        denied.out
+    );
     let missing = explain("--principal User:alice --operation write --topic clicks");
     assert_eq!(missing.code, 5);
     assert!(missing.out.starts_with("not allowed: no ACL allows the operation\n"), "{}", missing.out);

@@ -135,3 +135,11 @@ def apply_manifest(c: Check) -> None:
     c.eventually(
         lambda: [c.oracle.config_value("topic", name, "max.message.bytes") for name in (old, new)], ["2000000"] * 2
     )
+
+
+@row("undo", access=Access.EXCLUSIVE)
+def undo_config_change(c: Check) -> None:
+    topic = c.new_topic(configs={"max.message.bytes": "2000000"})
+    c.run(f"configs set --topic {topic} max.message.bytes=3000000")
+    c.run("undo last --yes")
+    c.eventually(lambda: c.oracle.config_value("topic", topic, "max.message.bytes"), "2000000")

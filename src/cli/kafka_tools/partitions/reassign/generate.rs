@@ -9,6 +9,7 @@ use logbus_client::{At, Cluster};
 use logbus_kafka_common::cluster::Failure;
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::Streams;
+use logbus_kafka_common::java::split_list;
 use logbus_kafka_common::report;
 use logbus_ops::reassign::file;
 use logbus_ops::reassign::requests::LogDirs;
@@ -67,10 +68,7 @@ fn propose(layout: &Layout) -> Result<BTreeMap<At, Vec<i32>>, Failure> {
 }
 
 fn broker_list(list: &str) -> Result<BTreeSet<i32>, Failure> {
-    let mut words: Vec<&str> = list.split(',').collect();
-    while words.len() > 1 && words.last().is_some_and(|word| word.is_empty()) {
-        words.pop();
-    }
+    let words: Vec<&str> = split_list(list).collect();
     for word in &words {
         if word.parse::<i32>().is_err() {
             return Err(Failure::new("java.lang.NumberFormatException", format!("For input string: \"{word}\"")));

@@ -52,7 +52,7 @@ impl Args {
         let wanted = self.partitions.iter().map(|word| Ok(((parse_partition(word)?, self.broker), self.to.clone())));
         let wanted = wanted.collect::<Result<LogDirs, CliError>>()?;
         let context = self.connect.context()?;
-        self.output.validate(&[(); 0], |_, _| table(&[], self.dry_run))?;
+        self.output.validate(&[(); 0], |_, _| table(&[], ""))?;
         let (report, codes) = block_on(preview_or_run(&context, MoveToLogDirs(wanted), self.dry_run))??;
         let results: Vec<MoveResult> = codes
             .iter()
@@ -65,7 +65,12 @@ impl Args {
             })
             .collect();
         let names = || codes.keys().map(|(at, _)| name(at)).collect();
-        self.output.show("log-dir-moves", &results, names, |_, _| table(&results, self.dry_run))?;
+        let state = match (report.has_changes, self.dry_run) {
+            (false, _) => "already there",
+            (true, true) => "would move",
+            (true, false) => "moving",
+        };
+        self.output.show("log-dir-moves", &results, names, |_, _| table(&results, state))?;
         if report.has_changes && self.output.is_table() {
             match self.dry_run {
                 true => print_out("Nothing was changed: leave out --dry-run to move the replicas.\n")?,
@@ -89,13 +94,10 @@ fn parse_partition(word: &str) -> Result<At, CliError> {
     parsed.ok_or_else(|| CliError::usage(format!("expected TOPIC:PARTITION, got `{word}`")))
 }
 
-fn table(results: &[MoveResult], dry_run: bool) -> Table {
+fn table(results: &[MoveResult], state: &str) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">BROKER", "TO", "STATE"]);
     for result in results {
-        let state = result.error.map_or_else(
-            || if dry_run { "would move" } else { "moving" }.to_owned(),
-            |error| format!("refused: {error}"),
-        );
+        let state = result.error.map_or_else(|| state.to_owned(), |error| format!("refused: {error}"));
         table.row([
             result.topic.clone(),
             result.partition.to_string(),

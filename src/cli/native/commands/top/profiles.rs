@@ -39,7 +39,7 @@ impl ProfileSwitch {
     /// Replaces this process with `top` on the selected profile, if there is one.
     pub(super) fn restart(&self, options: &[String]) -> Result<(), CliError> {
         let Some(next) = self.next.get() else { return Ok(()) };
-        let mut top = Command::new(std::env::current_exe()?);
+        let mut top = Command::new(logbus_platform::process::executable()?);
         top.arg0("logbus").arg("top").arg(format!("--profile={next}")).args(options);
         let error = SERVICE_VARIABLES.iter().fold(&mut top, Command::env_remove).exec();
         Err(CliError::failed(format!("cannot start top on profile {next}: {error}")))

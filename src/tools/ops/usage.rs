@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::describe_one;
+use crate::groups::describe_one;
 use crate::lag::commit_log;
 use logbus_client::{At, Cluster};
 use logbus_lag::{CommitSchedule, GroupHistory};
