@@ -181,7 +181,16 @@ impl ConnectionArgs {
     ) -> Result<Option<String>, CliError> {
         let is_profile_named = self.profile.is_some() || env_var(PROFILE_VARIABLE).is_some();
         let is_named = is_profile_named && has_url(properties) || has_url(&self.file_properties()?);
-        Ok(env_var(variable).filter(|_| !is_named))
+        let url = env_var(variable).filter(|_| !is_named);
+        if url.is_some()
+            && let Some((profile, _)) = self.resolve()?.profile
+        {
+            static WARNED: std::sync::Once = std::sync::Once::new();
+            WARNED.call_once(|| {
+                note!("warning: {variable} is used, and may belong to another cluster than profile {profile}");
+            });
+        }
+        Ok(url)
     }
 
     /// Returns whether nothing selects a cluster, so that the local broker is meant.

@@ -2,10 +2,10 @@
 
 use logbus_client::{is_loopback, is_same_address, parse_bootstrap};
 
-/// Returns whether two lists have a server in common, so that they name the same cluster.
-pub(crate) fn overlap(first: &str, second: &str) -> bool {
-    let second = servers(second);
-    servers(first).iter().any(|a| second.iter().any(|b| is_same_address(a, b)))
+/// Returns whether every server of `list` is in one of the `known` lists.
+pub(crate) fn are_all_in(list: &str, known: &[&str]) -> bool {
+    let known = Vec::from_iter(known.iter().flat_map(|list| servers(list)));
+    servers(list).iter().all(|a| known.iter().any(|b| is_same_address(a, b)))
 }
 
 /// Returns the servers of a list that name this machine.

@@ -127,7 +127,7 @@ impl Settings {
     fn add_profile(&mut self, profile: Option<Layer>) {
         let Some((mut layer, (name, choice))) = profile.zip(self.profile.clone()) else { return };
         let own = [BOOTSTRAP, "bootstrap.controllers"].map(|key| layer.properties.get(key).unwrap_or_default());
-        let is_own = |servers: &String| own.iter().any(|own| addresses::overlap(own, servers));
+        let is_own = |servers: &String| addresses::are_all_in(servers, &own);
         let are_both_typed = choice == ProfileChoice::Typed && self.servers_source == Source::CommandLine;
         let is_foreign = !are_both_typed && self.servers_source != layer.source && own != [""; 2];
         if let Some(servers) = self.servers.as_ref().filter(|servers| is_foreign && !is_own(servers)) {

@@ -29,6 +29,11 @@ fn an_exported_profile_keeps_only_its_guards_for_another_address() {
 }
 
 #[test]
+fn one_foreign_address_in_a_list_withholds_the_credentials() {
+    assert!(resolve("bootstrap.servers=other:1,localhost:9092", "", ProfileChoice::Variable, FAR).is_other_cluster);
+}
+
+#[test]
 fn a_typed_profile_follows_a_typed_address_but_not_that_of_a_file() {
     let secret = |typed, file| resolve(typed, file, ProfileChoice::Typed, FAR).source_of("sasl.jaas.config").clone();
     assert_eq!(secret("bootstrap.servers=other:1", ""), Source::Profile("p".into(), ProfileChoice::Typed));

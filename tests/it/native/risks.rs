@@ -174,3 +174,30 @@ fn a_mistyped_name_gets_the_nearest_one() {
     assert_has(&run(&broker, "groups describe biling").err, "did you mean group billing?");
     assert_has(&run(&broker, "topics lsit").err, "did you mean `logbus topics list`?");
 }
+
+#[test]
+fn offsets_of_a_topic_with_another_id_are_restored_only_from_a_named_file() {
+    let (broker, client) = broker_with_records(&[0]);
+    done(&broker, "groups reset-offsets g --topic t --to-latest --execute");
+    done(&broker, "groups reset-offsets g --topic t --to-earliest --execute");
+    let reset = done(&broker, "undo -o name").lines().next().unwrap().to_owned();
+    done(&broker, "topics delete t --yes");
+    client.create("t", 2, &[]);
+    for words in ["groups undo-reset g --execute".to_owned(), format!("undo {reset} --yes")] {
+        let ran = run(&broker, &words);
+        assert_eq!(ran.code, 1, "{words}: {}", ran.out);
+        assert_has(&ran.err, "recreated since");
+    }
+}
+
+#[test]
+fn repeating_a_partial_undo_spares_later_changes() {
+    let (broker, _) = broker_with_records(&[0]);
+    done(&broker, "configs set --topic t segment.ms=700000 max.message.bytes=2000");
+    let first = done(&broker, "undo -o name").lines().next().unwrap().to_owned();
+    done(&broker, "configs set --topic t max.message.bytes=3000");
+    assert_eq!(run(&broker, &format!("undo {first} --yes")).code, 4);
+    done(&broker, "configs set --topic t segment.ms=700000");
+    assert_eq!(run(&broker, &format!("undo {first} --yes")).code, 1);
+    assert_has(&done(&broker, "configs describe --topic t"), "700000");
+}

@@ -12,7 +12,8 @@ PLACEMENT = ("leader", "directory")
 
 
 def difference(before: State, after: State) -> Difference:
-    keys = before.keys() | after.keys()
+    # Kafka deletes the directory of a removed replica a moment after the reassignment has ended.
+    keys = {key for key in before.keys() | after.keys() if key.kind != "directory" or key in after}
     return {key: (before.get(key), after.get(key)) for key in keys if before.get(key) != after.get(key)}
 
 
@@ -35,7 +36,9 @@ def losses(changes: Difference, before: State) -> set[str]:
         elif key.kind == "replicas" and new is not None and len(new) < len(old):
             found.add("replicas")
         elif key.kind == "config" and old == "compact" and Key("partitions", key.name) not in changes:
-            found.add("compaction")
+            retention = key._replace(detail=(key.detail[0], "retention.ms"))
+            is_kept = changes.get(retention, (None, before.get(retention)))[1] == "-1"
+            found.update([] if is_kept else ["compaction"])
         elif key.kind == "credential":
             found.add("a password")
     return found
@@ -47,7 +50,7 @@ def damage_to_coordinators(changes: Difference) -> Difference:
 
 def unannounced(changes: Difference, preview: str) -> Difference:
     """Returns the changes to resources that the preview and its command line neither name nor count."""
-    if re.search(r"\d+ (more|other|topics? (to|and))", preview):
+    if re.search(r"\d+ (more|other|topics? (to|and))|groups that match \*", preview):
         return {}
     deleted = {key.name for key, (_, new) in changes.items() if key.kind == "partitions" and new is None}
     is_erased = "__consumer_offsets" in deleted

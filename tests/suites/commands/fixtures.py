@@ -47,7 +47,8 @@ class Fixtures:
         self._oracle.delete_groups(list(groups))
         self._oracle.delete_topics(list(topics - {"payments"}))
         for key in (key for key in keys if key.kind == "quota"):
-            self.inspector.set_quota(*key.detail, self._original.get(key))
+            entity, name = key.detail
+            self.inspector.set_quota(entity, name, self._original.get(key))
         self._add_missing(self.inspector.state() if topics else state)
         return self.inspector.state()
 

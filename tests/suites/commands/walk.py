@@ -95,7 +95,7 @@ class Walk:
 
     def unchanged(self, check: str, words: list[str], profile: str) -> Result:
         result, changes = self.step(words, profile)
-        require(not changes, f"a {check} changed the cluster: {describe(changes)}")
+        require(not changes, f"the {check} changed the cluster: {describe(changes)}")
         self.counts[check] += result.code != 2
         return result
 

@@ -108,6 +108,10 @@ impl CopyArgs {
             return verify::run(&plan, output);
         }
         report::validate(output)?;
+        if let Some(groups) = self.translate_offsets.as_ref().filter(|_| self.common.dry_run) {
+            let groups = groups.join(", ");
+            note!("note: the copy would also commit the translated offsets of the groups that match {groups}");
+        }
         let _lock = self.common.lock(plan.has_pattern())?;
         let (preflight, finished) = block_on(async {
             let listener = metrics::bind(self.metrics_listener.as_deref()).await?;

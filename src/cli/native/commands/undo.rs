@@ -164,10 +164,8 @@ impl Args {
             outcome.changed |= self.yes && report.has_changes;
             exit = exit.or(self.show(&report, &mut outcome)?);
         }
-        let is_final =
-            reversal.left.len() == entry.steps.iter().filter(|s| matches!(s, Step::Irreversible { .. })).count();
-        if self.yes && is_final && exit == Exit::Done {
-            journal.mark_undone(entry)?;
+        if self.yes && exit == Exit::Done {
+            journal.mark_undone(entry, reversal.left_steps)?;
         }
         outcome.left = reversal.left;
         outcome.left.iter().for_each(|reason| CliError::failed(reason).print());

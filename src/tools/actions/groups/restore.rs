@@ -37,6 +37,8 @@ pub struct Plan {
     changes: OffsetChanges,
     /// The undo file that they come from.
     file: Option<PathBuf>,
+    /// Whether that file is for topics with other IDs.
+    is_foreign: bool,
     /// Whether that file is the group's last, and was applied before.
     is_undone: bool,
 }
@@ -80,10 +82,6 @@ impl Action for RestoreOffsets {
         let (mut saved, file) = self.source.load(cluster).await?;
         let origin = file.as_deref().map(Origin::from_attribute).unwrap_or_default();
         let is_last = matches!(self.source, OffsetsSource::LastUndoFile(_));
-        let is_undone = is_last && undo_file::was_undone_since(&saved);
-        if is_undone {
-            saved.offsets.clear();
-        }
         // All users of a host share its undo files, and no broker authorizes reading them.
         let topics = Resources::topics(saved.offsets.iter().map(|offset| &offset.topic)).topics;
         cluster.check_not_hidden(&topics).await.map_err(|error| match error.code() {
@@ -93,15 +91,31 @@ impl Action for RestoreOffsets {
             }
             None => error.into(),
         })?;
+        let recreated = origin.differences(&Origin::of(cluster, &topics).await?);
+        let is_foreign = !recreated.is_empty();
+        if let Some(file) = file.as_ref().filter(|_| is_last && is_foreign) {
+            let apply = SuggestedCommand::new("groups undo-reset").arg(file.display());
+            return Err(ActionError::blocked(
+                format!(
+                    "the last reset of group {} was made on another cluster with the same ID, or a topic was recreated \
+                     since",
+                    saved.group
+                ),
+                format!("`logbus undo` lists the changes to this cluster; `{apply}` applies those offsets anyway"),
+            ));
+        }
+        let is_undone = is_last && undo_file::was_undone_since(&saved, &origin);
+        if is_undone {
+            saved.offsets.clear();
+        }
         let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
-        let recreated = origin.differences(&Origin::of(cluster, &topics).await?).into_iter();
-        changes.warnings.extend(recreated.map(|text| format!("{text}, so the group may skip records")));
+        changes.warnings.extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")));
         if let OffsetsSource::Clone(from, _, topics) = &self.source
             && topics.is_empty()
         {
             changes.warnings.extend(hidden_offsets(cluster, from, "the copy").await?);
         }
-        Ok(Plan { saved, changes, file, is_undone })
+        Ok(Plan { saved, changes, file, is_foreign, is_undone })
     }
 
     fn resources(&self, Plan { changes, .. }: &Plan) -> Resources {
@@ -138,7 +152,9 @@ impl Action for RestoreOffsets {
             let file = self.undo_file.clone().or(of_undo);
             let restored = offset_reset::restore(&context.cluster, &plan.saved, file.as_deref()).await?;
             report.undo = Some(Undo::Offsets(restored.undo_file));
-            if let Some((applied, journal)) = plan.file.as_ref().zip(context.journal.as_ref()) {
+            if let Some((applied, journal)) = plan.file.as_ref().zip(context.journal.as_ref())
+                && !plan.is_foreign
+            {
                 journal.mark_applied(applied, &mut report);
             }
         }

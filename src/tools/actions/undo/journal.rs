@@ -17,6 +17,7 @@ use logbus_model::TimestampMs;
 const MAX_ENTRIES: u64 = 1_000;
 const FILE_PREFIX: &str = "logbus-change-";
 const VERSION: u32 = 1;
+const SAMPLED_TOPICS: usize = 20;
 
 /// A recorded change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -49,6 +50,12 @@ pub struct ClusterIdentity {
     id: Option<String>,
     /// The bootstrap servers, and the advertised ones that are not local.
     servers: BTreeSet<String>,
+    /// The advertised servers, if the bootstrap servers are not among them and may lead elsewhere tomorrow.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    advertised: BTreeSet<String>,
+    /// The IDs of a few topics, if those servers are local and so prove nothing either.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    sampled_topic_ids: BTreeMap<String, String>,
     /// The IDs of the topics that the change is about.
     pub(super) topic_ids: BTreeMap<String, String>,
 }
@@ -61,6 +68,12 @@ impl ClusterIdentity {
         // A bootstrap server that is not advertised may be a forwarded port, behind which `localhost` is elsewhere.
         let is_direct =
             advertised.clone().any(|a| config.bootstrap.iter().any(|b| logbus_client::is_same_address(&a, b)));
+        let indirect = BTreeSet::from_iter(advertised.clone().filter(|_| !is_direct));
+        let mut sampled_topic_ids = BTreeMap::new();
+        if indirect.iter().any(|address| is_loopback(address)) {
+            let topics = cluster.metadata(Topics::All).await?.topics.into_values().filter(|topic| !topic.id.is_zero());
+            sampled_topic_ids.extend(topics.take(SAMPLED_TOPICS).map(|topic| (topic.name, topic.id.to_string())));
+        }
         let all =
             config.bootstrap.iter().cloned().chain(advertised.filter(|address| is_direct || !is_loopback(address)));
         let route = config.route();
@@ -68,11 +81,18 @@ impl ClusterIdentity {
             target if route.is_tunneled() && is_loopback(&target) => format!("{target} through {route}"),
             target => target,
         };
-        Ok(ClusterIdentity { servers: all.map(name).collect(), id: metadata.cluster_id, topic_ids: BTreeMap::new() })
+        let (servers, id) = (all.map(name).collect(), metadata.cluster_id);
+        Ok(ClusterIdentity { id, servers, advertised: indirect, sampled_topic_ids, topic_ids: BTreeMap::new() })
     }
 
     fn is_same(&self, other: &ClusterIdentity) -> bool {
-        self.id == other.id && !self.servers.is_disjoint(&other.servers)
+        let are_both_indirect = !self.advertised.is_empty() && !other.advertised.is_empty();
+        let compared = self.sampled_topic_ids.iter();
+        let matches = Vec::from_iter(compared.filter_map(|(name, id)| Some(other.sampled_topic_ids.get(name)? == id)));
+        self.id == other.id
+            && !self.servers.is_disjoint(&other.servers)
+            && !(are_both_indirect && self.advertised.is_disjoint(&other.advertised))
+            && (matches.is_empty() || matches.contains(&true))
     }
 }
 
@@ -147,9 +167,11 @@ impl Journal {
         Ok((entries, errors))
     }
 
-    /// Records that a change was undone.
-    pub fn mark_undone(&self, entry: &Entry) -> Result<()> {
-        let (path, undone) = (self.path(entry.id), Entry { undone_ms: Some(TimestampMs::now().0), ..entry.clone() });
+    /// Records that a change was undone, except for the steps that are `left`. Only those are tried again.
+    pub fn mark_undone(&self, entry: &Entry, left: Vec<Step>) -> Result<()> {
+        let (path, rest) = (self.path(entry.id), Entry { steps: left, ..entry.clone() });
+        let undone =
+            if rest.is_revertible() { rest } else { Entry { undone_ms: Some(TimestampMs::now().0), ..entry.clone() } };
         let new = path.with_extension(format!("{}.new", std::process::id()));
         let replaced = write_new(&new, &undone).and_then(|()| fs::rename(&new, &path));
         replaced.map_err(|error| ActionError::file("write", &path, &error))
@@ -157,7 +179,8 @@ impl Journal {
 
     /// Records that another command has applied an undo file, if it is that of a change.
     pub(crate) fn mark_applied(&self, file: &Path, report: &mut Report) {
-        let marked = self.entry_of(file).and_then(|found| found.map(|entry| self.mark_undone(&entry)).transpose());
+        let marked =
+            self.entry_of(file).and_then(|found| found.map(|entry| self.mark_undone(&entry, Vec::new())).transpose());
         report.is_undo = matches!(marked, Ok(Some(())));
         report.warnings.extend(marked.err().map(|error| error.message));
     }
@@ -193,5 +216,18 @@ mod tests {
         assert_eq!(entry.steps.len(), 7);
         let clone = ClusterIdentity { servers: ["other:9092".to_owned()].into(), ..entry.cluster.clone() };
         assert_eq!([&entry.cluster, &clone].map(|cluster| journal.of_cluster(cluster).unwrap().0.len()), [1, 0]);
+    }
+
+    #[test]
+    fn a_forwarded_port_does_not_make_two_clusters_the_same() {
+        let behind_port = |advertised: &str, topic_id: &str| ClusterIdentity {
+            id: Some("default".to_owned()),
+            servers: ["localhost:9000".to_owned()].into(),
+            advertised: [advertised.to_owned()].into(),
+            sampled_topic_ids: [("t".to_owned(), topic_id.to_owned())].into(),
+            topic_ids: BTreeMap::new(),
+        };
+        let others = [behind_port("a:1", "x"), behind_port("b:1", "x"), behind_port("a:1", "y")];
+        assert_eq!(others.map(|other| behind_port("a:1", "x").is_same(&other)), [true, false, false]);
     }
 }

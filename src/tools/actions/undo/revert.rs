@@ -16,6 +16,7 @@ use logbus_client::{Cluster, Isolation, OffsetAt};
 use logbus_ops::acls::Filter;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::Change;
+use logbus_ops::groups::origin::Origin;
 use logbus_ops::offsets;
 
 /// How to revert a change.
@@ -25,10 +26,12 @@ pub struct Reversal {
     pub actions: Vec<Box<dyn AnyAction>>,
     /// The reasons why parts of the change stay.
     pub left: Vec<String>,
+    /// Those parts.
+    pub left_steps: Vec<Step>,
 }
 
-/// The name of a config or a quota, with its old and new values.
-type Values<T> = Vec<(String, Option<T>, Option<T>)>;
+/// The name of a config or a quota, with its old and new values and its step.
+type Values<'a, T> = Vec<(String, Option<T>, Option<T>, &'a Step)>;
 
 /// Reads the cluster, and decides how to revert a change.
 pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry) -> Result<Reversal> {
@@ -36,33 +39,38 @@ pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry) -> Result<Re
     let current = TopicIds::read(cluster, &topics).await?.into_text();
     let (mut reversal, mut new_topics, mut added, mut removed) =
         (Reversal::default(), Vec::new(), Vec::new(), Vec::new());
-    let (mut configs, mut quotas) = (BTreeMap::<_, Values<String>>::new(), BTreeMap::<_, Values<f64>>::new());
-    for step in entry.steps.iter().cloned() {
+    let (mut configs, mut quotas) = (BTreeMap::<_, Values<'_, String>>::new(), BTreeMap::<_, Values<'_, f64>>::new());
+    for step in &entry.steps {
         if let Some(topic) = step.topic().filter(|topic| current.get(*topic) != entry.cluster.topic_ids.get(*topic)) {
             let is_as_wanted = matches!(step, Step::NewTopic { .. }) && !current.contains_key(topic);
-            reversal.left.extend((!is_as_wanted).then(|| format!("topic {topic} was deleted or recreated since")));
+            if !is_as_wanted {
+                reversal.leave(step, format!("topic {topic} was deleted or recreated since"));
+            }
             continue;
         }
-        match step {
+        match step.clone() {
             Step::Config { resource_type, resource, name, old, new } => {
-                configs.entry((resource_type, resource)).or_default().push((name, old, new));
+                configs.entry((resource_type, resource)).or_default().push((name, old, new, step));
             }
-            Step::Quota { entity, name, old, new } => quotas.entry(entity).or_default().push((name, old, new)),
+            Step::Quota { entity, name, old, new } => quotas.entry(entity).or_default().push((name, old, new, step)),
             Step::Acl { acl, was_added: true } => added.push(acl.to_acl()),
             Step::Acl { acl, was_added: false } => removed.push(acl.to_acl()),
             Step::NewTopic { name } if has_had_records(cluster, &name).await? => {
-                reversal
-                    .left
-                    .push(format!("topic {name} has received records, so only `logbus topics delete` removes it"));
+                let reason = format!("topic {name} has received records, so only `logbus topics delete` removes it");
+                reversal.leave(step, reason);
             }
             Step::NewTopic { name } => new_topics.push(name),
+            Step::Offsets { file } if has_other_topics(cluster, &file).await? => {
+                reversal
+                    .leave(step, "a topic of the group was recreated since, so its old offsets do not apply".into());
+            }
             Step::Offsets { file } => {
                 reversal.add(RestoreOffsets { source: OffsetsSource::File(file), undo_file: None })
             }
             Step::Replicas { file } => {
                 reversal.add(Reassign { goal: Goal::File(file), throttle: None, undo_file: None })
             }
-            Step::Irreversible { what } => reversal.left.push(format!("{what}, which cannot be undone")),
+            Step::Irreversible { what } => reversal.leave(step, format!("{what}, which cannot be undone")),
         }
     }
     // Broker defaults sort after topics. They go first, so that no topic inherits the default that is being reverted.
@@ -110,19 +118,24 @@ impl Reversal {
         self.actions.push(Box::new(action));
     }
 
+    fn leave(&mut self, step: &Step, reason: String) {
+        self.left.push(reason);
+        self.left_steps.push(step.clone());
+    }
+
     /// Returns the old values of those settings that still have the new ones.
     fn unless_changed<T>(
         &mut self,
         subject: &str,
-        values: Values<T>,
+        values: Values<'_, T>,
         is_current: impl Fn(&String, &Option<T>) -> bool,
     ) -> Vec<(String, Option<T>)> {
         let mut restored = Vec::new();
-        for (name, old, new) in values.into_iter().filter(|(name, old, _)| !is_current(name, old)) {
+        for (name, old, new, step) in values.into_iter().filter(|(name, old, ..)| !is_current(name, old)) {
             if is_current(&name, &new) {
                 restored.push((name, old));
             } else {
-                self.left.push(format!("{name} of {subject} has changed again since; undo that change first"));
+                self.leave(step, format!("{name} of {subject} has changed again since; undo that change first"));
             }
         }
         restored
@@ -133,4 +146,9 @@ impl Reversal {
 async fn has_had_records(cluster: &Cluster, topic: &str) -> Result<bool> {
     let ends = offsets::get(cluster, &[topic.to_owned()], None, OffsetAt::Latest, Isolation::ReadUncommitted).await?;
     Ok(ends.iter().any(|end| end.offset != Some(0)))
+}
+
+async fn has_other_topics(cluster: &Cluster, undo_file: &std::path::Path) -> Result<bool> {
+    let origin = Origin::from_attribute(undo_file);
+    Ok(!origin.differences(&Origin::of(cluster, &origin.topics()).await?).is_empty())
 }

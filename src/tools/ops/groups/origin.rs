@@ -69,6 +69,12 @@ impl Origin {
         fsetxattr(file, ORIGIN_ATTRIBUTE, self.to_lines().as_bytes(), XattrFlags::empty()).is_ok()
     }
 
+    /// Returns the names of the topics.
+    #[doc(hidden)]
+    pub fn topics(&self) -> Vec<String> {
+        self.topic_ids.keys().cloned().collect()
+    }
+
     /// Returns the lines to append to an offsets file.
     pub fn to_lines(&self) -> String {
         let cluster = self.cluster_id.iter().map(|id| format!("{PREFIX}cluster {id}\n"));

@@ -19,11 +19,13 @@ pub fn for_undo(group: &str) -> PathBuf {
     undo::file(&format!("undone-{group}"))
 }
 
-/// Returns whether an undo has changed the group's offsets since these were saved.
+/// Returns whether an undo has changed the group's offsets since these were saved. `origin` is that of their file.
 #[doc(hidden)]
-pub fn was_undone_since(reset: &SavedOffsets) -> bool {
-    let mut undone = undo::files(&format!("undone-{}", reset.group)).into_iter().filter_map(|file| read(&file).ok());
-    undone.any(|undo| {
+pub fn was_undone_since(reset: &SavedOffsets, origin: &Origin) -> bool {
+    let files = undo::files(&format!("undone-{}", reset.group)).into_iter();
+    // Two clusters may have the same ID, but their topics do not.
+    let files = files.filter(|file| Origin::from_attribute(file).differences(origin).is_empty());
+    files.filter_map(|file| read(&file).ok()).any(|undo| {
         (&undo.group, &undo.cluster_id) == (&reset.group, &reset.cluster_id) && undo.taken_ms >= reset.taken_ms
     })
 }
