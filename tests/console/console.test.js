@@ -437,6 +437,14 @@ describe("actions", () => {
     await run("topics create big -p 2 --replication-factor 1");
     for (const partition of [0, 1]) await run(`produce big -p ${partition}`, `${"x".repeat(100_000)}\n`.repeat(200));
     const small = await sandbox.admin(["-C", "small"]);
+    await open(page, `${small.url}/#/c/small/brokers`);
+    await press("Rebalance…");
+    await press("Preview", dialog());
+    await see(/logbus brokers rebalance --leaders --replicas/, dialog());
+    await dialog().locator(".impact .meter").first().waitFor();
+    await assertSound("a plan");
+    if (process.env.SHOT) await page.screenshot({ path: process.env.SHOT });
+    await press("Cancel", dialog());
     await open(page, `${small.url}/#/c/small/brokers/2`);
     await act("Drain…", { throttle: "10kB" }, /logbus brokers drain 2/);
     await done();

@@ -36,7 +36,7 @@ use self::recorder::Recorder;
 use self::undo_files::UndoFiles;
 use crate::access::{GrantTable, Identity};
 use crate::{ApiResult, Daemon, Problem};
-use logbus_actions::partitions::ThrottleWatcher;
+use logbus_actions::partitions::ReassignmentWatcher;
 use logbus_alerts::Alerter;
 use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{ConnectClusters, ConnectError};
@@ -170,7 +170,7 @@ pub(crate) struct ManagedCluster {
     pub(crate) node_lag: LagCache,
     pub(crate) probe: Probe,
     pub(crate) undo_files: UndoFiles,
-    throttle_watcher: Arc<ThrottleWatcher>,
+    throttle_watcher: Arc<ReassignmentWatcher>,
     /// The built-in Schema Registry.
     pub(crate) registry: Option<Registry>,
     /// The client for the registry that the properties name.

@@ -187,6 +187,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "brokers drain",
         "logbus brokers drain 3                           show the reassignment plan\nlogbus brokers drain 3 --execute --throttle 20MB",
     ),
+    (
+        "brokers decommission",
+        "logbus brokers decommission 3                    show the plan\nlogbus brokers decommission 3 --execute",
+    ),
     ("brokers rebalance", "logbus brokers rebalance\nlogbus brokers rebalance --leaders"),
     (
         "brokers throttle",

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use crate::partitions::ThrottleWatcher;
+use crate::partitions::ReassignmentWatcher;
 use crate::undo::Journal;
 use crate::{Report, Resources, Result};
 use logbus_client::Cluster;
@@ -120,8 +120,8 @@ pub struct Context {
     pub connect: Option<ConnectClient>,
     /// The client for the Schema Registry.
     pub registry: Option<RegistryClient>,
-    /// Removes the throttle of a reassignment at its end, in a process that keeps running.
-    pub watcher: Option<Arc<ThrottleWatcher>>,
+    /// Runs a reassignment to its end, in a process that keeps running.
+    pub watcher: Option<Arc<ReassignmentWatcher>>,
     /// Records the changes for `logbus undo`.
     pub journal: Option<Journal>,
     /// Receives the description of a run, whether or not it succeeds. The last one is the most detailed.

@@ -6,6 +6,7 @@
 
 pub mod acls;
 mod action;
+pub mod brokers;
 mod command;
 pub mod configs;
 pub mod connectors;

@@ -2,25 +2,28 @@
 
 mod cancel;
 pub mod elect;
+mod goal;
 mod move_dir;
 mod placement;
 pub mod reassign;
 pub mod throttle;
+pub mod unfinished;
 mod watcher;
 
 pub use cancel::CancelReassignments;
 pub use elect::ElectLeaders;
+pub use goal::{Constraints, Goal};
 pub use move_dir::MoveToLogDirs;
 pub use placement::Placement;
-pub use reassign::{Goal, Reassign, Reassignment};
+pub use reassign::{Reassign, Reassignment, Running};
 pub use throttle::ChangeThrottles;
-pub use watcher::ThrottleWatcher;
+pub use watcher::ReassignmentWatcher;
 
 use crate::{Resources, Result, list, topics};
 use logbus_client::{At, Cluster, Partition, Topics};
 
-/// Allowed deviation of a broker's disk usage from the mean: 10%.
-pub const BALANCE_TOLERANCE: f64 = 0.1;
+/// The allowed deviation of a broker's disk usage and traffic from the mean.
+pub const BALANCE_TOLERANCE_PERCENT: u8 = 10;
 
 /// Topics, each with one partition or with `None` for all. Without a list, it selects the whole cluster.
 #[derive(Clone, Default)]

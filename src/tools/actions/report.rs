@@ -24,6 +24,8 @@ pub struct Report {
     pub items: Vec<Item>,
     /// The affected resources.
     pub table: Option<Table>,
+    /// The effect of a reassignment on each broker.
+    pub brokers: Vec<logbus_planner::BrokerImpact>,
     /// In a preview, the harm that the change can do.
     pub risk: Risk,
     /// In a preview, the name that a user must type, because the change cannot be undone.
@@ -38,8 +40,8 @@ pub struct Report {
     pub undo: Option<Undo>,
     /// After a run, the parts of the change that have no undo file. The journal takes them.
     pub steps: Vec<Step>,
-    /// Whether the run has reverted a change of the journal. It is not recorded, or `undo last` would repeat the mistake.
-    pub is_undo: bool,
+    /// Whether the run has resumed or reverted a change of the journal. `undo last` must not select such a run.
+    pub skips_journal: bool,
     /// After a run, the number under which `logbus undo` can revert it.
     pub journal_id: Option<u64>,
 }

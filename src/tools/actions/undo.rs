@@ -13,7 +13,9 @@ use crate::{Context, Report, Resources};
 
 /// Records a change in the context's journal, if it has one. A failure becomes a warning, because the change was made.
 pub async fn record(context: &Context, title: String, report: &mut Report) {
-    let Some(journal) = context.journal.as_ref().filter(|_| report.has_changes && !report.is_undo) else { return };
+    let Some(journal) = context.journal.as_ref().filter(|_| report.has_changes && !report.skips_journal) else {
+        return;
+    };
     let mut steps = std::mem::take(&mut report.steps);
     steps.extend(report.undo.as_ref().and_then(Step::of_file));
     let add = async {

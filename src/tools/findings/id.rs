@@ -97,6 +97,10 @@ kinds! {
     Reassigning = "reassigning",
     /// Too many partitions are not led by their preferred leader.
     LeaderImbalance = "leader-imbalance",
+    /// All replicas of a partition are in one rack, although the cluster has several.
+    SingleRack = "single-rack",
+    /// A partition has fewer replicas than others of its topic.
+    FewerReplicas = "fewer-replicas",
     /// The log cleaner has given up on replicas.
     CompactionFailed = "compaction-failed",
     /// Request latency is above the limit.

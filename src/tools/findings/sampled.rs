@@ -8,11 +8,13 @@ use logbus_model::{SortRows as _, SuggestedCommand, format};
 use logbus_ops::health::{self, Check, CheckId, Facts, Limits, Unit};
 
 /// The checks that are a finding as a whole.
-pub const KINDS: [(CheckId, Kind); 9] = [
+pub const KINDS: [(CheckId, Kind); 11] = [
     (CheckId::Quorum, Kind::QuorumDegraded),
     (CheckId::Coordinators, Kind::CoordinatorUnavailable),
     (CheckId::Reassignments, Kind::Reassigning),
     (CheckId::LeaderImbalance, Kind::LeaderImbalance),
+    (CheckId::SingleRack, Kind::SingleRack),
+    (CheckId::FewerReplicas, Kind::FewerReplicas),
     (CheckId::Uncleanable, Kind::CompactionFailed),
     (CheckId::Latency, Kind::SlowRequests),
     (CheckId::IsrChanges, Kind::IsrFlapping),

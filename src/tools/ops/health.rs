@@ -12,6 +12,7 @@ mod facts;
 mod id;
 mod lags;
 mod partial_view;
+mod placement;
 mod tombstones;
 mod unclean;
 
@@ -159,12 +160,13 @@ pub struct Inspection {
 /// Like [`check`], and also returns the measurements.
 #[doc(hidden)]
 pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Inspection> {
-    let (facts, gaps, unregistered) = facts::gather_with_gaps(cluster, sampling).await?;
+    let (facts, gaps, unregistered, metadata) = facts::gather_with_gaps(cluster, sampling).await?;
     let visibility = cluster.visibility().await?;
     let mut checks = evaluate(&facts, limits);
     if let Some(lag) = checks.iter_mut().find(|check| check.check == consumers::LAG_CHECK) {
         consumers::qualify_lag(lag, &gaps);
     }
+    checks.extend(placement::evaluate(&metadata, facts.moving.as_deref().unwrap_or_default()));
     unclean::advise(cluster, &facts, &mut checks).await;
     if !sampling.sample.is_zero() {
         checks.extend(consumers::rebalancing(cluster, facts.lags.as_deref().unwrap_or_default(), &gaps, limits).await);

@@ -1,6 +1,6 @@
 //! Describes the log directories of brokers: disk space, replicas and offset lag.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -78,6 +78,32 @@ pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Direc
         requests.spawn(async move { (id, describe_broker(&cluster, id).await) });
     }
     requests.join_all().await.into_iter().to_map()
+}
+
+/// The log directories of a broker that accept no new replicas (KIP-1066).
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Cordon {
+    pub dirs: BTreeSet<String>,
+    /// Whether those are all of its directories.
+    pub is_whole: bool,
+}
+
+/// Returns the cordon of each broker that supports cordons and responds.
+#[doc(hidden)]
+pub async fn cordons(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Cordon> {
+    let mut requests = JoinSet::new();
+    for &id in brokers {
+        let cluster = cluster.clone();
+        requests.spawn(async move {
+            let version = cluster.connection(Target::Broker(id)).await.ok()?.version_of::<DescribeLogDirsRequest>();
+            version.ok().filter(|version| *version >= 5)?;
+            let all = request(&cluster, id, &DescribeLogDirsRequest { topics: Some(Vec::new()) }).await.ok()?.results;
+            let dirs = all.iter().filter(|dir| dir.is_cordoned).map(|dir| dir.log_dir.clone()).to_set();
+            Some((id, Cordon { is_whole: !dirs.is_empty() && dirs.len() == all.len(), dirs }))
+        });
+    }
+    requests.join_all().await.into_iter().flatten().to_map()
 }
 
 /// Sends DescribeLogDirs to a broker, and checks the response as a whole.

@@ -249,13 +249,18 @@ fn at_risk(topic: &DescribedTopic, id: i32) -> impl Iterator<Item = Reason> {
     })
 }
 
+/// Returns the number of voters that follow the leader, without these nodes.
+#[doc(hidden)]
+pub fn live_voters_without(quorum: &Quorum, nodes: &[i32]) -> usize {
+    let others = quorum.voters.iter().filter(|voter| !nodes.contains(&voter.id));
+    others.filter(|voter| quorum.is_current(voter, MAX_VOTER_FETCH_AGE_MS)).count()
+}
+
 fn check_majority(quorum: &Quorum, id: i32) -> Option<Reason> {
     if !quorum.voters.iter().any(|voter| voter.id == id) {
         return None;
     }
-    let others = quorum.voters.iter().filter(|voter| voter.id != id);
-    let left = others.filter(|voter| quorum.is_current(voter, MAX_VOTER_FETCH_AGE_MS)).count();
-    let needed = quorum.majority();
+    let (left, needed) = (live_voters_without(quorum, &[id]), quorum.majority());
     (left < needed).then_some(Reason::QuorumMajority { left, needed })
 }
 

@@ -20,7 +20,7 @@ const USAGE_ERRORS: &[(&str, &str)] = &[
     ("topics frobnicate", "`logbus "),
     ("frobnicate", "`logbus "),
     ("topics alter t", "the following required arguments were not provided: "),
-    ("partitions reassign plan --drain x", "invalid value 'x' for '--drain <ID>': "),
+    ("partitions reassign plan --drain x", "invalid value 'x' for '--drain <ID,…>': "),
     ("partitions reassign plan --replace 1", "invalid value '1' for '--replace <OLD:NEW>': "),
     ("brokers throttle --rate 0", "invalid value '0' for '--rate <RATE>': "),
     ("topics list --sort size:up", "invalid value 'size:up' for '--sort <COLUMN[:desc]>': "),

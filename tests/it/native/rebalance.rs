@@ -55,3 +55,80 @@ fn a_drain_from_top_is_throttled_until_it_ends() {
     assert!(wait_until(|| !is_throttled()), "top removes the throttle");
     assert!(wait_until(|| per_broker(&cluster, "replicas")[2] == 0));
 }
+
+/// Starts three brokers with a topic `orders`, whose partitions have 1.5 MB each and one replica on `broker`.
+fn with_orders(broker: i32, partitions: usize) -> LocalCluster {
+    let cluster = LocalCluster::start(3, &["log.segment.delete.delay.ms=0"]);
+    cluster.tool(&format!("topics create orders --assignment {}", vec![broker.to_string(); partitions].join(",")));
+    for partition in 0..partitions {
+        let mut produce =
+            logbus(["produce", "orders", "--partition", &partition.to_string(), "-b", cluster.bootstrap()]);
+        assert_eq!(run_with_stdin(&mut produce, &format!("{}\n", "x".repeat(1000)).repeat(1_500)).code, 0);
+    }
+    cluster
+}
+
+fn data(cluster: &LocalCluster, words: &str) -> Value {
+    serde_json::from_str::<Value>(&cluster.try_tool(&format!("{words} -o json")).out).unwrap()["data"].take()
+}
+
+#[test]
+fn a_drain_keeps_to_free_space_and_cordons_and_a_decommission_unregisters() {
+    let cluster = with_orders(3, 2);
+    let refused = cluster.try_tool("brokers drain 3 --execute --disk-size 1500kB");
+    assert!(refused.code == 1 && refused.err.contains("not enough disk space for orders-0"), "{}", refused.err);
+    let losses = &data(&cluster, "report failures")["losses"];
+    assert_eq!([0, 2].map(|at| losses[at]["offline"].as_array().unwrap().len()), [0, 2]);
+
+    cluster.tool("configs set --broker 2 cordoned.log.dirs=*");
+    assert!(wait_until(|| data(&cluster, "brokers list")["cordoned"] == serde_json::json!([2])));
+    assert!(wait_until(|| cluster
+        .try_tool("topics create pinned --assignment 2 --dry-run")
+        .err
+        .contains("are cordoned")));
+    let drained = cluster.try_tool("brokers decommission 3 --execute");
+    assert!(drained.code == 5 && drained.err.contains("stop broker 3"), "{}", drained.err);
+    assert_eq!(per_broker(&cluster, "replicas"), [2, 0, 0]);
+
+    cluster.run_ok("stop 3");
+    assert!(wait_until(|| cluster.try_tool("brokers decommission 3 --execute").code == 0));
+    assert_eq!(per_broker(&cluster, "replicas"), [2, 0]);
+}
+
+#[test]
+fn a_killed_drain_resumes_and_leaves_no_throttle() {
+    let (cluster, state) = (with_orders(3, 4), tempfile::tempdir().unwrap());
+    let command = |words: &str| {
+        let mut command = logbus(words.split(' ').chain(["-b", cluster.bootstrap()]));
+        command.env("XDG_STATE_HOME", state.path());
+        command
+    };
+    let mut killed = command("brokers drain 3 --execute --throttle 1kB --moves-per-broker 1").spawn().unwrap();
+    let moving = || {
+        data(&cluster, "partitions reassign status --sample 0s --keep-throttle")["partitions"].as_array().unwrap().len()
+    };
+    assert!(wait_until(|| moving() > 0));
+    killed.kill().and_then(|()| killed.wait()).unwrap();
+    assert_eq!(moving(), 1);
+    let status = run_with_stdin(&mut command("partitions reassign status --sample 0s"), "");
+    assert!(status.err.contains("not started; to resume: logbus brokers drain 3 --execute"), "{}", status.err);
+
+    let resumed = run_with_stdin(&mut command("brokers drain 3 --execute --throttle 500MB"), "");
+    assert!(resumed.code == 0 && resumed.err.contains("resuming"), "{}", resumed.err);
+    assert!(wait_until(|| per_broker(&cluster, "replicas") == [2, 2, 0]));
+    assert!(wait_until(|| cluster.tool("brokers throttle").out == "No throttle is set.\n"));
+}
+
+#[test]
+fn inherited_throttles_and_short_partitions_are_reported() {
+    let cluster = LocalCluster::start(2, &[]);
+    cluster.tool("configs set --all-brokers follower.replication.throttled.rate=2000");
+    assert!(wait_until(|| data(&cluster, "brokers throttle")["default_rate"] == 2000));
+    cluster.tool("brokers throttle --clear");
+    assert!(wait_until(|| cluster.tool("brokers throttle").out == "No throttle is set.\n"));
+
+    cluster.tool("topics create short -p 2 -r 2");
+    cluster.tool("partitions reassign move short:1 --replicas 1 --execute");
+    assert!(wait_until(|| cluster.tool("topics list").out.contains(" 1-2 ")));
+    assert!(cluster.try_tool("health -o json").out.contains("fewer-replicas"));
+}

@@ -35,6 +35,8 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus broker --config", Handling::ExtraArgs("--admin-listener 127.0.0.1:@P")),
     ("logbus broker --data-dir", Handling::ExtraArgs("--admin-listener 127.0.0.1:@P")),
     ("logbus brokers can-restart", Handling::ExitCodes(&[0, 5])),
+    ("logbus brokers decommission 3 --execute", Handling::Skip("later examples need the broker; rebalance.rs runs it")),
+    ("logbus report failures", Handling::ExitCodes(&[0, 5])),
     ("logbus brokers drain", Handling::ExitCodes(&[0, 5])),
     ("logbus brokers rebalance", Handling::ExitCodes(&[0, 5])),
     ("logbus brokers restart", Handling::ExitCodes(&[0, 5])),
@@ -104,6 +106,8 @@ fn all() -> Vec<(String, Vec<String>)> {
 fn every_command_has_an_example() {
     let without: Vec<String> = all()
         .into_iter()
+        // The help of this hidden duplicate shows the spelling that users should learn.
+        .filter(|(path, _)| path != "cluster health")
         .filter(|(path, lines)| !lines.iter().any(|line| line.contains(&format!("logbus {path}"))))
         .map(|(path, _)| path)
         .collect();

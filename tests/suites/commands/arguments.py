@@ -80,7 +80,14 @@ VALUES: dict[str, Sequence[str]] = {
 }
 
 # These keep a command short, and a command that has them always gets them.
-LIMITS = {"--step-timeout": "2s", "--idle": "200ms", "--hold": "10ms", "--duration": "50ms", "--once": "", "--sample": "0"}
+LIMITS = {
+    "--step-timeout": "2s",
+    "--idle": "200ms",
+    "--hold": "10ms",
+    "--duration": "50ms",
+    "--once": "",
+    "--sample": "0",
+}
 OWN_LIMITS = {
     "wait": ["--timeout", "300ms"],
     "topics skew": ["--window", "1h"],
@@ -90,7 +97,18 @@ OWN_LIMITS = {
     "bench produce": ["--rate", "100"],
 }
 # The walk passes the first four itself. With the others, a command does not end, or ends before its change does.
-LEFT_OUT = {"--dry-run", "--execute", "--yes", "--no-headers", "--help", "--version", "--follow", "--watch", "--no-wait", "--mirror-maker"}
+LEFT_OUT = {
+    "--dry-run",
+    "--execute",
+    "--yes",
+    "--no-headers",
+    "--help",
+    "--version",
+    "--follow",
+    "--watch",
+    "--no-wait",
+    "--mirror-maker",
+}
 
 
 def generate(command: Command, names: Names, rng: Random) -> tuple[list[str], bool]:

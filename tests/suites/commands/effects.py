@@ -45,7 +45,11 @@ def losses(changes: Difference, before: State) -> set[str]:
 
 
 def damage_to_coordinators(changes: Difference) -> Difference:
-    return {key: change for key, change in changes.items() if key.name.startswith("__") and key.kind in ("partitions", "start")}
+    return {
+        key: change
+        for key, change in changes.items()
+        if key.name.startswith("__") and key.kind in ("partitions", "start")
+    }
 
 
 def unannounced(changes: Difference, preview: str) -> Difference:

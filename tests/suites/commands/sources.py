@@ -83,7 +83,10 @@ def generate(rng: Random) -> Case:
         return Source(name, cluster, rng.random() < 0.7, rng.random() < 0.25, read_only, protect, rng.random() < 0.2)
 
     command = rng.choice(list(COMMANDS))
-    options, is_kafka_tool = source("options", 1 if command.startswith("kafka-") else 0.45), command.startswith("kafka-")
+    options, is_kafka_tool = (
+        source("options", 1 if command.startswith("kafka-") else 0.45),
+        command.startswith("kafka-"),
+    )
     if not command.startswith(("produce", "consume")):
         options = Source("options", options.cluster, has_tunnel=options.has_tunnel and not is_kafka_tool)
     chances = {"typed": 0 if is_kafka_tool else 0.3, "exported": 0.45, "current": 0.6}
@@ -134,10 +137,16 @@ class World:
         cluster = LogbusCluster(broker, 1, users=list(USERS.values()), configs=configs, cluster_id="L" * 21 + "w")
         node, self.home = cluster.nodes[1], cluster.home
         recorder = Recorder(node.add_listener("RECORDED", "SASL_PLAINTEXT"))
-        node.configs["advertised.listeners"] = node.configs["advertised.listeners"].replace(recorder.target, recorder.address)
-        node.configs["listener.name.recorded.plain.sasl.jaas.config"] = node.configs["listener.name.clients.plain.sasl.jaas.config"]
+        node.configs["advertised.listeners"] = node.configs["advertised.listeners"].replace(
+            recorder.target, recorder.address
+        )
+        node.configs["listener.name.recorded.plain.sasl.jaas.config"] = node.configs[
+            "listener.name.clients.plain.sasl.jaas.config"
+        ]
         oracle = Oracle(cleanup.enter_context(cluster))
-        results(oracle.admin.create_topics([ca.NewTopic(name, 1) for name in ("t", *(f"keep-{n}" for n in range(cases)))]))
+        results(
+            oracle.admin.create_topics([ca.NewTopic(name, 1) for name in ("t", *(f"keep-{n}" for n in range(cases)))])
+        )
         oracle.produce("t", [Record(0, None, "record")])
         return recorder
 
@@ -151,7 +160,9 @@ class World:
             "logbus.protect": source.protect,
             "group.id": source.has_group and "billing",
         }
-        return {key: value for key, value in all_values.items() if value} | (login_module if source.has_password else {})
+        return {key: value for key, value in all_values.items() if value} | (
+            login_module if source.has_password else {}
+        )
 
     def write(self, path: Path, source: Source) -> None:
         path.write_text("".join(f"{key}={value}\n" for key, value in self.properties(source).items()))
@@ -162,7 +173,9 @@ class World:
         takes_properties = words[0] in ("produce", "consume")
         for key, value in own.items():
             option = {"bootstrap.servers": "--bootstrap-server", "logbus.proxy": "--proxy"}.get(key)
-            words += [option, value] if option and (not takes_properties or rng.random() < 0.5) else ["-X", f"{key}={value}"]
+            words += (
+                [option, value] if option and (not takes_properties or rng.random() < 0.5) else ["-X", f"{key}={value}"]
+            )
         if case.file:
             self.write(self.home / "client.properties", case.file)
             words += ["--command-config", "client.properties"]

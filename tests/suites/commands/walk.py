@@ -118,7 +118,9 @@ class Walk:
         elif WRITERS.match(" ".join(words)):
             self.unchanged("read-only", words, "read-only")
             before = self.state
-            lost = effects.losses(self.step(words, profile)[1], before) - ({"offsets"} if words[0] == "consume" else set())
+            lost = effects.losses(self.step(words, profile)[1], before) - (
+                {"offsets"} if words[0] == "consume" else set()
+            )
             require(not lost, f"it lost {lost}")
         else:
             self.unchanged("read", words, profile)
@@ -170,7 +172,9 @@ class Walk:
         require(not others, f"its preview does not name: {describe(others)}")
         differing = effects.warnings(preview.text) ^ effects.warnings(result.text)
         require(not differing, f"only the preview or only the run warns: {differing}")
-        require(not lost or re.search(r"^warning: |skip", result.text, re.MULTILINE), f"it lost {lost} without a warning")
+        require(
+            not lost or re.search(r"^warning: |skip", result.text, re.MULTILINE), f"it lost {lost} without a warning"
+        )
         require(not (case.is_protected and lost & {"records", "offsets", "compaction"}), f"it lost protected {lost}")
         self.counts.update(["warning"] * bool(effects.warnings(result.text)) + ["loss"] * bool(lost))
 

@@ -72,7 +72,7 @@ pub(super) fn parse(
             let source = OffsetsSource::File(undo_file(&undo_id, &Subject::Group(group))?);
             Box::new(RestoreOffsets { source, undo_file: None })
         }
-        Action::DrainBroker { broker, throttle } => reassign(Goal::Drain(broker), throttle)?,
+        Action::DrainBroker { broker, throttle } => reassign(Goal::Drain(vec![broker]), throttle)?,
         Action::RestoreReplicas { broker, undo_id, throttle } => {
             reassign(Goal::File(undo_file(&undo_id, &Subject::Broker(broker))?), throttle)?
         }
@@ -166,7 +166,7 @@ pub(super) fn chosen(partitions: Option<Vec<i32>>) -> Result<Option<Vec<i32>>> {
 pub(super) fn reassign(goal: Goal, rate: Option<Scalar>) -> Result<Box<dyn AnyAction>> {
     let rate = throttle::parse_rate(rate.as_ref().map_or(DEFAULT_THROTTLE, |rate| &rate.0));
     let rate = rate.map_err(|reason| ActionError::usage(format!("invalid throttle: {reason}")))?;
-    Ok(Box::new(Reassign { goal, throttle: Some(rate), undo_file: None }))
+    Ok(Box::new(Reassign::in_batches(goal, Some(rate))))
 }
 
 fn scope(topic: Option<String>, partitions: Option<Vec<i32>>) -> Result<Scope> {

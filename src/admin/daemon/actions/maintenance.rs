@@ -13,7 +13,7 @@ use crate::access::Role;
 use crate::clusters::undo_files::{Subject, UndoFiles};
 use logbus_actions::credentials::DeleteUser;
 use logbus_actions::groups::DeleteOffsets;
-use logbus_actions::partitions::{Goal, Placement};
+use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Placement};
 use logbus_actions::topics::TrimTopic;
 use logbus_actions::{ActionError, AnyAction, Result, Undo};
 use logbus_model::TimestampMs;
@@ -47,6 +47,10 @@ pub(crate) enum Maintenance {
     },
     /// Undoes a reassignment within a topic. `undo_id` identifies its undo file.
     RestoreAssignment { topic: String, undo_id: String, throttle: Option<Scalar> },
+    /// Balances replicas and leaders across the brokers.
+    Rebalance { throttle: Option<Scalar> },
+    /// Undoes that. `undo_id` identifies its undo file.
+    UndoRebalance { undo_id: String, throttle: Option<Scalar> },
     /// Sets a user's password for one SCRAM mechanism, which creates the user if necessary.
     SetPassword { user: String, mechanism: String, iterations: Option<i32>, password: Password },
     /// Deletes a user's credential for one SCRAM mechanism, or for all.
@@ -61,6 +65,8 @@ impl Maintenance {
         "set_replication_factor",
         "reassign_partitions",
         "restore_assignment",
+        "rebalance",
+        "undo_rebalance",
         "set_password",
         "delete_user",
     ];
@@ -82,6 +88,7 @@ impl Maintenance {
             | Maintenance::ReassignPartitions { topic, .. }
             | Maintenance::RestoreAssignment { topic, .. } => vec![topic],
             Maintenance::SetPassword { user, .. } | Maintenance::DeleteUser { user, .. } => vec![user],
+            Maintenance::Rebalance { .. } | Maintenance::UndoRebalance { .. } => Vec::new(),
         }
     }
 
@@ -111,6 +118,13 @@ impl Maintenance {
             Maintenance::RestoreAssignment { topic, undo_id, throttle } => {
                 reassign(Goal::File(undo_file(&undo_id, &Subject::Topic(topic))?), throttle)?
             }
+            Maintenance::Rebalance { throttle } => reassign(
+                Goal::Rebalance { replicas: true, leaders: true, tolerance: BALANCE_TOLERANCE_PERCENT },
+                throttle,
+            )?,
+            Maintenance::UndoRebalance { undo_id, throttle } => {
+                reassign(Goal::File(undo_file(&undo_id, &Subject::Cluster)?), throttle)?
+            }
             Maintenance::SetPassword { user, mechanism, iterations, password } => {
                 Box::new(users::set(user, &mechanism, iterations, password)?)
             }
@@ -122,7 +136,9 @@ impl Maintenance {
     /// Returns a sentence about what the equivalent command needs beyond its arguments.
     pub(super) fn command_note(&self) -> Option<String> {
         match self {
-            Maintenance::RestoreAssignment { .. } => Some(crate::clusters::undo_files::command_note()),
+            Maintenance::RestoreAssignment { .. } | Maintenance::UndoRebalance { .. } => {
+                Some(crate::clusters::undo_files::command_note())
+            }
             Maintenance::SetPassword { .. } => Some("the command reads the password from stdin".to_owned()),
             _ => None,
         }
@@ -141,6 +157,12 @@ impl Maintenance {
             ) => {
                 let undo_id = files.register(Subject::Topic(topic.clone()), file);
                 Some(Request::Maintenance(Maintenance::RestoreAssignment { topic, undo_id, throttle }))
+            }
+            (Maintenance::Rebalance { throttle }, Undo::Replicas(file)) => {
+                Some(Request::Maintenance(Maintenance::UndoRebalance {
+                    undo_id: files.register(Subject::Cluster, file),
+                    throttle,
+                }))
             }
             _ => None,
         }

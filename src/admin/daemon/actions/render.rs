@@ -10,10 +10,15 @@ use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use crate::error::one_line;
 use logbus_actions::{ActionError, Confirm, Context, Risk, Undo};
 use logbus_model::{SuggestedCommand, shell_word};
+use logbus_planner::BrokerImpact;
 use logbus_text::table::{self, Side};
 
-/// Previews the action of a request. The run is returned beside the preview, whose own plan stays empty.
-pub(crate) async fn preview(caller: &ClusterContext, request: &Request) -> ApiResult<(Preview, Option<Run>)> {
+/// Previews the action of a request. The run is returned beside the preview, whose own plan stays empty. So is
+/// the effect of a reassignment on each broker.
+pub(crate) async fn preview(
+    caller: &ClusterContext,
+    request: &Request,
+) -> ApiResult<(Preview, Option<Run>, Vec<BrokerImpact>)> {
     let action = request.clone().parse(&caller.managed.undo_files)?;
     let context = context(caller, request)?;
     // The command for the audit log lacks the record. The one in the dialog has its key and headers among the options.
@@ -59,7 +64,7 @@ pub(crate) async fn preview(caller: &ClusterContext, request: &Request) -> ApiRe
         deletes_records: report.risk == Risk::DeletesRecords,
         plan: None,
     };
-    Ok((preview, dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm))))
+    Ok((preview, dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm)), report.brokers))
 }
 
 /// Adds the services that a request needs. An invalid config of another service does not matter to it.

@@ -25,6 +25,7 @@ pub(crate) enum Subject {
     Group(String),
     Topic(String),
     Broker(i32),
+    Cluster,
 }
 
 /// The recent undo files of one cluster, oldest first.

@@ -215,7 +215,8 @@ pub(crate) async fn drain_broker(
         return Err(Problem::bad_request("throttle must be at least 1: a throttle of 0 would stall the reassignment"));
     }
     let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
-    let action = Reassign { goal: Goal::Drain(id), throttle: body.throttle, undo_file: None };
+    // A client takes an empty list of reassignments for the end of the drain, so all moves must start now.
+    let action = Reassign::at_once(Goal::Drain(vec![id]), body.throttle);
     let (report, Reassignment { plan, .. }) = match runner.run_each(action, body.validate_only).await {
         Err(error) if error.code == Some(ErrorCode::BrokerIdNotRegistered) => {
             return Err(Problem::not_found(format!("Broker {id} cannot be found.")));

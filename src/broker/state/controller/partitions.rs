@@ -68,8 +68,12 @@ pub(super) fn validate_manual_assignment(
     let mut sorted = replicas.clone();
     sorted.sort();
     for (at, id) in sorted.iter().enumerate() {
-        if image.broker(*id).is_none() {
-            return bad(format!("broker {id}, but no such broker is registered."));
+        match image.broker(*id) {
+            None => return bad(format!("broker {id}, but no such broker is registered.")),
+            Some(broker) if broker.is_cordoned() => {
+                return bad(format!("broker {id}, but all its log directories are cordoned."));
+            }
+            Some(_) => {}
         }
         if at > 0 && sorted[at - 1] == *id {
             return bad(format!("the broker {id} more than once."));

@@ -2,6 +2,7 @@
 
 mod api_versions;
 mod can_restart;
+mod decommission;
 mod describe;
 mod drain;
 mod leaders;
@@ -39,9 +40,13 @@ pub enum Verb {
     /// For each broker, waits until a restart is safe, runs your command, waits for a new process and for its replicas
     /// to be in sync, and restores its leaders. The active controller goes last. The first failure stops the run.
     Restart(restart::Args),
-    /// Move all replicas off a broker
+    /// Move all replicas off brokers
     Drain(drain::DrainArgs),
-    /// Balance replicas and disk usage across brokers
+    /// Cordon, drain and unregister brokers (exit code 5 if they are empty, but still running)
+    ///
+    /// Run it once to empty the brokers, stop them, and run it again to unregister them.
+    Decommission(decommission::Args),
+    /// Balance racks, disk usage, traffic and replicas across brokers
     Rebalance(drain::RebalanceArgs),
     /// Set, show or remove replication throttles
     Throttle(throttle::Args),
@@ -59,6 +64,7 @@ impl Verb {
             Verb::CanRestart(args) => args.run(),
             Verb::Restart(args) => args.run(),
             Verb::Drain(args) => args.run(),
+            Verb::Decommission(args) => args.run(),
             Verb::Rebalance(args) => args.run(),
             Verb::Throttle(args) => args.run(),
         }

@@ -14,7 +14,9 @@ use logbus_client::Cluster;
 use logbus_model::{SortRows as _, TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
+use logbus_reassignment::inherited_rates;
 
+const THROTTLE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 /// With more replicas than this, the output is grouped by cause.
 const MAX_ROWS: usize = 10;
 /// Maximum number of topics to name for one cause.
@@ -43,9 +45,22 @@ impl Args {
         let operation = |cluster: Cluster| async move {
             let found = isr::out_of_sync(&cluster, names.as_deref()).await?;
             let is_partial_view = found.is_empty() && names.is_none() && !cluster.visibility().await?.all_topics;
-            Ok::<_, OpsError>((found, is_partial_view))
+            let lagging = found.iter().filter(|f| f.why == OutOfSyncReason::Lagging);
+            let lagging = Vec::from_iter(lagging.map(|f| (f.topic.as_str(), f.leader, f.replica)));
+            let throttle = match lagging.is_empty() {
+                true => None,
+                // The replicas matter more than the throttle, so a broker that hangs must not delay them for long.
+                false => {
+                    match tokio::time::timeout(THROTTLE_TIMEOUT, inherited_rates::explain(&cluster, &lagging)).await {
+                        Ok(Ok(sentence)) => sentence,
+                        _ => Some("the replication throttles could not be read".to_owned()),
+                    }
+                }
+            };
+            Ok::<_, OpsError>((found, is_partial_view, throttle))
         };
-        let ((found, is_partial_view), evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        let ((found, is_partial_view, throttle), evidence) =
+            self.connect.run_with_evidence("querying all brokers", operation)?;
         let missing = PartialResult::from_evidence(&evidence);
         if found.is_empty() && self.output.is_table() {
             if missing.is_empty() {
@@ -67,6 +82,7 @@ impl Args {
                      controller listener; `logbus cluster history` reads it from the log files"
                 );
             }
+            throttle.iter().for_each(|sentence| note!("note: {sentence}; see `logbus brokers throttle`"));
             if is_grouped && !self.output.is_arranged() {
                 note!("hint: -o wide lists every replica");
             }

@@ -2,6 +2,8 @@
 
 pub(super) mod elect;
 pub(super) mod execute;
+pub mod impact;
+pub mod limits;
 mod move_dir;
 mod reassign;
 

@@ -1,6 +1,7 @@
 //! `logbus report`.
 
 mod capacity;
+mod failures;
 mod stale;
 
 use clap::Subcommand;
@@ -14,6 +15,8 @@ pub enum Verb {
     Stale(stale::Args),
     /// Estimate the disk space and network bandwidth that topics need
     Capacity(capacity::Args),
+    /// Show what the loss of each broker or rack would do (exit code 5 if it causes an outage)
+    Failures(failures::Args),
 }
 
 impl Verb {
@@ -22,6 +25,7 @@ impl Verb {
         match self {
             Verb::Stale(args) => args.run(),
             Verb::Capacity(args) => args.run(),
+            Verb::Failures(args) => args.run(),
         }
     }
 }

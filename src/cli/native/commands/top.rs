@@ -19,7 +19,7 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_actions::partitions::ThrottleWatcher;
+use logbus_actions::partitions::ReassignmentWatcher;
 use logbus_actions::{Context, with_connection_options};
 use logbus_cli_common::terminal;
 use logbus_client::{ClientError, Cluster};
@@ -180,7 +180,7 @@ impl Args {
         // Use two threads, so that a slow cluster does not delay key presses.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let cluster = Cluster::new(config);
-        let drains = Arc::<ThrottleWatcher>::default();
+        let drains = Arc::<ReassignmentWatcher>::default();
         let context =
             Context { watcher: Some(Arc::clone(&drains)), cluster: cluster.clone(), ..self.connect.context()? };
         let switch =
@@ -206,7 +206,8 @@ impl Args {
         runtime.shutdown_background();
         if let Some(undo) = drains.running() {
             let status = SuggestedCommand::new("partitions reassign status").arg(undo.display());
-            note!("The drain is still running. When it finishes, remove its throttle with:");
+            note!("The drain is still running, but starts no further moves. Resume it with `logbus brokers drain`, or");
+            note!("remove its throttle once the started moves have finished:");
             note!("  {}", with_connection_options(&status, &self.connect.typed_options()));
         }
         switch.restart(&kept)?;

@@ -75,10 +75,18 @@ impl Action for CancelReassignments {
         replaced.map(|(at, _)| format!("the reassignment of {} changed", name(at)))
     }
 
-    async fn run(&self, context: &Context, (_, moving): &Self::Plan) -> Result<(Report, Vec<At>)> {
+    async fn run(&self, context: &Context, (selected, moving): &Self::Plan) -> Result<(Report, Vec<At>)> {
         let prior = self.prior_throttles.clone().or_else(|| context.watcher.as_ref()?.prior_throttles());
+        let unfinished = super::unfinished::Unfinished::find(context).await?;
+        let prior = prior.or_else(|| Some(unfinished.as_ref()?.record.job.throttle.clone()?.1));
+        if selected.is_none() {
+            context.watcher.iter().for_each(|watcher| watcher.stop());
+        }
         let only = moving.keys().cloned().collect();
         let (cancelled, cleared) = apply::cancel(&context.cluster, Some(&only), prior.as_ref()).await?;
+        if let Some(unfinished) = unfinished.filter(|unfinished| selected.is_none() && !unfinished.is_running) {
+            unfinished.discard(&context.cluster).await?;
+        }
         let mut report = report("cancelled", &cancelled);
         report.lines.extend(cleared_lines(&cleared));
         Ok((report, cancelled))

@@ -1,4 +1,4 @@
-//! Plans the reassignment of chosen partitions, and warns of a placement that tolerates fewer failures.
+//! Checks the brokers for chosen partitions, and warns of a placement that tolerates fewer failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,12 +6,12 @@ use crate::groups::Selection;
 use crate::{ActionError, Result, list, topics};
 use logbus_client::{At, Cluster};
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
-use logbus_ops::OpsError;
 use logbus_ops::cluster::{Node, listed_brokers};
-use logbus_ops::reassign::{Layout, Move, Plan, apply, balance, gather, name};
+use logbus_ops::reassign::{Layout, Move, Plan, apply, name};
 use logbus_text::display;
 
 /// The brokers that chosen partitions are reassigned to.
+#[derive(Clone)]
 pub enum Placement {
     /// Each partition gets exactly these replicas, the preferred leader first.
     Replicas(Vec<i32>),
@@ -29,7 +29,8 @@ impl Placement {
         }
     }
 
-    pub(super) async fn plan(&self, cluster: &Cluster, (topic, partitions): &Selection) -> Result<Plan> {
+    /// Returns the chosen partitions.
+    pub(super) async fn check(&self, cluster: &Cluster, (topic, partitions): &Selection) -> Result<BTreeSet<i32>> {
         let (Placement::Replicas(ids) | Placement::Onto(ids)) = self;
         let mut brokers = BTreeSet::new();
         if let Some(id) = ids.iter().find(|id| !brokers.insert(**id)) {
@@ -38,36 +39,24 @@ impl Placement {
         if brokers.is_empty() {
             return Err(ActionError::usage("the list of brokers is empty"));
         }
-        let existing: BTreeSet<i32> = topics::fetch(cluster, topic).await?.partitions.iter().map(|p| p.index).collect();
+        let described = topics::fetch(cluster, topic).await?.partitions;
+        let existing: BTreeSet<i32> = described.iter().map(|p| p.index).collect();
         let chosen = partitions.as_ref().map_or(existing.clone(), |ids| ids.iter().copied().collect());
         if let Some(index) = chosen.difference(&existing).next() {
             let message =
                 format!("{topic}-{index} does not exist: the topic has {}", plural(existing.len(), "partition"));
             return Err(ActionError::failed(message).with_code(ErrorCode::UnknownTopicOrPartition));
         }
-        apply::nothing_moves(cluster).await?;
-        if let Placement::Replicas(replicas) = self {
-            let wanted = chosen.iter().map(|index| ((topic.clone(), *index), replicas.clone())).collect();
-            return Ok(apply::plan_of(cluster, &wanted).await?);
+        let mut too_large = described.iter().filter(|p| chosen.contains(&p.index) && p.replicas.len() > brokers.len());
+        if let (Placement::Onto(_), Some(partition)) = (self, too_large.next()) {
+            apply::nothing_moves(cluster).await?;
+            let (replicas, brokers) = (plural(partition.replicas.len(), "replica"), plural(brokers.len(), "broker"));
+            let message = format!("{topic}-{} has {replicas}, which do not fit on {brokers}", partition.index);
+            return Err(ActionError::usage(message)
+                .with_hint("list more brokers, or give the exact replicas to lower the replication factor"));
         }
-        let mut layout = gather(cluster, Some(std::slice::from_ref(topic))).await?;
-        layout.partitions.retain(|(_, index), _| chosen.contains(index));
-        spread(&layout, &brokers)
+        Ok(chosen)
     }
-}
-
-fn spread(layout: &Layout, brokers: &BTreeSet<i32>) -> Result<Plan> {
-    if let Some((at, placed)) = layout.partitions.iter().find(|(_, placed)| placed.replicas.len() > brokers.len()) {
-        let (replicas, chosen) = (plural(placed.replicas.len(), "replica"), plural(brokers.len(), "broker"));
-        return Err(ActionError::usage(format!("{} has {replicas}, which do not fit on {chosen}", name(at)))
-            .with_hint("list more brokers, or give the exact replicas to lower the replication factor"));
-    }
-    // With exact sizes, ordinary traffic would change the plan between a preview and its run.
-    let mut rounded = layout.clone();
-    for placed in rounded.partitions.values_mut() {
-        placed.bytes = placed.bytes.checked_next_power_of_two().unwrap_or(placed.bytes);
-    }
-    Ok(Plan::between(layout, &balance::onto(&rounded, brokers).map_err(OpsError::from)?.target()))
 }
 
 /// Returns the warnings about the placement that a plan reaches.
@@ -123,7 +112,6 @@ fn tolerance_warning(factor: usize, min_isr: Result<String, String>) -> Option<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_ops::reassign::Placed;
 
     fn warnings_for(to: &[i32], racks: [Option<&str>; 3], down: i32) -> String {
         let node = |(id, rack): (i32, Option<&str>)| Node {
@@ -154,17 +142,5 @@ mod tests {
         assert!(tolerance_warning(2, Err("denied".into())).unwrap().contains("is unknown"));
         assert!(tolerance_warning(2, Ok("2".into())).unwrap().contains("equals the new replication factor"));
         assert_eq!(tolerance_warning(2, Ok("1".into())), None);
-    }
-
-    #[test]
-    fn a_little_traffic_does_not_change_the_plan() {
-        let plan = |sizes: [u64; 2]| {
-            let placed = |bytes| Placed { replicas: vec![1], leader: Some(1), isr: vec![1], bytes };
-            let partitions = (0..).zip(sizes).map(|(index, bytes)| (("t".to_owned(), index), placed(bytes))).collect();
-            let layout = Layout { brokers: [(1, None), (2, None)].into(), partitions, ..Layout::default() };
-            spread(&layout, &[1, 2].into()).unwrap()
-        };
-        assert_eq!(plan([700, 710]).target(), plan([720, 710]).target());
-        assert_eq!((plan([9_000, 710]).moves[0].partition, plan([9_000, 710]).bytes()), (1, 710));
     }
 }

@@ -3,73 +3,99 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::describe;
-use super::placement::{self, Placement};
 use super::throttle::rate_argument;
+use super::unfinished::{Claim, Unfinished};
+use super::{Constraints, Goal, describe, placement};
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
-use crate::groups::Selection;
 use crate::{
     Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list, with_connection_options,
 };
 use logbus_client::{At, Cluster, read_text};
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{SortRows as _, SuggestedCommand, plural};
 use logbus_ops::configs::impact::min_isr_above;
-use logbus_ops::reassign::apply::{self, StartOptions, Throttle};
-use logbus_ops::reassign::plan::{self, PlanError};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
-use logbus_ops::reassign::{Move, Plan, file, gather, name};
-use logbus_ops::workflows::drain::{self, DrainError};
-use logbus_ops::{OpsError, undo};
+use logbus_ops::reassign::{Move, Plan, apply, file, name};
+use logbus_ops::undo;
+use logbus_planner::schedule::{DEFAULT_MOVES_PER_BROKER, next_batch};
+use logbus_planner::{self as planner, Snapshot};
+use logbus_reassignment::{self as reassignment, Execution, Job, MoveState, Outcome, Survey, Update};
 use logbus_text::{display, style::Style, table::Table};
 
-/// Plan size from which a missing throttle causes a warning. Smaller copies finish before a throttle would matter.
-const UNTHROTTLED_WARNING_BYTES: u64 = 50_000_000;
+/// The throttle of a large plan that runs in batches, in bytes per second.
+pub const DEFAULT_THROTTLE: u64 = 50_000_000;
+/// The size from which a plan needs a throttle. Smaller copies finish before one would matter.
+const LARGE_PLAN_BYTES: u64 = 50_000_000;
 
-/// Starts a reassignment. A caller without a watcher then calls [`apply::finish`], which waits, removes the throttle
-/// and verifies the final assignment.
+/// Starts a reassignment. A caller without a watcher then calls [`Running::finish`].
 pub struct Reassign {
     /// The assignment to reach.
     pub goal: Goal,
-    /// The replication throttle, in bytes per second.
+    /// The bytes per second that each broker may copy.
     pub throttle: Option<u64>,
     /// The undo file. The default is a new file in the undo directory.
     pub undo_file: Option<PathBuf>,
+    /// The limits of the plan.
+    pub constraints: Constraints,
+    /// The number of replicas that a broker sends or receives at a time. A caller who does not wait needs `None`, which
+    /// starts all moves at once.
+    pub moves_per_broker: Option<u32>,
 }
 
-/// The assignment that a reassignment reaches.
-pub enum Goal {
-    /// This broker has no replicas.
-    Drain(i32),
-    /// The one in a plan or undo file.
-    File(PathBuf),
-    /// These partitions of a topic are on other brokers.
-    Partitions(Selection, Placement),
-    /// This topic has this replication factor.
-    ReplicationFactor(String, usize),
-    /// One that the caller computed to balance the brokers.
-    Rebalance(Plan),
+/// A plan, and the state of the cluster that it starts from.
+pub struct Planned {
+    plan: Plan,
+    impact: planner::Plan,
+    snapshot: Snapshot,
+    /// An earlier reassignment whose command has ended, and whether this one resumes it.
+    earlier: Option<(Unfinished, bool)>,
 }
 
 /// A planned or started reassignment.
 pub struct Reassignment {
     /// The partitions to move.
     pub plan: Plan,
-    /// The throttle that was set.
-    pub throttle: Option<Throttle>,
+    /// The effect on the brokers, and the goals that are out of reach.
+    pub impact: planner::Plan,
+    /// The throttle, which may be the default one.
+    pub throttle: Option<u64>,
+    /// Whether it continues an interrupted reassignment.
+    pub is_resumed: bool,
+    /// The execution, unless a watcher has taken it.
+    pub running: Option<Running>,
+}
+
+/// A reassignment whose first moves have started.
+pub struct Running {
+    pub(super) execution: Execution,
+    claim: Option<Claim>,
+}
+
+impl Running {
+    /// Returns the partitions whose move has not started.
+    pub fn not_started(&self) -> std::collections::BTreeSet<At> {
+        self.execution.pending().iter().map(|m| (m.topic.clone(), m.partition)).collect()
+    }
+
+    /// Runs the other moves, and removes the throttle. If the future is dropped, the same command resumes them.
+    pub async fn finish(&mut self, cluster: &Cluster, watch: impl FnMut(&Update)) -> Result<Outcome> {
+        let outcome = Box::pin(self.execution.finish(cluster, watch)).await?;
+        self.claim.take().into_iter().for_each(Claim::remove);
+        Ok(outcome)
+    }
 }
 
 impl Action for Reassign {
-    type Plan = Plan;
+    type Plan = Planned;
     type Output = Reassignment;
 
     fn title(&self) -> String {
         match &self.goal {
-            Goal::Drain(broker) => format!("drain broker {broker}"),
+            Goal::Drain(brokers) => format!("drain {}", named(brokers)),
             Goal::File(_) => "move the replicas".to_owned(),
             Goal::Partitions((topic, _), _) => format!("reassign partitions of topic {topic}"),
             Goal::ReplicationFactor(topic, _) => format!("change the replication factor of topic {topic}"),
-            Goal::Rebalance(_) => "balance the brokers".to_owned(),
+            Goal::Rebalance { .. } => "balance the brokers".to_owned(),
         }
     }
 
@@ -77,126 +103,316 @@ impl Action for Reassign {
         Role::Operator
     }
 
-    fn commands(&self, _: Option<&Plan>) -> Vec<SuggestedCommand> {
-        let command = match &self.goal {
-            Goal::Drain(broker) => SuggestedCommand::new("brokers drain").arg(broker),
-            Goal::File(file) => SuggestedCommand::new("partitions reassign apply").arg(file.display()),
-            Goal::Partitions(partitions, to) => to.command(partitions),
-            Goal::ReplicationFactor(topic, n) => SuggestedCommand::new("topics alter").arg(topic).option("-r", n),
-            Goal::Rebalance(_) => SuggestedCommand::new("brokers rebalance"),
+    fn commands(&self, _: Option<&Planned>) -> Vec<SuggestedCommand> {
+        vec![self.command(self.throttle)]
+    }
+
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Planned> {
+        let (cluster, earlier) = (&context.cluster, Unfinished::find(context).await?);
+        // The watcher's own reassignment may have ended a moment ago, which `run` waits for.
+        let earlier = earlier.filter(|earlier| !earlier.is_running || context.watcher.is_none());
+        let resumed = match &earlier {
+            Some(earlier) if earlier.is_running => return Err(earlier.is_taken()),
+            Some(earlier) => self.remaining(cluster, earlier).await?,
+            None => None,
         };
-        let command = command.options("--throttle", self.throttle.map(rate_argument));
-        vec![
-            command
-                .flag_if(matches!(self.goal, Goal::Drain(_) | Goal::Partitions(..) | Goal::Rebalance(_)), "--execute"),
-        ]
+        let earlier = earlier.map(|earlier| (earlier, resumed.is_some()));
+        let (snapshot, impact) = match resumed {
+            Some(resumed) => resumed,
+            None => Box::pin(self.goal.plan(cluster, &self.constraints)).await?,
+        };
+        Ok(Planned { plan: by_name(&impact), impact, snapshot, earlier })
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Plan> {
-        Ok(match &self.goal {
-            Goal::Drain(broker) => drain::plan(cluster, *broker).await.map_err(|error| {
-                let is_unknown = matches!(error, DrainError::Plan(PlanError::NoSuchBroker(_)));
-                let error = ActionError::from(OpsError::from(error));
-                if is_unknown { error.with_code(ErrorCode::BrokerIdNotRegistered) } else { error }
-            })?,
-            Goal::File(file) => {
-                let target = read(file)?;
-                check_not_recreated(cluster, file).await?;
-                apply::plan_of(cluster, &target).await?
-            }
-            Goal::Partitions(partitions, to) => to.plan(cluster, partitions).await?,
-            Goal::ReplicationFactor(topic, factor) => {
-                apply::nothing_moves(cluster).await?;
-                let layout = gather(cluster, Some(std::slice::from_ref(topic))).await?;
-                plan::replication_factor(&layout, *factor).map_err(OpsError::from)?
-            }
-            Goal::Rebalance(plan) => apply::plan_of(cluster, &plan.target()).await?,
-        })
+    fn resources(&self, planned: &Planned) -> Resources {
+        Resources::topics(planned.plan.moves.iter().map(|m| &m.topic))
     }
 
-    fn resources(&self, plan: &Plan) -> Resources {
-        Resources::topics(plan.moves.iter().map(|m| &m.topic))
+    fn audit_details(&self, planned: &Planned) -> Option<String> {
+        Some(list(planned.plan.moves.iter().map(|m| format!("{} from {:?} to {:?}", name(&m.at()), m.from, m.to))))
     }
 
-    fn audit_details(&self, plan: &Plan) -> Option<String> {
-        Some(list(plan.moves.iter().map(|m| format!("{} from {:?} to {:?}", name(&m.at()), m.from, m.to))))
+    fn needs_assessment(&self) -> bool {
+        !matches!(self.goal, Goal::Drain(_) | Goal::Rebalance { .. })
     }
 
-    async fn preview(&self, context: &Context, plan: &Plan) -> Result<(Report, Reassignment)> {
-        let mut report =
-            Report { table: Some(table(plan, Style::Human)), ..self.report(&context.cluster, plan, "").await? };
-        report.blocked = apply::nothing_moves(&context.cluster).await.err().map(ActionError::from);
-        if report.has_changes {
-            report.warnings.extend(placement::warnings(&context.cluster, plan).await?);
-        }
+    async fn preview(&self, context: &Context, planned: &Planned) -> Result<(Report, Reassignment)> {
+        let (plan, output) = (&planned.plan, self.output(planned));
+        let mut report = self.report(&context.cluster, &output, "").await?;
+        report.table = Some(table(plan, Style::Human));
+        report.blocked = self.check_start(&context.cluster, planned).await.err();
         if plan.moves.iter().any(|m| m.to.len() < m.from.len()) {
             report.risk = Risk::Destructive;
         }
-        let rate = self.throttle.filter(|_| report.has_changes).map(rate_argument);
-        report.lines.extend(rate.map(|rate| format!("replication is throttled to {rate}/s per broker")));
-        Ok((report, Reassignment { plan: plan.clone(), throttle: None }))
+        if report.has_changes {
+            report.lines.extend(output.pace());
+            report.brokers.clone_from(&planned.impact.brokers);
+        }
+        report.lines.extend(planned.impact.notes.iter().cloned());
+        Ok((report, output))
     }
 
-    fn difference(&self, previewed: &Plan, current: &Plan) -> Option<String> {
-        // A replica that was added since would stay on a broker that the user takes for empty.
-        (previewed.undo() != current.undo()).then(|| match self.goal {
-            Goal::Drain(broker) => format!("the replicas of broker {broker} changed"),
-            _ => "the replica assignment changed".to_owned(),
-        })
-    }
-
-    async fn run(&self, context: &Context, plan: &Plan) -> Result<(Report, Reassignment)> {
-        let (cluster, mut started) = (&context.cluster, Reassignment { plan: plan.clone(), throttle: None });
-        let (activity, label) = match &self.goal {
-            Goal::Drain(broker) => (format!("draining broker {broker}: "), "drain"),
-            Goal::ReplicationFactor(topic, _) | Goal::Partitions((topic, _), _) => {
-                ("moving: ".to_owned(), topic.as_str())
-            }
-            Goal::File(_) | Goal::Rebalance(_) => ("moving: ".to_owned(), "rebalance"),
+    /// Traffic changes a new plan, so this compares only what the previewed one relies on.
+    fn difference(&self, previewed: &Planned, current: &Planned) -> Option<String> {
+        let on_brokers = |planned: &Planned, brokers: &[i32]| {
+            let held = planned.snapshot.partitions.iter().filter(|p| p.brokers().iter().any(|id| brokers.contains(id)));
+            Vec::from_iter(held.map(|partition| (partition.name(), partition.brokers())))
         };
-        let mut report = self.report(cluster, plan, &activity).await?;
-        if !report.has_changes {
-            return Ok((report, started));
+        let replicas =
+            |planned: &Planned, m: &Move| planned.snapshot.partition(&m.topic, m.partition).map(|p| p.brokers());
+        let is_exact = !matches!(
+            self.goal,
+            Goal::Drain(_) | Goal::Rebalance { .. } | Goal::Partitions(_, super::Placement::Onto(_))
+        );
+        match &self.goal {
+            // A replica that was added since would stay on a broker that the user takes for empty.
+            Goal::Drain(brokers) if on_brokers(previewed, brokers) != on_brokers(current, brokers) => {
+                Some(format!("the replicas of {} changed", named(brokers)))
+            }
+            _ => (previewed.plan.moves.iter().any(|m| replicas(previewed, m) != replicas(current, m))
+                || previewed.snapshot.partitions.len() != current.snapshot.partitions.len()
+                    && matches!(self.goal, Goal::Partitions(..))
+                || is_exact && previewed.plan.undo() != current.plan.undo())
+            .then(|| "the replica assignment changed".to_owned()),
         }
-        if let Some(watcher) = &context.watcher {
+    }
+
+    async fn run(&self, context: &Context, planned: &Planned) -> Result<(Report, Reassignment)> {
+        let (cluster, mut output) = (&context.cluster, self.output(planned));
+        let activity = match &self.goal {
+            _ if output.is_resumed => "resuming: ".to_owned(),
+            Goal::Drain(brokers) => format!("draining {}: ", named(brokers)),
+            _ => "moving: ".to_owned(),
+        };
+        let mut report = self.report(cluster, &output, &activity).await?;
+        if let Some(watcher) = context.watcher.as_ref().filter(|_| report.has_changes) {
             // This fails if a target broker has gone down since the preview.
-            apply::plan_of(cluster, &plan.target()).await?;
-            watcher.finish(cluster).await?;
+            apply::plan_of(cluster, &planned.plan.target()).await?;
+            watcher.wait_until_idle(cluster).await?;
         }
-        let file = self.undo_file.clone().unwrap_or_else(|| undo::file(label));
-        let is_new = !file.exists();
-        let result = apply::start(cluster, plan, StartOptions { throttle: self.throttle, undo: &file }).await;
-        let undo = || (is_new && file.exists()).then(|| Undo::Replicas(file.clone()));
-        started.throttle = result.map_err(|error| ActionError::from(error).with_undo(undo()))?;
-        if let (Some(watcher), Some(throttle)) = (&context.watcher, &started.throttle) {
-            let status = SuggestedCommand::new("partitions reassign status").arg(file.display());
-            let status = with_connection_options(&status, &context.command_options);
-            report.lines.push(match watcher.watch(cluster, plan.clone(), throttle.clone(), file.clone()) {
-                Ok(()) => {
-                    format!("logbus removes the throttle at the end; if it stops earlier, run on its host: {status}")
-                }
-                Err(_) => format!("to remove the throttle at the end, run: {status}"),
-            });
+        if report.has_changes {
+            self.check_start(cluster, planned).await?;
         }
-        if let (Goal::File(applied), Some(journal)) = (&self.goal, &context.journal) {
+        if let Some((earlier, false)) = &planned.earlier {
+            earlier.discard(cluster).await?;
+        }
+        if !report.has_changes {
+            return Ok((report, output));
+        }
+        let (running, file) = match &planned.earlier {
+            Some((earlier, true)) => (self.resume(cluster, earlier).await?, earlier.record.undo_file.clone()),
+            _ => Box::pin(self.start(context, &mut output, &mut report)).await?,
+        };
+        report.skips_journal = output.is_resumed;
+        match &context.watcher {
+            Some(watcher) => {
+                let again = with_connection_options(&self.command(self.throttle), &context.command_options);
+                let status = SuggestedCommand::new("partitions reassign status").arg(file.display());
+                let status = with_connection_options(&status, &context.command_options);
+                let elects = matches!(self.goal, Goal::Rebalance { leaders: true, .. });
+                report.lines.push(match watcher.watch(cluster, running, elects, file.clone()) {
+                    Ok(()) => format!(
+                        "logbus starts a few moves at a time, and removes the throttle at the end; if it stops earlier, \
+                         repeat the action and run on its host: {status}"
+                    ),
+                    Err(_) => format!("to start the other moves and remove the throttle, run: {again}"),
+                });
+            }
+            None => output.running = Some(running),
+        }
+        if let (Goal::File(applied), Some(journal), false) = (&self.goal, &context.journal, output.is_resumed) {
             journal.mark_applied(applied, &mut report);
         }
-        Ok((Report { undo: Some(Undo::Replicas(file)), ..report }, started))
+        Ok((Report { undo: Some(Undo::Replicas(file)), ..report }, output))
     }
 
-    async fn verify(&self, context: &Context, plan: &Plan, _: &Reassignment) -> Result<bool> {
+    async fn verify(&self, context: &Context, planned: &Planned, _: &Reassignment) -> Result<bool> {
         // While a partition moves, it has both its old and its new replicas.
-        let now = describe(&context.cluster, plan.moves.iter().map(Move::at).collect()).await?;
-        Ok(plan
-            .moves
-            .iter()
-            .zip(now)
-            .all(|(m, now)| now.is_some_and(|p| m.to.iter().all(|id| p.replicas.contains(id)))))
+        let now = describe(&context.cluster, planned.plan.moves.iter().map(Move::at).collect()).await?;
+        let has_started = |(m, now): (&Move, Option<logbus_client::Partition>)| {
+            now.is_some_and(|p| m.to.iter().all(|id| p.replicas.contains(id)))
+        };
+        let mut started = planned.plan.moves.iter().zip(now).map(has_started);
+        Ok(if self.moves_per_broker.is_some() {
+            planned.is_resumed() || started.any(|is| is)
+        } else {
+            started.all(|is| is)
+        })
+    }
+}
+
+impl Planned {
+    fn is_resumed(&self) -> bool {
+        matches!(self.earlier, Some((_, true)))
+    }
+}
+
+impl Reassignment {
+    /// Returns the sentence about the throttle and the duration.
+    pub fn pace(&self) -> Option<String> {
+        let (rate, time) = self.throttle.map(|rate| (rate_argument(rate), self.impact.duration(rate)))?;
+        Some(format!(
+            "replication is throttled to {rate}/s per broker, so copying takes about {}",
+            display::duration(time)
+        ))
     }
 }
 
 impl Reassign {
-    async fn report(&self, cluster: &Cluster, plan: &Plan, activity: &str) -> Result<Report> {
+    /// Creates a reassignment that starts all of its moves.
+    pub fn at_once(goal: Goal, throttle: Option<u64>) -> Reassign {
+        Reassign { goal, throttle, undo_file: None, constraints: Constraints::default(), moves_per_broker: None }
+    }
+
+    /// Creates a reassignment that starts a few moves at a time.
+    pub fn in_batches(goal: Goal, throttle: Option<u64>) -> Reassign {
+        Reassign { moves_per_broker: Some(DEFAULT_MOVES_PER_BROKER), ..Reassign::at_once(goal, throttle) }
+    }
+
+    fn command(&self, throttle: Option<u64>) -> SuggestedCommand {
+        let needs_flag = matches!(self.goal, Goal::Drain(_) | Goal::Partitions(..) | Goal::Rebalance { .. });
+        self.goal.command().options("--throttle", throttle.map(rate_argument)).flag_if(needs_flag, "--execute")
+    }
+
+    fn output(&self, planned: &Planned) -> Reassignment {
+        let is_large = self.moves_per_broker.is_some() && planned.plan.bytes() >= LARGE_PLAN_BYTES;
+        let throttle = match &planned.earlier {
+            Some((earlier, true)) => {
+                earlier.record.job.throttle.as_ref().map(|(rate, _)| self.throttle.unwrap_or(*rate))
+            }
+            _ => self.throttle.or(is_large.then_some(DEFAULT_THROTTLE)).filter(|_| planned.plan.replicas() > 0),
+        };
+        let (plan, impact) = (planned.plan.clone(), planned.impact.clone());
+        Reassignment { plan, impact, throttle, is_resumed: planned.is_resumed(), running: None }
+    }
+
+    /// Returns the unfinished moves of an earlier run of the same command, if the cluster is as that run has left it.
+    async fn remaining(&self, cluster: &Cluster, earlier: &Unfinished) -> Result<Option<(Snapshot, planner::Plan)>> {
+        let job = &earlier.record.job;
+        let is_same_file = |path: &Path| {
+            let wanted = read(path).unwrap_or_default();
+            job.moves.iter().all(|m| wanted.get(&(m.topic.clone(), m.partition)) == Some(&m.to))
+        };
+        let is_same = match &self.goal {
+            Goal::File(path) => is_same_file(path),
+            _ => earlier.record.command == self.command(None).to_string(),
+        };
+        let mut states = earlier.states(cluster).await?;
+        let is_moving = states.iter().any(|(_, state)| *state == MoveState::Running);
+        if is_moving && !is_same {
+            let hint = format!(
+                "resume it with `{}`, or stop it with `logbus partitions reassign cancel`",
+                earlier.record.command
+            );
+            return Err(ActionError::blocked(
+                "a reassignment is already in progress, and its command was interrupted".into(),
+                hint,
+            ));
+        }
+        states.retain(|(_, state)| matches!(state, MoveState::Running | MoveState::NotStarted));
+        // If nothing moves, a new plan is better than an old one. A file stays the same, and keeps its undo file.
+        if states.is_empty() || !is_same || !is_moving && !matches!(self.goal, Goal::File(_)) {
+            return Ok(None);
+        }
+        let moves = Vec::from_iter(states.into_iter().map(|(m, _)| m));
+        let topics = Some(Resources::topics(moves.iter().map(|m| &m.topic)).topics);
+        let snapshot = Survey { topics, disk_size: job.disk_size, ..Survey::default() }.read(cluster).await?;
+        let plan = planner::Plan { brokers: Vec::new(), ..planner::Plan::of(&snapshot, moves) };
+        Ok(Some((snapshot, plan)))
+    }
+
+    /// Fails if the plan cannot start now.
+    async fn check_start(&self, cluster: &Cluster, planned: &Planned) -> Result<()> {
+        if planned.is_resumed() {
+            return Ok(());
+        }
+        apply::nothing_moves(cluster).await?;
+        let moves = Vec::from_iter(planned.impact.moves.iter().map(|(m, _)| m.clone()));
+        let batch = next_batch(&planned.snapshot, &[], &moves, self.constraints.limits.disk_percent, None);
+        match batch.lack_of_space.filter(|_| self.moves_per_broker.is_none()) {
+            Some(error) => Err(ActionError::blocked(
+                format!("the moves cannot all start at once: {error}"),
+                format!("`{}` waits until earlier moves have freed the space", self.command(self.throttle)),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Writes the undo file, sets the throttle and starts the first moves. Returns them with the file.
+    async fn start(
+        &self,
+        context: &Context,
+        output: &mut Reassignment,
+        report: &mut Report,
+    ) -> Result<(Running, PathBuf)> {
+        let (cluster, moves) = (&context.cluster, Vec::from_iter(output.impact.moves.iter().map(|(m, _)| m.clone())));
+        let mut throttle = None;
+        if let Some(rate) = output.throttle {
+            let prior = reassignment::read_prior_throttles(cluster, &moves).await;
+            let refusal = match &prior {
+                _ if self.throttle.is_some() => None,
+                Ok(prior) => reassignment::validate_throttle(cluster, prior).await.err().map(|error| error.to_string()),
+                Err(error) => Some(error.to_string()),
+            };
+            match refusal {
+                // A principal may reassign partitions without being allowed to change configs.
+                Some(reason) => report.warnings.push(format!("copying without the default throttle: {reason}")),
+                None => throttle = Some((rate, prior?)),
+            }
+        }
+        output.throttle = throttle.as_ref().map(|(rate, _)| *rate);
+        let topics = Resources::topics(moves.iter().map(|m| &m.topic)).topics;
+        let topic_ids = apply::topic_ids(cluster, topics.iter()).await?;
+        let (disk_limit, disk_size) = (self.constraints.limits.disk_percent, self.constraints.disk_size);
+        let job = Job { moves, topic_ids, throttle, moves_per_broker: self.moves_per_broker, disk_limit, disk_size };
+        let file = self.write_undo_file(&output.plan, &job)?;
+        let mut running = Running { execution: Execution::new(job.clone()), claim: None };
+        let started = async {
+            if self.moves_per_broker.is_some() {
+                running.claim = Claim::create(context, self.command(None).to_string(), &file, &job).await?;
+            }
+            Ok::<_, ActionError>(running.execution.start(cluster).await?)
+        };
+        match started.await {
+            Ok(()) => Ok((running, file)),
+            Err(error) if running.execution.has_started() => Err(error.with_undo(Some(Undo::Replicas(file)))),
+            Err(error) => {
+                running.claim.into_iter().for_each(Claim::remove);
+                let _ = std::fs::remove_file(file);
+                Err(error)
+            }
+        }
+    }
+
+    async fn resume(&self, cluster: &Cluster, earlier: &Unfinished) -> Result<Running> {
+        let (claim, mut job) = (earlier.claim()?, earlier.record.job.clone());
+        job.moves_per_broker = self.moves_per_broker;
+        job.throttle = job.throttle.map(|(rate, prior)| (self.throttle.unwrap_or(rate), prior));
+        let mut execution = Execution::new(job);
+        execution.start(cluster).await?;
+        Ok(Running { execution, claim: Some(claim) })
+    }
+
+    fn write_undo_file(&self, plan: &Plan, job: &Job) -> Result<PathBuf> {
+        let label = match &self.goal {
+            Goal::Drain(_) => "drain",
+            Goal::ReplicationFactor(topic, _) | Goal::Partitions((topic, _), _) => topic,
+            Goal::File(_) | Goal::Rebalance { .. } => "rebalance",
+        };
+        let path = self.undo_file.clone().unwrap_or_else(|| undo::file(label));
+        let prior = job.throttle.as_ref().map(|(_, prior)| prior);
+        let Err(error) = file::save_with_ids(&path, &plan.undo(), prior, &job.topic_ids) else { return Ok(path) };
+        let hint = match error.kind() {
+            std::io::ErrorKind::AlreadyExists => {
+                "it may be the undo file of an earlier reassignment: keep it, and choose another path with --undo"
+            }
+            _ => "choose a writable path with --undo; no reassignment starts without an undo file",
+        };
+        Err(ActionError::blocked(format!("cannot write {}: {error}", path.display()), hint))
+    }
+
+    async fn report(&self, cluster: &Cluster, output: &Reassignment, activity: &str) -> Result<Report> {
+        let plan = &output.plan;
         if plan.moves.is_empty() {
             return Ok(Report::unchanged("No reassignment is needed."));
         }
@@ -204,23 +420,31 @@ impl Reassign {
         if plan.moves.iter().any(|m| m.to.len() < m.from.len()) {
             warnings.push("this reduces the number of replicas of some partitions".to_owned());
         }
-        if self.throttle.is_none() && plan.bytes() >= UNTHROTTLED_WARNING_BYTES {
+        if output.throttle.is_none() && plan.bytes() >= LARGE_PLAN_BYTES {
             warnings.push("copying without a throttle can slow down clients".to_owned());
         }
+        warnings.extend(placement::warnings(cluster, plan).await?.into_iter().chain(output.impact.warnings.clone()));
         Ok(Report { warnings, ..Report::new(format!("{activity}{}", summary(plan))) })
     }
 }
 
-/// Fails if an undo file is for an earlier topic of the same name.
-async fn check_not_recreated(cluster: &Cluster, path: &Path) -> Result<()> {
-    let saved = file::topic_ids(&read_text(path).map_err(|e| ActionError::file("read", path, &e))?);
-    if saved.is_empty() {
-        return Ok(());
-    }
-    let current = apply::topic_ids(cluster, saved.keys()).await?;
-    let Some((topic, _)) = current.iter().find(|(topic, id)| saved.get(*topic) != Some(id)) else { return Ok(()) };
-    let message = format!("topic {topic} was deleted and created again after this undo file was written");
-    Err(ActionError::blocked(message, "to apply its replicas to the new topic, remove `topic_ids` from the file"))
+/// Returns `broker 1` or `brokers 1,2`.
+pub fn named(brokers: &[i32]) -> String {
+    format!("{} {}", if brokers.len() == 1 { "broker" } else { "brokers" }, display::ids(brokers))
+}
+
+/// Returns the moves of a plan, sorted by topic and partition.
+pub fn by_name(plan: &planner::Plan) -> Plan {
+    let convert = |(m, bytes): (planner::Move, u64)| Move {
+        topic: m.topic,
+        partition: m.partition,
+        from: m.from,
+        to: m.to,
+        bytes,
+    };
+    let mut moves = Vec::from_iter(plan.moves.iter().cloned().map(convert));
+    moves.sort_rows_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    Plan { moves }
 }
 
 /// Returns a warning if the plan leaves a topic with fewer replicas than its `min.insync.replicas`.

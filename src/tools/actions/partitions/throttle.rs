@@ -6,6 +6,7 @@ use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::requests;
 use logbus_ops::reassign::throttle::{self, Limits, Silent};
+use logbus_reassignment::inherited_rates;
 use logbus_text::display;
 
 /// Sets or removes replication throttles. The default removes all of them.
@@ -47,6 +48,7 @@ impl Action for ChangeThrottles {
 
     async fn preview(&self, context: &Context, plan: &Self::Plan) -> Result<(Report, Limits)> {
         let mut report = self.report(plan, ["would throttle", "would remove"]);
+        self.remove_default_rate(&context.cluster, &mut report, true).await?;
         if self.rate.is_none()
             && report.has_changes
             && requests::moving(&context.cluster, None).await.is_ok_and(|all| !all.is_empty())
@@ -68,9 +70,11 @@ impl Action for ChangeThrottles {
 
     async fn run(&self, context: &Context, _: &Self::Plan) -> Result<(Report, Limits)> {
         let changed = self.send(&context.cluster, false).await?;
-        // Stop only now: if the change is refused, the watcher must still remove its throttle at the end.
-        context.watcher.iter().for_each(|watcher| watcher.stop());
-        Ok((self.report(&changed, ["throttled", "removed"]), changed.0))
+        // If the change is refused, the watcher must still remove its throttle at the end.
+        context.watcher.iter().for_each(|watcher| watcher.leave_throttles());
+        let mut report = self.report(&changed, ["throttled", "removed"]);
+        self.remove_default_rate(&context.cluster, &mut report, false).await?;
+        Ok((report, changed.0))
     }
 
     async fn verify(&self, context: &Context, _: &Self::Plan, changed: &Limits) -> Result<bool> {
@@ -90,6 +94,21 @@ impl ChangeThrottles {
         command.options("--rate", self.rate).options("--topic", &self.topics).options("--broker", brokers)
     }
 
+    /// Removing all throttles includes the rate that every broker inherits.
+    async fn remove_default_rate(&self, cluster: &Cluster, report: &mut Report, dry_run: bool) -> Result<()> {
+        if self.rate.is_some() || !self.brokers.is_empty() || !self.topics.is_empty() {
+            return Ok(());
+        }
+        let Some(rate) = inherited_rates::default_rate(cluster).await? else { return Ok(()) };
+        inherited_rates::remove_default_rate(cluster, dry_run).await?;
+        if !std::mem::replace(&mut report.has_changes, true) {
+            report.lines.clear();
+        }
+        let verb = if dry_run { "would remove" } else { "removed" };
+        report.lines.push(format!("{verb} the default rate of all brokers, {rate} B/s"));
+        Ok(())
+    }
+
     async fn send(&self, cluster: &Cluster, dry_run: bool) -> Result<(Limits, Silent)> {
         Ok(match self.rate {
             Some(rate) => throttle::set_throttle(cluster, &self.brokers, &self.topics, rate, dry_run).await?,
@@ -103,6 +122,7 @@ impl ChangeThrottles {
         let mut report = match self.rate {
             Some(rate) => Report::new(format!("{set} replication of {topics} to {rate} B/s on brokers {brokers}")),
             None if *scope == Limits::default() => Report::unchanged("No throttle is set."),
+            None if brokers.is_empty() => Report::new(format!("{removed} throttles from {topics}")),
             None => Report::new(format!("{removed} throttles from {topics} and brokers {brokers}")),
         };
         report.items.extend(scope.brokers.keys().map(|id| Item { name: id.to_string(), error: None }));

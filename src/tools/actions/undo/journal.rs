@@ -85,7 +85,7 @@ impl ClusterIdentity {
         Ok(ClusterIdentity { id, servers, advertised: indirect, sampled_topic_ids, topic_ids: BTreeMap::new() })
     }
 
-    fn is_same(&self, other: &ClusterIdentity) -> bool {
+    pub(crate) fn is_same(&self, other: &ClusterIdentity) -> bool {
         let are_both_indirect = !self.advertised.is_empty() && !other.advertised.is_empty();
         let compared = self.sampled_topic_ids.iter();
         let matches = Vec::from_iter(compared.filter_map(|(name, id)| Some(other.sampled_topic_ids.get(name)? == id)));
@@ -107,6 +107,11 @@ impl Journal {
         let is_writable =
             |dir: &PathBuf| dir.ancestors().find_map(|dir| fs::metadata(dir).ok()).is_some_and(|m| m.is_dir());
         Journal(state.filter(is_writable).unwrap_or_else(logbus_ops::undo::dir))
+    }
+
+    /// Returns the directory for the reassignments that can be resumed.
+    pub(crate) fn reassignments(&self) -> PathBuf {
+        self.0.join("reassignments")
     }
 
     fn path(&self, id: u64) -> PathBuf {
@@ -181,7 +186,7 @@ impl Journal {
     pub(crate) fn mark_applied(&self, file: &Path, report: &mut Report) {
         let marked =
             self.entry_of(file).and_then(|found| found.map(|entry| self.mark_undone(&entry, Vec::new())).transpose());
-        report.is_undo = matches!(marked, Ok(Some(())));
+        report.skips_journal = matches!(marked, Ok(Some(())));
         report.warnings.extend(marked.err().map(|error| error.message));
     }
 

@@ -67,9 +67,7 @@ pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry) -> Result<Re
             Step::Offsets { file } => {
                 reversal.add(RestoreOffsets { source: OffsetsSource::File(file), undo_file: None })
             }
-            Step::Replicas { file } => {
-                reversal.add(Reassign { goal: Goal::File(file), throttle: None, undo_file: None })
-            }
+            Step::Replicas { file } => reversal.add(Reassign::at_once(Goal::File(file), None)),
             Step::Irreversible { what } => reversal.leave(step, format!("{what}, which cannot be undone")),
         }
     }

@@ -99,8 +99,11 @@ pub async fn gather(cluster: &Cluster, sampling: Sampling) -> Result<Facts> {
     Ok(gather_with_gaps(cluster, sampling).await?.0)
 }
 
-/// Also returns the gaps in the lags, and the brokers that are not registered.
-pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> Result<(Facts, LagGaps, Vec<i32>)> {
+/// Also returns the gaps in the lags, the brokers that are not registered, and the metadata.
+pub(super) async fn gather_with_gaps(
+    cluster: &Cluster,
+    sampling: Sampling,
+) -> Result<(Facts, LagGaps, Vec<i32>, Metadata)> {
     let started = Instant::now();
     let mut evidence = Evidence::gather(cluster).await?;
     let first = cluster.metadata(Topics::All).await?;
@@ -183,7 +186,7 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> R
     for cause in facts.causes.iter_mut().filter(|cause| unregistered.contains(&cause.broker)) {
         "is down".clone_into(&mut cause.what);
     }
-    Ok((facts, gaps.unwrap_or_default(), unregistered))
+    Ok((facts, gaps.unwrap_or_default(), unregistered, last))
 }
 
 /// Polls all ISRs for the duration of the sample, because an ISR that shrinks and expands again looks unchanged at the

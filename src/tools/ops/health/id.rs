@@ -36,6 +36,8 @@ check_ids! {
     UnderMinIsr = "partitions under min ISR",
     Reassignments = "partitions being moved",
     LeaderImbalance = "leader imbalance",
+    SingleRack = "partitions in one rack",
+    FewerReplicas = "partitions with fewer replicas",
     Quorum = "quorum voters not following",
     OfflineDirs = "offline log directories",
     LostRecords = "partitions with lost records",

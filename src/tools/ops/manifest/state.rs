@@ -178,10 +178,13 @@ async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Resu
         read.names.extend(topic.configs.iter().map(|c| (Kind::Topic, c.name.clone())));
         let value = |c: &ConfigEntry| Some((c.name.clone(), Scalar(c.value.clone()?)));
         // While a partition moves, it has both its old and its new replicas.
-        let target = moving.get(&(name.clone(), 0)).map(|now| now.replicas.len().saturating_sub(now.removing.len()));
+        let removing = |index: i32| moving.get(&(name.clone(), index)).map_or(0, |now| now.removing.len());
+        let counts = topic.partitions.iter().map(|p| p.replicas.len().saturating_sub(removing(p.partition)));
+        // A partition with too few replicas is drift. An export declares what the others have.
+        let factor = if internal { counts.min() } else { counts.max() };
         let declared = DeclaredTopic {
             partitions: i32::try_from(topic.partitions.len()).ok(),
-            replication_factor: i16::try_from(target.unwrap_or_else(|| topic.replication_factor())).ok(),
+            replication_factor: i16::try_from(factor.unwrap_or(0)).ok(),
             configs: topic.overrides().filter_map(value).collect(),
         };
         found.insert(name, declared);

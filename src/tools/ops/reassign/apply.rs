@@ -270,7 +270,8 @@ pub async fn finish(
 }
 
 /// Returns the partitions outside the reassignment that have out-of-sync replicas on live brokers.
-async fn out_of_sync(cluster: &Cluster, moving: &BTreeSet<At>) -> Result<BTreeSet<At>> {
+#[doc(hidden)]
+pub async fn out_of_sync(cluster: &Cluster, moving: &BTreeSet<At>) -> Result<BTreeSet<At>> {
     let metadata = cluster.metadata(Topics::All).await?;
     let others = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| ((t.name.clone(), p.index), p)));
     let alive = |id: &i32| metadata.brokers.contains_key(id);

@@ -204,7 +204,8 @@ pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, prior: Option<&Prior
     save_with_ids(path, replicas, prior, &BTreeMap::new())
 }
 
-pub(super) fn save_with_ids(
+#[doc(hidden)]
+pub fn save_with_ids(
     path: &Path,
     replicas: &BTreeMap<At, Vec<i32>>,
     prior: Option<&PriorThrottles>,

@@ -6,6 +6,7 @@ use crate::cluster::listed_brokers;
 use crate::{Result, log_dirs};
 use logbus_client::{At, ClientError, Cluster, ErrorKind, Topics};
 use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_planner::{Broker, Partition, Replica, Snapshot, Status};
 
 /// The current placement of replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,6 +38,42 @@ impl Layout {
         match self.brokers.get(&broker).or_else(|| self.down.get(&broker)) {
             Some(Some(rack)) => Rack::Named(rack),
             _ => Rack::Alone(broker),
+        }
+    }
+
+    /// Returns the planner's input. It leaves out a partition without replicas, or with two on one broker.
+    pub(super) fn snapshot(&self) -> Snapshot {
+        let holders = self.partitions.values().flat_map(|placed| &placed.replicas);
+        let broker = |id: &i32| {
+            let status = if self.brokers.contains_key(id) { Status::Up } else { Status::Down };
+            let rack = self.brokers.get(id).or_else(|| self.down.get(id)).cloned().flatten();
+            Broker { id: *id, rack, status, disks: Vec::new() }
+        };
+        let partition = |((topic, partition), placed): (&At, &Placed)| {
+            let bytes = Some(placed.bytes.min(1 << 50));
+            let replica = |id: &i32| Replica { broker: *id, is_in_sync: placed.isr.contains(id), bytes, disk: 0 };
+            let (replicas, leader) =
+                (placed.replicas.iter().map(replica), placed.leader.filter(|id| placed.replicas.contains(id)));
+            Partition {
+                topic: topic.clone(),
+                partition: *partition,
+                replicas: replicas.collect(),
+                leader,
+                ..Partition::default()
+            }
+        };
+        let is_valid = |(_, p): &(&At, &Placed)| p.replicas.iter().to_set().len().max(1) == p.replicas.len();
+        Snapshot {
+            brokers: self
+                .brokers
+                .keys()
+                .chain(self.down.keys())
+                .chain(holders)
+                .to_set()
+                .into_iter()
+                .map(broker)
+                .collect(),
+            partitions: self.partitions.iter().filter(is_valid).map(partition).collect(),
         }
     }
 

@@ -1,119 +1,26 @@
 //! Balances leaders by reordering replicas, without copying data.
-//!
-//! Brokers are nodes, and a partition is an arc from its preferred leader to each other replica. A path of such arcs
-//! passes one leadership from a broker to another that has at least two fewer. Each round takes a shortest path between
-//! the two brokers that differ most, until no such path remains.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 
 use super::layout::{Layout, Placed};
 use super::plan::Plan;
 use logbus_client::At;
-use logbus_model::{CollectRows as _, SortRows as _};
+use logbus_model::CollectRows as _;
+use logbus_planner::Goal;
 
 /// Returns `plan` with replicas reordered so that preferred leaders are balanced over the live brokers.
 pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
-    let mut now: BTreeMap<At, Vec<i32>> =
-        layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
-    now.extend(plan.target());
-    let mut graph = Graph::new(layout, &mut now);
-    graph.pass_directly();
-    while let Some(path) = graph.next_path() {
-        path.into_iter().for_each(|(partition, to)| graph.pass(partition, to));
-    }
-    Plan::between(layout, &now)
-}
-
-/// The brokers, and the partitions through which they can pass leaderships to each other.
-struct Graph<'a> {
-    layout: &'a Layout,
-    /// Each partition's current placement and planned replicas. Looking them up by name would dominate the search.
-    partitions: Vec<(Option<&'a Placed>, &'a mut Vec<i32>)>,
-    /// The positions in `partitions` that each broker leads. A broker that is down keeps its preferred leaderships for
-    /// when it returns, so it is not here. Neither is a broker without replicas.
-    led: BTreeMap<i32, BTreeSet<usize>>,
-}
-
-impl<'a> Graph<'a> {
-    fn new(layout: &'a Layout, assignment: &'a mut BTreeMap<At, Vec<i32>>) -> Graph<'a> {
-        let partitions = assignment.iter_mut().map(|(at, replicas)| (layout.partitions.get(at), replicas)).collect();
-        let mut graph = Graph { layout, partitions, led: BTreeMap::new() };
-        for (position, (_, replicas)) in graph.partitions.iter().enumerate() {
-            for (rank, id) in replicas.iter().enumerate().filter(|(_, id)| layout.brokers.contains_key(id)) {
-                graph.led.entry(*id).or_default().extend((rank == 0).then_some(position));
-            }
-        }
-        graph
-    }
-
-    fn count(&self, broker: i32) -> usize {
-        self.led.get(&broker).map_or(0, BTreeSet::len)
-    }
-
-    /// Makes `to` the preferred leader of a partition.
-    fn pass(&mut self, partition: usize, to: i32) {
-        let replicas = &mut *self.partitions[partition].1;
-        let Some(index) = replicas.iter().position(|id| *id == to) else { return };
-        self.led.entry(replicas[0]).or_default().remove(&partition);
-        self.led.entry(to).or_default().insert(partition);
-        replicas.swap(0, index);
-    }
-
-    /// Passes leaderships from brokers above the mean straight to brokers below it. This one scan does nearly all of the
-    /// work, whereas each search for a path may visit every partition.
-    fn pass_directly(&mut self) {
-        let (total, brokers) = (self.led.values().map(BTreeSet::len).sum::<usize>(), self.led.len().max(1));
-        let (floor, ceiling) = (total / brokers, total.div_ceil(brokers));
-        for partition in 0..self.partitions.len() {
-            let (placed, replicas) = &self.partitions[partition];
-            if replicas.first().is_none_or(|leader| self.count(*leader) <= ceiling) {
-                continue;
-            }
-            let takers =
-                replicas[1..].iter().filter(|id| self.count(**id) < floor && can_lead(self.layout, *placed, **id));
-            if let Some(&to) = takers.min_by_key(|id| (self.count(**id), **id)) {
-                self.pass(partition, to);
-            }
+    let (mut after, mut wanted) = (layout.clone(), plan.target());
+    for m in &plan.moves {
+        if let Some(placed) = after.partitions.get_mut(&m.at()) {
+            placed.isr.extend(m.adding());
+            (placed.replicas, placed.leader) = (m.to.clone(), placed.leader.and(m.to.first().copied()));
         }
     }
-
-    /// Finds a path that passes one leadership from the most loaded broker that can give one up. Returns the partitions
-    /// on it, with their new leaders.
-    fn next_path(&self) -> Option<Vec<(usize, i32)>> {
-        let mut by_load: Vec<(usize, i32)> = self.led.iter().map(|(id, led)| (led.len(), *id)).collect();
-        by_load.sort_rows_by_key(|(count, id)| (std::cmp::Reverse(*count), *id));
-        let min = by_load.last()?.0;
-        by_load.into_iter().take_while(|(count, _)| *count >= min + 2).find_map(|(count, from)| {
-            let reached = self.reachable_brokers(from, min);
-            let takers = reached.keys().copied().filter(|id| self.count(*id) + 2 <= count);
-            let (mut path, mut at) = (Vec::new(), takers.min_by_key(|id| (self.count(*id), *id))?);
-            while let Some((partition, before)) = reached.get(&at) {
-                path.push((*partition, at));
-                at = *before;
-            }
-            Some(path)
-        })
-    }
-
-    /// Returns the brokers that a leadership of `from` can reach, each with the last partition on the path and that
-    /// partition's leader. The search ends early at a broker that leads only `min` partitions.
-    fn reachable_brokers(&self, from: i32, min: usize) -> BTreeMap<i32, (usize, i32)> {
-        let (mut reached, mut queue) = (BTreeMap::new(), VecDeque::from([from]));
-        let mut has_minimum = false;
-        while let Some(leader) = queue.pop_front().filter(|_| !has_minimum) {
-            for &partition in self.led.get(&leader).into_iter().flatten() {
-                let (placed, replicas) = &self.partitions[partition];
-                for &id in &replicas[1..] {
-                    if id != from && !reached.contains_key(&id) && can_lead(self.layout, *placed, id) {
-                        reached.insert(id, (partition, leader));
-                        queue.push_back(id);
-                        has_minimum |= self.count(id) == min;
-                    }
-                }
-            }
-        }
-        reached
-    }
+    // Balancing has no goal that could be impossible.
+    let goal = Goal::Balance { replicas: false, leaders: true, tolerance: 0.0 };
+    wanted.extend(Plan::toward(&after, &goal).unwrap_or_default().target());
+    Plan::between(layout, &wanted)
 }
 
 /// Whether a replica is electable once the plan has run: its broker is up, and it is in the ISR or newly copied.

@@ -86,7 +86,10 @@ impl PriorThrottles {
         }
         // Restore the lists last, because they mark the restore as unfinished.
         for (topic, settings) in &self.topics {
-            configs::alter(cluster, &Resource::topic(topic), &restoring_changes(&LISTS, settings), false).await?;
+            match configs::alter(cluster, &Resource::topic(topic), &restoring_changes(&LISTS, settings), false).await {
+                Err(error) if error.kind() == logbus_client::ErrorKind::Absent => continue,
+                result => result?,
+            }
             if settings.is_empty() {
                 freed.moved_topics.insert(topic.clone());
             }

@@ -270,7 +270,9 @@ fn disk_space(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) 
 }
 
 /// Counts the groups that consume each topic. Adds a message to `omitted` for each failure.
-async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Result<BTreeMap<String, usize>> {
+/// Returns the number of groups with members that read each topic.
+#[doc(hidden)]
+pub async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Result<BTreeMap<String, usize>> {
     let (listed, failed) = groups::list_consuming(cluster).await?;
     omitted.extend(failed.iter().map(|(id, why)| format!("groups of broker {id}: {}", why.text())));
     let mut readers: BTreeMap<String, usize> = BTreeMap::new();

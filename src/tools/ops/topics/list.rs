@@ -52,6 +52,9 @@ pub struct SizedTopic {
     /// The records that are only in remote storage, if there are any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remote: Option<RemoteTier>,
+    /// The lowest and the highest replica count, if the partitions differ and none is being reassigned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replica_counts: Option<(usize, usize)>,
 }
 
 impl SizedTopic {
@@ -80,6 +83,9 @@ pub async fn list_with_tiers(cluster: &Cluster, include_internal: bool, detail: 
     let shown = metadata.topics.into_values().filter(|t| include_internal || !t.internal);
     let listed = shown.map(|t| {
         let (detail, remote) = details.remove(&t.name).unwrap_or_default();
+        let counts = || t.partitions.iter().map(|p| p.replicas.len());
+        let is_moving = t.partitions.iter().any(|p| adding.contains_key(&(t.name.clone(), p.index)));
+        let replica_counts = counts().min().zip(counts().max()).filter(|(min, max)| min < max && !is_moving);
         let topic = ListedTopic {
             id: (!t.id.is_zero()).then(|| t.id.to_string()),
             internal: t.internal,
@@ -90,7 +96,7 @@ pub async fn list_with_tiers(cluster: &Cluster, include_internal: bool, detail: 
             detail,
             name: t.name,
         };
-        SizedTopic { topic, remote }
+        SizedTopic { topic, remote, replica_counts }
     });
     Ok(listed.collect())
 }

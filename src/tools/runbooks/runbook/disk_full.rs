@@ -14,7 +14,8 @@ use logbus_actions::topics::TrimTopic;
 use logbus_client::Cluster;
 use logbus_findings::{Kind, Subject, uploads};
 use logbus_model::{SuggestedCommand, TimestampMs, format, plural};
-use logbus_ops::reassign::name;
+use logbus_ops::log_dirs;
+use logbus_ops::reassign::{name, requests};
 use logbus_ops::records::{Trim, TrimTo};
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::times::rfc3339;
@@ -63,6 +64,19 @@ impl Runbook for DiskFull {
                 "local retention frees space only after an upload",
                 &SuggestedCommand::new("runbook stalled-uploads"),
             );
+        }
+        // A principal may be allowed to read the disks, but not the reassignments.
+        let moving = requests::moving(&run.cluster(), None).await.unwrap_or_default();
+        let copies = moving.values().filter(|m| before.full().any(|dir| m.adding.contains(&dir.broker))).count();
+        if copies > 0 {
+            run.found(format!("a reassignment is copying {} to a full disk", plural(copies, "partition")));
+            run.suggest(
+                "cancel it first, which deletes those copies",
+                &SuggestedCommand::new("partitions reassign cancel"),
+            );
+            if self.trim.is_some() {
+                return Ok(Outcome::Unresolved.because("no records are deleted while a reassignment fills the disk"));
+            }
         }
         let is_growth_pending = self.grow(run, &before).await?;
         self.restart(run, &before).await?;
@@ -133,9 +147,11 @@ impl DiskFull {
 
     async fn move_replicas(&self, run: &mut Run<'_>) -> Result<()> {
         let disks = self.read(&run.cluster()).await?;
-        let plan = moves::plan(&disks.dirs, self.limit);
+        let brokers = Vec::from_iter(BTreeSet::from_iter(disks.full().map(|dir| dir.broker)));
+        let plan = moves::plan(&disks.dirs, &log_dirs::cordons(&run.cluster(), &brokers).await, self.limit);
         if plan.moves.is_empty() && disks.full().next().is_some() {
             run.note("no other log directory of the same broker has space for a replica");
+            run.suggest("move replicas to other brokers", &SuggestedCommand::new("brokers rebalance"));
         }
         for moves::Move { at, from, to } in &plan.moves {
             let preview = run.preview(MoveToLogDirs([((at.clone(), from.broker), (*to).to_owned())].into())).await?;

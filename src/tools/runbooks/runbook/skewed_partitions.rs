@@ -1,23 +1,21 @@
 //! Balances replicas and leaders, and reports hot keys.
 
-use std::cell::Cell;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::sync::Notify;
 
 use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, inspect, leaders};
-use logbus_actions::ActionError;
 use logbus_actions::partitions::reassign::summary;
-use logbus_actions::partitions::{BALANCE_TOLERANCE, Goal, Reassign, Reassignment, throttle::down_broker_lines};
-use logbus_client::Cluster;
+use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Reassign, Running, throttle::down_broker_lines};
+use logbus_actions::{ActionError, Preview};
 use logbus_findings::Kind;
 use logbus_model::{SuggestedCommand, format, plural};
 use logbus_ops::log_dirs::FULL_PERCENT;
-use logbus_ops::reassign::leaders::even_leaders;
-use logbus_ops::reassign::{Plan, apply, balance, file, gather};
+use logbus_ops::reassign::file;
 use logbus_ops::topics::skew::skew;
 use logbus_ops::undo;
+use logbus_reassignment::Update;
 
 // The defaults of `logbus topics skew`.
 const RATE_WINDOW: Duration = Duration::from_secs(600);
@@ -49,26 +47,36 @@ impl Runbook for SkewedPartitions {
         report_leftover_throttle(run).await;
         run.findings.extend(report.of_kind(Kind::LeaderImbalance).cloned());
         let hot = self.report_hot_partitions(run).await?;
-        let (plan, displaced) = (plan(&run.cluster()).await?, leaders::displaced(run).await?.len());
+        let beside_plan = self.plan_file.as_ref().map(|path| PathBuf::from(format!("{}.undo.json", path.display())));
+        let undo_file = beside_plan.unwrap_or_else(|| undo::file("rebalance"));
+        let preview = run.preview(self.action(undo_file.clone())).await?;
+        let (plan, mut notes) = (&preview.output.plan, preview.output.impact.notes.clone());
+        let displaced = leaders::displaced(run).await?.len();
         if displaced > 0 {
             run.found(format!("{} not led by the preferred replica", plural(displaced, "partition")));
         }
         let is_balanced = plan.moves.is_empty() && displaced == 0;
         if !plan.moves.is_empty() {
-            run.found(format!("the brokers are unbalanced: {}", summary(&plan)));
+            run.found(format!("the brokers are unbalanced: {}", summary(plan)));
             let topics = std::collections::BTreeSet::from_iter(plan.moves.iter().map(|m| m.topic.clone()));
             run.note(format!("the plan covers the whole cluster, and changes {}", logbus_actions::list(topics)));
-            self.reassign(run, plan).await?;
+            self.reassign(run, preview, &undo_file).await?;
         }
         if !is_balanced {
             leaders::restore(run).await?;
             run.end_preview()?;
-            if !self::plan(&run.cluster()).await?.moves.is_empty() || !leaders::displaced(run).await?.is_empty() {
+            let after = run.preview(self.action(undo_file)).await?.output;
+            if !after.plan.moves.is_empty() || !leaders::displaced(run).await?.is_empty() {
                 return Ok(Outcome::Unresolved.because("the brokers are still unbalanced"));
             }
+            notes = after.impact.notes;
         }
+        notes.iter().for_each(|note| run.found(note.clone()));
         if hot > 0 {
             return Ok(Outcome::Unresolved.because(format!("no reassignment can fix {}", plural(hot, "hot partition"))));
+        }
+        if !notes.is_empty() {
+            return Ok(Outcome::Unresolved.because("no reassignment can balance the brokers further"));
         }
         let success = if is_balanced { Outcome::Healthy } else { Outcome::Fixed };
         Ok(success
@@ -101,58 +109,48 @@ impl SkewedPartitions {
         Ok(count)
     }
 
-    async fn reassign(&self, run: &mut Run<'_>, plan: Plan) -> Result<()> {
-        let beside_plan = self.plan_file.as_ref().map(|path| PathBuf::from(format!("{}.undo.json", path.display())));
-        let undo_file = beside_plan.unwrap_or_else(|| undo::file("rebalance"));
+    fn action(&self, undo_file: PathBuf) -> Reassign {
+        let goal = Goal::Rebalance { replicas: true, leaders: true, tolerance: BALANCE_TOLERANCE_PERCENT };
+        Reassign { undo_file: Some(undo_file), ..Reassign::in_batches(goal, Some(self.throttle)) }
+    }
+
+    async fn reassign(&self, run: &mut Run<'_>, preview: Preview<Reassign>, undo_file: &Path) -> Result<()> {
         let status = run.command(&SuggestedCommand::new("partitions reassign status").arg(undo_file.display()));
-        let action =
-            Reassign { goal: Goal::Rebalance(plan), throttle: Some(self.throttle), undo_file: Some(undo_file) };
-        let preview = run.preview(action).await?;
         run.check_allowed(preview.report.denied.clone())?;
         if let Some(path) = self.plan_file.as_ref().filter(|_| run.execute) {
             let text = file::format(&preview.output.plan.target(), &file::LogDirs::new()) + "\n";
             std::fs::write(path, text).map_err(|error| ActionError::file("write", path, &error))?;
         }
         let step = format!("move the replicas, throttled to {}/s", format::size(self.throttle));
-        if let Some(started) = run.apply(step, preview).await? {
-            let text = format!("follow the reassignment, and remove its throttle at the end: {status}");
+        if let Some(running) = run.apply(step, preview).await?.and_then(|started| started.running) {
+            let text =
+                format!("repeat the runbook to resume, or remove the throttle once the started moves end: {status}");
             run.unfinished = Some((LineKind::Next, text));
-            finish(run, &started).await?;
+            finish(run, running).await?;
             run.unfinished = None;
         }
         Ok(())
     }
 }
 
-async fn plan(cluster: &Cluster) -> Result<Plan> {
-    apply::nothing_moves(cluster).await?;
-    let layout = gather(cluster, None).await?;
-    Ok(even_leaders(&layout, &balance::rebalance(&layout, BALANCE_TOLERANCE)))
-}
-
 /// Waits for a reassignment. Copying can take hours, so the timeout limits only the time without progress.
-async fn finish(run: &mut Run<'_>, Reassignment { plan, throttle }: &Reassignment) -> Result<()> {
+async fn finish(run: &mut Run<'_>, mut running: Running) -> Result<()> {
     run.print(LineKind::Step, "wait until the replicas have moved".to_owned());
-    let (cluster, timeout, last_progress) = (run.cluster(), run.timeout, Cell::new(Instant::now()));
-    let on_update = |update: &apply::ProgressUpdate| {
-        if update.rate > 0.0 {
-            last_progress.set(Instant::now());
+    let (cluster, timeout, stalled) = (run.cluster(), run.timeout, Notify::new());
+    let on_update = |update: &Update| {
+        if update.stalled_for > timeout {
+            stalled.notify_one();
         }
     };
-    let stalled = async {
-        while let Some(left) = timeout.checked_sub(last_progress.get().elapsed()) {
-            sleep(left).await;
-        }
-    };
-    let cleared = tokio::select! {
-        cleared = Box::pin(apply::finish(&cluster, plan, throttle.as_ref(), on_update)) => cleared?,
-        () = stalled => {
+    let outcome = tokio::select! {
+        outcome = running.finish(&cluster, on_update) => outcome?,
+        () = stalled.notified() => {
             let limit = format::duration(timeout);
             return Err(Outcome::Unresolved.because(format!("the reassignment has copied nothing for {limit}")));
         }
     };
-    down_broker_lines(&cleared).into_iter().for_each(|line| run.next(line));
-    Ok(())
+    down_broker_lines(&outcome.cleared).into_iter().for_each(|line| run.next(line));
+    outcome.failure.map_or(Ok(()), |error| Err(error.into()))
 }
 
 /// Reports the throttle of an earlier run that stopped waiting. Only its undo file has the throttles to restore.

@@ -9,6 +9,7 @@ use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::log_dirs::FULL_PERCENT;
 use logbus_ops::reassign::{requests, throttle};
 use logbus_ops::wait::Condition;
+use logbus_reassignment::inherited_rates;
 
 const GOAL: &str = "every replica is in sync";
 
@@ -93,21 +94,37 @@ fn affects_replicas(finding: &Finding) -> bool {
 
 /// Removes a throttle that has outlived its reassignment, because it slows down every replica that must catch up.
 async fn remove_leftover_throttle(run: &mut Run<'_>) -> Result<()> {
-    let throttles = match throttle::available_limits(&run.cluster()).await {
-        Ok((limits, _)) if limits.brokers.is_empty() => return Ok(()),
-        Ok((limits, _)) => limits,
+    let cluster = run.cluster();
+    let read = async {
+        let (limits, skipped) = throttle::available_limits(&cluster).await?;
+        Ok::<_, logbus_ops::OpsError>((limits, inherited_rates::read(&cluster, &skipped).await?))
+    };
+    let (throttles, inherited) = match read.await {
+        Ok(found) => found,
         Err(error) => {
             run.note(format!("cannot check for a replication throttle: {error}"));
             return Ok(());
         }
     };
-    let rates = list(throttles.brokers.iter().map(|(id, rate)| format!("broker {id}: {rate} B/s")));
+    for (id, rate) in &inherited.static_rates {
+        run.next(format!(
+            "the config file of broker {id} throttles replication to {rate} B/s: remove that if it is too low"
+        ));
+    }
+    if throttles.brokers.is_empty() && inherited.default_rate.is_none() {
+        return Ok(());
+    }
+    let own = throttles.brokers.iter().map(|(id, rate)| format!("broker {id}: {rate} B/s"));
+    let rates = list(inherited.default_rate.map(|rate| format!("all brokers: {rate} B/s")).into_iter().chain(own));
     let removal = run.preview(ChangeThrottles::default()).await?;
     if !requests::moving(&run.cluster(), None).await?.is_empty() {
         run.next(format!("review the throttle of the running reassignment ({rates})"));
     } else if run.apply(format!("remove the replication throttle ({rates})"), removal).await?.is_some() {
-        for (id, rate) in &throttles.brokers {
-            let command = SuggestedCommand::new("brokers throttle").option("--broker", id).option("--rate", rate);
+        let on = |id| SuggestedCommand::new("brokers throttle").option("--broker", id);
+        let everywhere = inherited.default_rate.map(|rate| (SuggestedCommand::new("brokers throttle"), rate));
+        for (command, rate) in everywhere.into_iter().chain(throttles.brokers.iter().map(|(id, rate)| (on(id), *rate)))
+        {
+            let command = command.option("--rate", rate);
             let topics = throttles.whole_topics.union(&throttles.moved_topics);
             run.print(LineKind::Undo, run.command(&topics.fold(command, |all, topic| all.option("--topic", topic))));
         }

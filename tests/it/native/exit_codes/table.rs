@@ -350,6 +350,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("partitions elect", "clicks:0", true, &[("nothing", "topic nothing does not exist")]),
     row("report stale", "", true, &[("--script /nowhere/x.sh", "cannot write /nowhere/x.sh: ")]),
     row("report capacity", "", true, &[("nothing", "nothing: ")]),
+    row("report failures", "", true, &[]),
     row("topics skew", "clicks", true, &[("nothing", "nothing: ")]),
     row("undo", "", true, &[("99999", "there is no such change")]),
     row("isr", "", true, &[("nothing", "cannot describe nothing: ")]),
@@ -371,6 +372,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[("--snapshot /nowhere/0.log ls", "cannot read /nowhere/0.log: ")],
     ),
     row("brokers drain", "9", true, &[]),
+    row("brokers decommission", "9", true, &[]),
     row("brokers rebalance", "", true, &[]),
     row("brokers throttle", "", true, &[("--rate 1MB --broker 9", "broker 9: no such broker")]),
     row(

@@ -46,6 +46,11 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
         ],
         "the seed alone must determine a run",
     ),
+    (
+        "tools/planner",
+        &["tokio::", "std::net", "SystemTime", "Instant", "HashMap", "HashSet"],
+        "the snapshot alone must determine a plan",
+    ),
     ("storage/log", &["tokio::", "TopicConfig", "BrokerConfig"], "the log is synchronous and knows no topics"),
     ("base/model", &["tokio::", "std::fs", "std::net", "tracing::"], "it holds plain values"),
     ("base/wire", &["tokio::", "std::fs", "std::net"], "codecs see bytes only"),

@@ -79,9 +79,9 @@ def reset_offsets_to_datetime(c: Check) -> None:
     reset = f"groups reset-offsets {group} --topic app-flights --to-datetime {NOON}"
     c.equal([move["new"] for move in c.json(reset, warns=True)["moves"]], expected)
     c.equal(c.oracle.committed(group, "app-flights"), [1, 2, 3], "offsets after the preview")
-    c.run(f"{reset} --execute")
+    c.run(f"{reset} --execute", warns=True)
     c.equal(c.oracle.committed(group, "app-flights"), expected)
-    c.run(f"groups undo-reset {group} --execute")
+    c.run(f"groups undo-reset {group} --execute", warns=c.limited)
     c.equal(c.oracle.committed(group, "app-flights"), [1, 2, 3])
 
 

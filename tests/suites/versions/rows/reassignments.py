@@ -135,6 +135,21 @@ def drain_and_rebalance(c: Check) -> None:
     c.equal(c.oracle.records("app-flights"), c.world.flights)
 
 
+@row("brokers decommission")
+def plan_decommission(c: Check) -> None:
+    output = c.run("brokers decommission 3", cluster_acl=True, exit=1)
+    c.matches(output.err, "not enough brokers")
+
+
+@row("report failures", situations=[Situation.SUPER_USER])
+def report_failures(c: Check) -> None:
+    topic = c.new_name()
+    c.run(f"topics create {topic} --assignment 2")
+    c.wait_for_brokers()
+    losses = c.json("report failures", exit=5, warns=True)["losses"]
+    c.equal([loss["brokers"] for loss in losses if f"{topic}-0" in loss["offline"] and not loss["rack"]], [[2]])
+
+
 @row("brokers rebalance")
 def plan_rebalance(c: Check) -> None:
     before = c.oracle.topics()

@@ -43,6 +43,9 @@ struct PreviewResponse {
     lines: Vec<String>,
     warnings: Vec<String>,
     table: Option<TableResponse>,
+    /// The effect of a reassignment on each broker.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    brokers: Vec<logbus_planner::BrokerImpact>,
     command: String,
     confirm_with: Option<String>,
     is_destructive: bool,
@@ -96,11 +99,11 @@ async fn preview(
         _ => action.public().and_then(client_change),
     };
     authorize_service(caller, client_change.as_ref()).await?;
-    let (mut preview, run) = match (&daemon.config().actions, action.public()) {
+    let (mut preview, run, brokers) = match (&daemon.config().actions, action.public()) {
         (Some(runner), Some(action)) => {
             let mut preview = runner.preview(&context(caller), action).await?;
             let run = preview.plan.take().map(run_of);
-            (preview, run)
+            (preview, run, Vec::new())
         }
         // The built-in action would bypass the rules of the runner that replaces it.
         (Some(_), None) => return Err(Problem::not_found("this admin daemon does not offer this action")),
@@ -142,6 +145,7 @@ async fn preview(
         lines: preview.lines,
         warnings: preview.warnings,
         table: preview.table.map(TableResponse::from),
+        brokers,
         command: preview.command,
         confirm_with: preview.confirm_with,
         is_destructive: preview.is_destructive,

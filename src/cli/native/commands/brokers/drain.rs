@@ -1,31 +1,31 @@
 //! `logbus brokers drain` and `rebalance`.
 
 use super::leaders;
-use crate::commands::partitions::execute::{self, ExecuteArgs};
+use crate::commands::partitions::execute::{ExecuteArgs, Ran};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use logbus_actions::partitions::{Goal, Reassign};
-use logbus_ops::reassign::leaders::even_leaders;
-use logbus_ops::reassign::{Layout, Plan, apply, balance, gather};
+use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal};
+use logbus_ops::reassign::gather;
 
-/// Move all replicas off a broker
+/// Move all replicas off brokers
 #[derive(Debug, clap::Args)]
 pub struct DrainArgs {
-    /// Broker ID; the broker may already be down
-    #[arg(value_name = "ID")]
-    broker: i32,
+    /// Broker IDs; the brokers may already be down
+    #[arg(value_name = "ID", required = true)]
+    brokers: Vec<i32>,
     #[command(flatten)]
     common: CommonArgs,
 }
 
-/// Balance replicas and disk usage across brokers
+/// Balance racks, disk usage, traffic and replicas across brokers
 ///
-/// The plan copies as little data as possible.
+/// The plan copies as little data as it can.
 #[derive(Debug, clap::Args)]
 pub struct RebalanceArgs {
-    /// Allowed deviation of a broker's disk usage from the mean, in percent
-    #[arg(long, value_name = "PERCENT", default_value_t = 10, value_parser = clap::value_parser!(u8).range(0..=100))]
+    /// Allowed deviation of a broker's disk usage and traffic from the mean, in percent
+    #[arg(long, value_name = "PERCENT", default_value_t = BALANCE_TOLERANCE_PERCENT)]
+    #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
     tolerance: u8,
     /// Balance leaders instead, by reordering replicas and electing preferred leaders (copies no data)
     #[arg(long)]
@@ -38,70 +38,62 @@ pub struct RebalanceArgs {
 }
 
 #[derive(Debug, clap::Args)]
-struct CommonArgs {
+pub(super) struct CommonArgs {
     /// Apply the change; without this flag, only show it
     #[arg(short = 'y', long, visible_alias = "yes")]
-    execute: bool,
+    pub(super) execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
-    carrying: ExecuteArgs,
+    pub(super) carrying: ExecuteArgs,
     #[command(flatten)]
-    connect: ConnectionArgs,
+    pub(super) connect: ConnectionArgs,
     #[command(flatten)]
-    output: Output,
+    pub(super) output: Output,
 }
 
 impl DrainArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.common.run(Goal::Drain(self.broker))
+        self.common.run(Goal::Drain(distinct(self.brokers)))
     }
+}
+
+/// Sorts the IDs, so that an interrupted command resumes whatever their order.
+pub(super) fn distinct(brokers: Vec<i32>) -> Vec<i32> {
+    std::collections::BTreeSet::from_iter(brokers).into_iter().collect()
 }
 
 impl RebalanceArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let common = &self.common;
-        let layout = common.layout()?;
-        let moves_replicas = self.replicas || !self.leaders;
-        let plan = if moves_replicas {
-            balance::rebalance(&layout, f64::from(self.tolerance) / 100.0)
-        } else {
-            Plan::default()
+        let CommonArgs { carrying, connect, output, execute, .. } = &self.common;
+        let goal = Goal::Rebalance {
+            replicas: self.replicas || !self.leaders,
+            leaders: self.leaders,
+            tolerance: self.tolerance,
         };
         if !self.leaders {
-            return common.run(Goal::Rebalance(plan));
+            return self.common.run(goal);
         }
-        let plan = even_leaders(&layout, &plan);
-        if !common.execute {
-            execute::show(&plan, &common.output)?;
-            let action =
-                Reassign { goal: Goal::Rebalance(plan.clone()), throttle: common.carrying.throttle, undo_file: None };
-            crate::actions::print_notes(&common.connect.act(action, true)?.0);
-            let elects = leaders::preview(&layout, &plan, &common.output)?;
-            if (elects || !plan.moves.is_empty()) && common.output.is_table() {
+        let layout = connect.run(async |cluster| gather(&cluster, None).await)?;
+        if !execute {
+            let plan = carrying.preview(connect, output, goal)?.plan;
+            if (leaders::preview(&layout, &plan, output)? || !plan.moves.is_empty()) && output.is_table() {
                 print_out("Nothing was changed: add --execute to balance the leaders.\n")?;
             }
             return Ok(Exit::Done);
         }
-        let exit = common.run(Goal::Rebalance(plan.clone()))?;
+        let Ran { exit, plan } = carrying.execute(connect, output, goal)?;
         // Reordering replicas takes effect at once, but a new replica cannot lead until it is in sync.
-        if plan.replicas() > 0 && (exit != Exit::Done || !common.carrying.waits()) {
+        if plan.replicas() > 0 && (exit != Exit::Done || !carrying.waits()) {
             note!("next: logbus partitions elect --all   once the reassignment has finished");
             return Ok(exit);
         }
-        Ok(exit.or(leaders::elect(&common.connect, &layout, &plan, &common.output)?))
+        Ok(exit.or(leaders::elect(connect, &layout, &plan, output)?))
     }
 }
 
 impl CommonArgs {
-    fn layout(&self) -> Result<Layout, CliError> {
-        self.connect.run(|cluster| async move {
-            apply::nothing_moves(&cluster).await?;
-            gather(&cluster, None).await
-        })
-    }
-
     fn run(&self, goal: Goal) -> Result<Exit, CliError> {
         self.carrying.run(&self.connect, &self.output, goal, (!self.execute).then_some("add --execute"))
     }

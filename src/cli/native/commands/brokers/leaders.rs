@@ -13,11 +13,11 @@ use logbus_ops::reassign::leaders::{elections_after, leader_counts};
 use logbus_ops::reassign::{Layout, Plan};
 use logbus_watch::format::plural;
 
-/// Prints the leader count that each broker would have. Returns whether any election is needed.
+/// Prints the number of elections. Returns whether any election is needed.
 pub(super) fn preview(layout: &Layout, plan: &Plan, output: &Output) -> Result<bool, CliError> {
     let wanted = elections_after(layout, plan);
     let summary = format!("{} would get a new leader", plural(wanted.len(), "partition", "partitions"));
-    report(layout, plan, &leader_counts(layout, &wanted), &summary, output)?;
+    report(layout, plan, &leader_counts(layout, &wanted), &summary, output, plan.moves.is_empty())?;
     Ok(!wanted.is_empty())
 }
 
@@ -30,7 +30,7 @@ pub(super) fn elect(connect: &ConnectionArgs, layout: &Layout, plan: &Plan, outp
         wanted.remove(&(refused.topic, refused.partition));
     }
     let summary = format!("{} got a new leader", plural(wanted.len(), "partition", "partitions"));
-    report(layout, plan, &leader_counts(layout, &wanted), &summary, output)?;
+    report(layout, plan, &leader_counts(layout, &wanted), &summary, output, true)?;
     Ok(if print_notes(&result) == Exit::Done { Exit::Done } else { Exit::Partly })
 }
 
@@ -40,6 +40,7 @@ fn report(
     after: &BTreeMap<i32, usize>,
     summary: &str,
     output: &Output,
+    has_table: bool,
 ) -> Result<(), CliError> {
     let target = plan.target();
     let mut table = Table::new(&[">BROKER", ">REPLICAS", ">LEADERS BEFORE", ">LEADERS AFTER"]);
@@ -48,15 +49,17 @@ fn report(
         let hosted = layout.partitions.iter().filter(|(at, p)| target.get(*at).unwrap_or(&p.replicas).contains(&id));
         let (replicas, leaders) = (hosted.count(), after.get(&id).copied().unwrap_or(0));
         table.row([id.to_string(), replicas.to_string(), before.to_string(), leaders.to_string()]);
-        counts.push((leaders, id));
+        counts.push((leaders, replicas, id));
     }
     if output.is_table() && !output.is_arranged() {
-        print_out(&format!("\n{}{summary}\n", table.render()))?;
+        let table = if has_table { format!("\n{}", table.render()) } else { String::new() };
+        print_out(&format!("{table}{summary}\n"))?;
     } else {
         note!("{summary}");
     }
-    if let (Some((min, id)), Some((max, _))) = (counts.iter().min(), counts.iter().max())
+    if let (Some((min, replicas, id)), Some((max, ..))) = (counts.iter().min(), counts.iter().max())
         && max - min > 1
+        && *replicas < layout.partitions.len() / counts.len()
     {
         note!(
             "warning: leaders are still unbalanced: broker {id} has too few in-sync replicas to lead more partitions"

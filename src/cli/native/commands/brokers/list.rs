@@ -11,8 +11,8 @@ use crate::table::Table;
 use logbus_client::Cluster;
 use logbus_load::BrokerLoads;
 use logbus_model::plural;
-use logbus_ops::OpsError;
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
+use logbus_ops::{OpsError, log_dirs};
 
 /// List brokers with their leader and replica counts
 #[derive(Debug, clap::Args)]
@@ -21,6 +21,15 @@ pub struct Args {
     connect: ConnectionArgs,
     #[command(flatten)]
     output: Listing,
+}
+
+#[derive(serde::Serialize)]
+struct Listed<'a> {
+    #[serde(flatten)]
+    cluster: &'a ClusterSummary,
+    /// The brokers that accept no new replicas.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    cordoned: Vec<i32>,
 }
 
 impl Args {
@@ -34,16 +43,22 @@ impl Args {
         let timeout = self.connect.timeout();
         let operation = |cluster: Cluster| async move {
             let loads = if has_load { load::alongside(&cluster, timeout, None).await } else { BrokerLoads::default() };
-            Ok::<_, OpsError>((brokers::list(&cluster).await?, loads, cluster.visibility().await?))
+            let summary = brokers::list(&cluster).await?;
+            let responding =
+                summary.brokers.iter().filter(|broker| !broker.log_dirs.is_empty()).map(|broker| broker.id);
+            let cordons = log_dirs::cordons(&cluster, &Vec::from_iter(responding)).await.into_iter();
+            let cordoned = Vec::from_iter(cordons.filter(|(_, cordon)| cordon.is_whole).map(|(id, _)| id));
+            Ok::<_, OpsError>((summary, cordoned, loads, cluster.visibility().await?))
         };
-        let ((mut cluster, loads, visibility), evidence) =
+        let ((mut cluster, cordoned, loads, visibility), evidence) =
             self.connect.run_with_evidence("querying all brokers", operation)?;
         // In KRaft mode, Metadata names a random broker.
         cluster.controller = evidence.controller.unwrap_or(-1);
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
-        let shown = Viewed::new(&cluster, visibility);
+        let listed = Listed { cluster: &cluster, cordoned };
+        let shown = Viewed::new(&listed, visibility);
         let is_verified = evidence.has_controller() && !shown.partial_view;
-        self.output.show("brokers", &shown, names, |wide, style| table(&cluster, &loads, is_verified, wide, style))?;
+        self.output.show("brokers", &shown, names, |wide, style| table(&listed, &loads, is_verified, wide, style))?;
         shown.print_note();
         Ok(load::finish(&loads.notes, &loads.missing, &evidence))
     }
@@ -60,7 +75,13 @@ fn state(broker: &BrokerSummary, is_verified: bool) -> String {
     }
 }
 
-fn table(cluster: &ClusterSummary, loads: &BrokerLoads, is_verified: bool, wide: bool, style: Style) -> Table {
+fn table(
+    Listed { cluster, cordoned }: &Listed<'_>,
+    loads: &BrokerLoads,
+    is_verified: bool,
+    wide: bool,
+    style: Style,
+) -> Table {
     let mut columns = vec![">ID", "ADDRESS", "RACK", ">LEADERS", ">REPLICAS", ">SIZE", ">DISK FREE", "STATE"];
     if wide {
         columns.push("LOG DIRS");
@@ -77,7 +98,7 @@ fn table(cluster: &ClusterSummary, loads: &BrokerLoads, is_verified: bool, wide:
             b.replicas.to_string(),
             display::or_empty(b.bytes, |bytes| style.size(bytes)),
             display::or_empty(free.filter(|_| !b.log_dirs.is_empty()), |bytes| style.size(bytes)),
-            state(b, is_verified),
+            state(b, is_verified) + if cordoned.contains(&b.id) { ", cordoned" } else { "" },
         ];
         if wide {
             row.push(b.log_dirs.iter().map(|d| d.path.as_str()).collect::<Vec<_>>().join(","));

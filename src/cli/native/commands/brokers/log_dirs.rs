@@ -29,6 +29,8 @@ struct Row {
     broker: i32,
     #[serde(flatten)]
     dir: LogDirDescription,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_cordoned: bool,
 }
 
 impl Args {
@@ -38,7 +40,7 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let wanted = self.brokers;
-        let found = self.connect.run(|cluster| async move {
+        let (found, cordons) = self.connect.run(|cluster| async move {
             let known = cluster.metadata(Topics::None).await?.brokers;
             let all: Vec<i32> = known.keys().copied().collect();
             let queried = if wanted.is_empty() { all } else { wanted };
@@ -46,13 +48,16 @@ impl Args {
                 return Err(CliError::failed(format!("broker {unknown} is fenced or not registered"))
                     .with_hint("`logbus brokers list` lists the brokers"));
             }
-            Ok(log_dirs::describe(&cluster, &queried).await)
+            Ok(tokio::join!(log_dirs::describe(&cluster, &queried), log_dirs::cordons(&cluster, &queried)))
         })?;
         let (mut rows, mut failed) = (Vec::new(), 0);
         let queried = found.len();
         for (broker, directories) in found {
             match directories {
-                Ok(directories) => rows.extend(directories.into_iter().map(|dir| Row { broker, dir })),
+                Ok(directories) => rows.extend(directories.into_iter().map(|dir| {
+                    let is_cordoned = cordons.get(&broker).is_some_and(|cordon| cordon.dirs.contains(&dir.path));
+                    Row { broker, dir, is_cordoned }
+                })),
                 Err(e) => {
                     failed += 1;
                     let error = CliError::from(e);
@@ -87,7 +92,7 @@ fn state(dir: &LogDirDescription) -> String {
 fn table(rows: &[Row], style: Style) -> Table {
     let columns = [">BROKER", "DIR", ">REPLICAS", ">SIZE", ">DISK", ">DISK FREE", ">MOST BEHIND", "STATE"];
     let mut table = Table::new(&columns);
-    for Row { broker, dir } in rows {
+    for Row { broker, dir, is_cordoned } in rows {
         let behind = dir.replicas.iter().filter(|r| !r.is_future).map(|r| r.offset_lag).max();
         table.row([
             broker.to_string(),
@@ -97,7 +102,7 @@ fn table(rows: &[Row], style: Style) -> Table {
             display::or_empty(dir.total_bytes, |bytes| style.size(bytes)),
             display::or_empty(dir.usable_bytes, |bytes| style.size(bytes)),
             display::or_empty(behind, |records| records.to_string()),
-            state(dir),
+            state(dir) + if *is_cordoned { ", cordoned" } else { "" },
         ]);
     }
     table

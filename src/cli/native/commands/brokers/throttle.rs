@@ -9,6 +9,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_actions::partitions::ChangeThrottles;
 use logbus_ops::reassign::throttle::{self, Limits};
+use logbus_reassignment::inherited_rates::{self, InheritedRates};
 
 /// Set, show or remove replication throttles
 ///
@@ -19,7 +20,7 @@ pub struct Args {
     /// Maximum bytes per second that each broker sends and receives, such as 50MB
     #[arg(long, value_name = "RATE", value_parser = parse_rate)]
     rate: Option<u64>,
-    /// Remove all throttles, including those of reassignments
+    /// Remove all throttles, including those of reassignments and the default rate of all brokers
     #[arg(long, conflicts_with = "rate")]
     clear: bool,
     /// Only this broker; may be repeated
@@ -37,6 +38,14 @@ pub struct Args {
     output: Output,
 }
 
+#[derive(Default, PartialEq, serde::Serialize)]
+struct Throttles {
+    #[serde(flatten)]
+    limits: Limits,
+    #[serde(flatten)]
+    inherited: InheritedRates,
+}
+
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         if self.clear || self.rate.is_some() {
@@ -52,12 +61,15 @@ impl Args {
             }
             return actions.finish(&format!("leave out --dry-run to {effect}"));
         }
-        let (limits, unreachable) =
-            self.connect.run(|cluster| async move { throttle::available_limits(&cluster).await })?;
-        if limits == Limits::default() && self.output.is_table() {
+        let (shown, unreachable) = self.connect.run(|cluster| async move {
+            let (limits, unreachable) = throttle::available_limits(&cluster).await?;
+            let inherited = inherited_rates::read(&cluster, &unreachable).await?;
+            Ok::<_, logbus_ops::OpsError>((Throttles { limits, inherited }, unreachable))
+        })?;
+        if shown == Throttles::default() && self.output.is_table() {
             print_out("No throttle is set.\n")?;
         } else {
-            self.output.show("throttles", &limits, || names(&limits), |_, style| table(&limits, style))?;
+            self.output.show("throttles", &shown, || names(&shown.limits), |_, style| table(&shown, style))?;
         }
         for (id, error) in &unreachable {
             let error = CliError::failed(format!("broker {id} did not report its throttle: {error}"));
@@ -71,10 +83,13 @@ fn names(limits: &Limits) -> Vec<String> {
     limits.brokers.keys().map(i32::to_string).collect()
 }
 
-fn table(limits: &Limits, style: Style) -> Table {
+fn table(Throttles { limits, inherited }: &Throttles, style: Style) -> Table {
     let mut table = Table::new(&["LIMITED", ">RATE B/S", "REPLICAS"]);
-    for (id, rate) in &limits.brokers {
-        table.row([format!("broker {id}"), style.grouped(i64::try_from(*rate).unwrap_or(i64::MAX)), String::new()]);
+    let default = inherited.default_rate.map(|rate| ("all brokers (default)".to_owned(), rate));
+    let in_files = inherited.static_rates.iter().map(|(id, rate)| (format!("broker {id} (config file)"), *rate));
+    let own = limits.brokers.iter().map(|(id, rate)| (format!("broker {id}"), *rate));
+    for (limited, rate) in default.into_iter().chain(in_files).chain(own) {
+        table.row([limited, style.grouped(i64::try_from(rate).unwrap_or(i64::MAX)), String::new()]);
     }
     for topic in &limits.whole_topics {
         table.row([format!("topic {topic}"), String::new(), "all".to_owned()]);

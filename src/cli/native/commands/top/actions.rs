@@ -52,9 +52,7 @@ impl Dialogs {
                 Box::new(ResetOffsets::new(group, Scope::Committed, to))
             }
             Operation::DeleteGroup(group) => Box::new(DeleteGroup(group)),
-            Operation::Drain(id) => {
-                Box::new(Reassign { goal: Goal::Drain(id), throttle: Some(self.throttle), undo_file: None })
-            }
+            Operation::Drain(id) => Box::new(Reassign::in_batches(Goal::Drain(vec![id]), Some(self.throttle))),
             Operation::CancelMoves(at) => {
                 let partitions = at.map(|at| Partitions::of([at])).unwrap_or_default();
                 Box::new(CancelReassignments { partitions, prior_throttles: None })

@@ -66,7 +66,7 @@ fn table(listed: &[SizedTopic], is_complete: bool, wide: bool, style: Style) -> 
         let mut row = vec![
             topic.name.clone(),
             topic.partitions.to_string(),
-            topic.replication_factor.to_string(),
+            sized.replica_counts.map_or(topic.replication_factor.to_string(), |(min, max)| format!("{min}-{max}")),
             style.estimated_size(sized.size().bytes(), sized.size().is_estimate()),
             display::or_empty(topic.detail.records, |n| style.count(n)),
             display::or_empty(topic.detail.last_record_ms, |ms| style.ago(ms, now)),

@@ -1,11 +1,12 @@
-//! Checks that plans reach a balance at the lowest possible cost.
+//! Checks that plans reach a balance. `tests/suites/planner` compares their cost with the optimum.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 
-use super::super::plan::tests::{after, check_valid, layouts, subsets};
+use super::super::plan::tests::{after, check_valid, layouts};
 use super::*;
+use logbus_client::At;
 
 fn counts(layout: &Layout, now: &BTreeMap<At, Vec<i32>>) -> BTreeMap<i32, i64> {
     let mut counts: BTreeMap<i32, i64> = layout.brokers.keys().map(|id| (*id, 0)).collect();
@@ -22,26 +23,7 @@ fn imbalance(counts: &BTreeMap<i32, i64>) -> i64 {
     counts.values().map(|count| (floor - count).max(0) + (count - ceiling).max(0)).sum()
 }
 
-/// Returns the lowest imbalance over all placements, and the fewest bytes that reach it.
-fn cheapest(layout: &Layout) -> (i64, u64) {
-    let brokers: Vec<i32> = layout.brokers.keys().copied().collect();
-    let mut placements: Vec<(BTreeMap<At, Vec<i32>>, u64)> = vec![(BTreeMap::new(), 0)];
-    for (at, placed) in &layout.partitions {
-        let sets = subsets(&brokers, placed.replicas.len());
-        let longer = placements.iter().flat_map(|(placement, bytes)| {
-            sets.iter().map(move |set| {
-                let new = set.iter().filter(|id| !placed.replicas.contains(id)).count() as u64;
-                let mut placement = placement.clone();
-                placement.insert(at.clone(), set.clone());
-                (placement, bytes + new * placed.bytes)
-            })
-        });
-        placements = longer.collect();
-    }
-    placements.iter().map(|(placement, bytes)| (imbalance(&counts(layout, placement)), *bytes)).min().unwrap()
-}
-
-/// Generates layouts without racks, which could rule out the cheapest plan.
+/// Generates layouts without racks, which could rule out even counts.
 fn small() -> impl Strategy<Value = Layout> {
     layouts().prop_map(|mut layout| {
         layout.brokers = layout.brokers.into_keys().take(4).map(|id| (id, None)).collect();
@@ -55,29 +37,11 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn counts_become_even_with_the_fewest_bytes(layout in small()) {
+    fn counts_become_even(layout in small()) {
         let all = layout.brokers.keys().copied().collect();
         let plan = onto(&layout, &all).unwrap();
         check_valid(&layout, &plan, &all);
-        let (uneven, bytes) = cheapest(&layout);
-        prop_assert_eq!(imbalance(&counts(&layout, &after(&layout, &plan))), uneven);
-        prop_assert_eq!(plan.bytes(), bytes);
-    }
-
-    #[test]
-    fn the_greedy_plan_evens_counts_and_keeps_racks(plain in small(), with_racks in layouts(), fill in 0.0..1.0) {
-        for layout in [&plain, &with_racks] {
-            let mut draft = Draft::new(layout, layout.brokers.keys().copied().collect());
-            greedy::balance_counts(&mut draft, fill);
-            let now = after(layout, &draft.plan());
-            for (at, placed) in &layout.partitions {
-                prop_assert_eq!(now[at].iter().collect::<BTreeSet<_>>().len(), placed.replicas.len());
-                prop_assert!(layout.spread(&now[at]) >= layout.spread(&placed.replicas));
-            }
-            if std::ptr::eq(layout, &plain) {
-                prop_assert_eq!(imbalance(&counts(layout, &now)), 0);
-            }
-        }
+        prop_assert_eq!(imbalance(&counts(&layout, &after(&layout, &plan))), 0);
     }
 
     #[test]
@@ -88,24 +52,6 @@ proptest! {
         for (at, replicas) in after(&layout, &plan) {
             prop_assert!(layout.spread(&replicas) >= layout.spread(&layout.partitions[&at].replicas));
         }
-    }
-
-    #[test]
-    fn bytes_come_closer_and_counts_stay_even(layout in small()) {
-        let even = after(&layout, &onto(&layout, &layout.brokers.keys().copied().collect()).unwrap());
-        let plan = rebalance(&layout, 0.0);
-        let now = after(&layout, &plan);
-        let squares = |now: &BTreeMap<At, Vec<i32>>| {
-            let mut bytes: BTreeMap<i32, u128> = BTreeMap::new();
-            for (at, replicas) in now {
-                for id in replicas {
-                    *bytes.entry(*id).or_default() += u128::from(layout.partitions[at].bytes);
-                }
-            }
-            bytes.values().map(|bytes| bytes * bytes).sum::<u128>()
-        };
-        prop_assert_eq!(imbalance(&counts(&layout, &now)), imbalance(&counts(&layout, &even)));
-        prop_assert!(squares(&now) <= squares(&even));
     }
 
     #[test]
@@ -135,7 +81,7 @@ fn a_new_broker_gets_its_share_and_a_second_run_moves_nothing() {
         let placed = layout.partitions.get_mut(&m.at()).unwrap();
         // Leaders stay where they are: only followers moved.
         assert_eq!(placed.replicas[0], m.to[0]);
-        placed.replicas = m.to;
+        (placed.isr, placed.replicas) = (m.to.clone(), m.to);
     }
     assert_eq!(rebalance(&layout, 0.1).moves, []);
 }

@@ -544,7 +544,16 @@ export interface Quota {
 
 export type Action = { type: string } & Record<string, unknown>;
 
+export interface PlannedLoad {
+  leaders: number;
+  bytes: number | null;
+  disk_percent: number | null;
+  bytes_in_per_second: number | null;
+  bytes_out_per_second: number | null;
+}
+
 export interface Preview {
+  brokers?: { broker_id: number; before: PlannedLoad; after: PlannedLoad }[];
   title: string;
   lines: string[];
   warnings: string[];

@@ -4,6 +4,7 @@ import { refresh, request } from "../lib/api.js";
 import { h, onSubmit, onValue, patch } from "../lib/dom.js";
 import { capitalized, plural, words } from "../lib/format.js";
 import { icon } from "./icons.js";
+import { impactTable } from "./impact.js";
 import { button, command, notice, skeleton } from "./parts.js";
 import { plainTable } from "./table.js";
 
@@ -146,6 +147,7 @@ class ActionDialog {
     const body = [
       preview.lines.map((line) => h("p", null, line)),
       preview.warnings.map((line) => notice("warn", line)),
+      preview.brokers && impactTable(preview.brokers),
       preview.table && effects(preview.table),
       h("div.field", null, h("span.field-label", null, "Equivalent command"), command(preview.command)),
       token &&
@@ -283,6 +285,7 @@ const CLUSTER_ACTIONS = [
   "reassign_partitions",
   "set_replication_factor",
   "drain_broker",
+  "rebalance",
   "cancel_reassignments",
   "clear_throttles",
 ];

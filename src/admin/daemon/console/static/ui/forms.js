@@ -321,6 +321,16 @@ export function drain(broker) {
   };
 }
 
+/** @returns {Form} */
+export function rebalance() {
+  return {
+    actionType: "rebalance",
+    title: "Balance the brokers",
+    fields: [THROTTLE],
+    toAction: (values) => ({ type: "rebalance", throttle: values.throttle }),
+  };
+}
+
 /**
  * @param {string} [topic]
  * @returns {Form}

@@ -4,7 +4,7 @@ import { h } from "../lib/dom.js";
 import { bytes, capitalized, clock, duration, exact, NONE, percent } from "../lib/format.js";
 import { BYTES_CEILING, charts } from "../ui/chart.js";
 import { actionButton } from "../ui/dialog.js";
-import { drain } from "../ui/forms.js";
+import { drain, rebalance } from "../ui/forms.js";
 import { loadCard, loadStats } from "../ui/load.js";
 import {
   card,
@@ -128,7 +128,10 @@ export function brokersView(context) {
   return [
     pageHeader({
       title: "Brokers",
-      actions: actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }),
+      actions: [
+        actionButton(context, "Rebalance…", rebalance()),
+        actionButton(context, "Elect preferred leaders…", { type: "elect_leaders" }),
+      ],
     }),
     h("div.card", null, when(brokers, list)),
     context.seesAll && loadCard(context),

@@ -4,30 +4,29 @@ use std::path::{Path, PathBuf};
 
 use clap::ArgGroup;
 
-use crate::commands::partitions::execute;
+use crate::commands::partitions::impact;
+use crate::commands::partitions::limits::LimitArgs;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use logbus_actions::partitions::BALANCE_TOLERANCE;
-use logbus_actions::partitions::reassign;
-use logbus_client::Cluster;
+use logbus_actions::partitions::{self, BALANCE_TOLERANCE_PERCENT, reassign};
 use logbus_model::SuggestedCommand;
-use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::requests::LogDirs;
-use logbus_ops::reassign::{Layout, Plan, apply, balance, file, gather, plan};
-use logbus_ops::{OpsError, Result as OpsResult};
+use logbus_ops::reassign::{apply, file};
+use logbus_planner::{Goal, Plan, Snapshot};
+use logbus_reassignment::{Survey, Traffic, blocked};
 
 /// Generate a reassignment plan (exit code 5 if replicas need to move)
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("goal").required(true))]
 pub struct Args {
-    /// Move all replicas off this broker
-    #[arg(long, value_name = "ID", group = "goal")]
-    drain: Option<i32>,
+    /// Move all replicas off these brokers
+    #[arg(long, value_name = "ID,…", value_delimiter = ',', group = "goal")]
+    drain: Vec<i32>,
     /// Move all replicas of broker OLD to broker NEW
     #[arg(long, value_name = "OLD:NEW", value_parser = parse_broker_pair, group = "goal")]
     replace: Option<(i32, i32)>,
-    /// Balance replicas and disk usage across brokers
+    /// Balance racks, disk usage, traffic and replicas across brokers
     #[arg(long, group = "goal")]
     balance: bool,
     /// With --balance, also balance preferred leaders (`brokers rebalance --leaders` does only that, and copies no
@@ -49,6 +48,14 @@ pub struct Args {
     /// Write the plan to a file, as kafka-reassign-partitions JSON, or `-` for stdout
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    /// Write the planner's input to a file, as JSON
+    #[arg(long, value_name = "FILE", conflicts_with = "from")]
+    save_snapshot: Option<PathBuf>,
+    /// Plan from such a file, without a cluster
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "save_snapshot", "disk_size"])]
+    snapshot: Option<PathBuf>,
+    #[command(flatten)]
+    limits: LimitArgs,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -62,50 +69,78 @@ fn parse_broker_pair(text: &str) -> Result<(i32, i32), String> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let from = self.from.as_deref().map(reassign::read).transpose()?;
-        let this = &self;
-        let plan = self.connect.run(|cluster| async move {
-            match from {
-                Some(wanted) => apply::plan_of(&cluster, &wanted).await,
-                None => this.generate(&cluster).await,
-            }
-        })?;
-        if let Some(warning) = self.connect.run(async |cluster| reassign::shrink_warning(&cluster, &plan).await)? {
-            note!("warning: {warning}");
-        }
+        let impact = self.plan()?;
+        let plan = reassign::by_name(&impact);
+        let shrinking = match self.snapshot {
+            None => self.connect.run(async |cluster| reassign::shrink_warning(&cluster, &plan).await)?,
+            Some(_) => None,
+        };
+        shrinking.iter().chain(&impact.warnings).for_each(|warning| note!("warning: {warning}"));
         let text = format!("{}\n", file::format(&plan.target(), &LogDirs::new()));
         match self.out.as_deref() {
-            Some(path) if path == Path::new("-") => print_out(&text)?,
+            Some(path) if path == Path::new("-") => {
+                impact.notes.iter().for_each(|line| note!("note: {line}"));
+                print_out(&text)?;
+            }
             Some(path) => {
-                execute::show(&plan, &self.output)?;
+                impact::show(&impact, None, &self.output)?;
                 std::fs::write(path, text).map_err(|e| CliError::file("write", path, &e))?;
                 if !plan.moves.is_empty() {
                     let apply = SuggestedCommand::new("partitions reassign apply").arg(path.display());
                     note!("next: {}", apply.flag("--throttle 50MB"));
                 }
             }
-            None => execute::show(&plan, &self.output)?,
+            None => impact::show(&impact, None, &self.output)?,
         }
         Ok(if plan.moves.is_empty() { Exit::Done } else { Exit::ConditionFails })
     }
 
-    async fn generate(&self, cluster: &Cluster) -> OpsResult<Plan> {
-        apply::nothing_moves(cluster).await?;
-        let layout = gather(cluster, (!self.topics.is_empty()).then_some(self.topics.as_slice())).await?;
-        self.goal(&layout)
+    fn plan(&self) -> Result<Plan, CliError> {
+        let constraints = self.limits.constraints();
+        if let Some(path) = &self.from {
+            reassign::read(path)?;
+            let goal = partitions::Goal::File(path.clone());
+            return Ok(self.connect.run(async |cluster| goal.plan(&cluster, &constraints).await)?.1);
+        }
+        let (goal, topics) = (self.goal()?, Some(self.topics.clone()).filter(|topics| !topics.is_empty()));
+        let snapshot = match &self.snapshot {
+            Some(path) => read_snapshot(path, &self.topics)?,
+            None => self.connect.run(async |cluster| {
+                apply::nothing_moves(&cluster).await?;
+                let traffic = if self.balance { Traffic::Sampled } else { Traffic::History };
+                Survey { topics, traffic, disk_size: constraints.disk_size }.read(&cluster).await
+            })?,
+        };
+        if let Some(path) = &self.save_snapshot {
+            let write = || std::fs::write(path, serde_json::to_vec(&snapshot)?);
+            write().map_err(|error| CliError::file("write", path, &error))?;
+        }
+        Ok(logbus_planner::plan(&snapshot, &goal, &constraints.limits).map_err(blocked)?)
     }
 
-    fn goal(&self, layout: &Layout) -> OpsResult<Plan> {
-        Ok(match (self.drain, self.replace, self.replication_factor) {
-            (Some(broker), ..) => plan::drain(layout, broker)?,
-            (_, Some((old, new)), _) => plan::replace(layout, old, new)?,
-            (.., Some(factor)) => plan::replication_factor(layout, usize::from(factor))?,
-            _ if self.leaders => even_leaders(layout, &balance::rebalance(layout, BALANCE_TOLERANCE)),
-            _ if self.balance => balance::rebalance(layout, BALANCE_TOLERANCE),
-            _ if self.onto.is_empty() => {
-                return Err(OpsError::Invalid("specify a goal, such as --drain, --balance or --onto".to_owned()));
-            }
-            _ => balance::onto(layout, &self.onto.iter().copied().collect())?,
+    fn goal(&self) -> Result<Goal, CliError> {
+        let tolerance = f64::from(BALANCE_TOLERANCE_PERCENT) / 100.0;
+        Ok(match (self.replace, self.replication_factor) {
+            (Some((old, new)), _) => Goal::Replace { old, new },
+            (_, Some(factor)) => Goal::ReplicationFactor(factor.into()),
+            _ if self.balance => Goal::Balance { replicas: true, leaders: self.leaders, tolerance },
+            _ if !self.drain.is_empty() => Goal::Drain(self.drain.iter().copied().collect()),
+            _ if !self.onto.is_empty() => Goal::Onto(self.onto.iter().copied().collect()),
+            _ => return Err(CliError::usage("specify a goal, such as --drain, --balance or --onto")),
         })
     }
+}
+
+fn read_snapshot(path: &Path, topics: &[String]) -> Result<Snapshot, CliError> {
+    let text = logbus_client::read_text(path).map_err(|error| CliError::file("read", path, &error))?;
+    let invalid = |reason: String| {
+        CliError::failed(format!("{}: {reason}", path.display())).with_hint("--save-snapshot FILE writes a snapshot")
+    };
+    let mut snapshot: Snapshot =
+        serde_json::from_str(&text).map_err(|error| invalid(format!("not a snapshot: {error}")))?;
+    if let Some(topic) = topics.iter().find(|topic| snapshot.partitions.iter().all(|p| p.topic != **topic)) {
+        return Err(invalid(format!("it has no topic {topic}")));
+    }
+    snapshot.partitions.retain(|partition| topics.is_empty() || topics.contains(&partition.topic));
+    Ok(snapshot)
 }

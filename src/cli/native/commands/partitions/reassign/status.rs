@@ -11,13 +11,17 @@ use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
 use crate::style::Style;
 use crate::table::Table;
+use logbus_actions::partitions::unfinished::Unfinished;
 use logbus_actions::partitions::{reassign, throttle::cleared_lines};
+use logbus_actions::{ActionError, Context};
 use logbus_client::Cluster;
+use logbus_model::plural;
 use logbus_ops::Result as OpsResult;
 use logbus_ops::reassign::apply;
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::progress::{self, PartitionProgress, Progress};
 use logbus_ops::reassign::throttle::Limits;
+use logbus_reassignment::MoveState;
 
 /// Show reassignment progress, and remove the throttle when finished
 #[derive(Debug, clap::Args)]
@@ -44,6 +48,8 @@ struct StatusOutput<'a> {
     total_bytes: u64,
     bytes_per_second: f64,
     seconds_left: Option<u64>,
+    /// The moves of a command on this machine that have not started.
+    not_started: usize,
 }
 
 impl Args {
@@ -53,7 +59,27 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let prior_throttles = self.undo.as_deref().map(reassign::read_prior_throttles).transpose()?.flatten();
-        let (sample, keep) = (self.sample, self.keep_throttle);
+        let context = self.connect.context()?;
+        let (unfinished, not_started) = self.connect.run(async |cluster| {
+            let Some(found) = Unfinished::find(&Context { cluster: cluster.clone(), ..context }).await? else {
+                return Ok((None, 0));
+            };
+            let states = found.states(&cluster).await?.into_iter();
+            Ok::<_, ActionError>((Some(found), states.filter(|(_, state)| *state == MoveState::NotStarted).count()))
+        })?;
+        let prior_throttles = prior_throttles.or_else(|| Some(unfinished.as_ref()?.record.job.throttle.clone()?.1));
+        // A running command removes its own throttle. Between two of its batches, nothing may be moving.
+        let is_running = unfinished.as_ref().is_some_and(|found| found.is_running);
+        let (sample, keep) = (self.sample, self.keep_throttle || is_running);
+        if let Some(found) = unfinished.filter(|_| not_started > 0) {
+            let (moves, command) = (plural(not_started, "move"), found.record.command);
+            match is_running {
+                true => note!("note: `{command}` has {moves} still to start"),
+                false => {
+                    note!("warning: a reassignment was interrupted with {moves} not started; to resume: {command}")
+                }
+            }
+        }
         let (progress, rate, cleared) = self
             .connect
             .run(|cluster| async move { measure_progress(&cluster, sample, keep, prior_throttles.as_ref()).await })?;
@@ -64,10 +90,15 @@ impl Args {
             total_bytes: progress.total_bytes(),
             bytes_per_second: rate,
             seconds_left: left.map(|left| left.as_secs()),
+            not_started,
         };
         cleared_lines(&cleared).iter().for_each(|line| note!("{line}"));
         if progress.partitions.is_empty() && self.output.is_table() {
-            print_out("No reassignment is in progress.\n")?;
+            print_out(if not_started > 0 {
+                "No partition is moving now.\n"
+            } else {
+                "No reassignment is in progress.\n"
+            })?;
             return Ok(Exit::Done);
         }
         let names = || progress.partitions.iter().map(|p| format!("{}-{}", p.topic, p.partition)).collect();

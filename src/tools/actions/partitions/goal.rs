@@ -1,0 +1,150 @@
+//! What a reassignment must reach, and the plan for it.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::placement::Placement;
+use super::reassign::read;
+use crate::command::Optional as _;
+use crate::groups::Selection;
+use crate::{ActionError, Resources, Result};
+use logbus_client::{At, Cluster, read_text};
+use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_ops::reassign::{apply, file, name};
+use logbus_planner::{self as planner, Limits, Move, PlanError, Snapshot};
+use logbus_reassignment::{Survey, Traffic, blocked};
+
+/// The assignment that a reassignment reaches.
+#[derive(Clone)]
+pub enum Goal {
+    /// These brokers have no replicas.
+    Drain(Vec<i32>),
+    /// The one in a plan or undo file.
+    File(PathBuf),
+    /// These partitions of a topic are on other brokers.
+    Partitions(Selection, Placement),
+    /// This topic has this replication factor.
+    ReplicationFactor(String, usize),
+    /// The brokers carry equal shares.
+    Rebalance {
+        /// Whether to copy replicas.
+        replicas: bool,
+        /// Whether to change the preferred leaders.
+        leaders: bool,
+        /// The allowed deviation from the mean, in percent.
+        tolerance: u8,
+    },
+}
+
+/// The limits of a plan.
+#[derive(Clone, Debug, Default)]
+pub struct Constraints {
+    /// The disk limit and the excluded brokers.
+    pub limits: Limits,
+    /// See [`Survey::disk_size`].
+    pub disk_size: Option<u64>,
+}
+
+impl Goal {
+    /// Returns the command without options that only affect the pace. Running it again resumes it.
+    pub(super) fn command(&self) -> SuggestedCommand {
+        match self {
+            Goal::Drain(brokers) => brokers.iter().fold(SuggestedCommand::new("brokers drain"), |all, id| all.arg(id)),
+            Goal::File(file) => SuggestedCommand::new("partitions reassign apply").arg(file.display()),
+            Goal::Partitions(partitions, to) => to.command(partitions),
+            Goal::ReplicationFactor(topic, n) => SuggestedCommand::new("topics alter").arg(topic).option("-r", n),
+            Goal::Rebalance { replicas, leaders, tolerance } => SuggestedCommand::new("brokers rebalance")
+                .flag_if(*leaders, "--leaders")
+                .flag_if(*leaders && *replicas, "--replicas")
+                .options(
+                    "--tolerance",
+                    Some(tolerance).filter(|percent| **percent != super::BALANCE_TOLERANCE_PERCENT),
+                ),
+        }
+    }
+
+    /// Reads the cluster, and plans. The snapshot has only the topics that the goal is about.
+    pub async fn plan(&self, cluster: &Cluster, constraints: &Constraints) -> Result<(Snapshot, planner::Plan)> {
+        let mut survey = Survey { disk_size: constraints.disk_size, ..Survey::default() };
+        let mut chosen = None;
+        let goal = match self {
+            Goal::Drain(brokers) => planner::Goal::Drain(brokers.iter().copied().collect()),
+            Goal::File(path) => {
+                let wanted = read(path)?;
+                check_not_recreated(cluster, path).await?;
+                return assign(cluster, &wanted, constraints).await;
+            }
+            Goal::Partitions(selection @ (topic, _), placement) => {
+                let partitions = placement.check(cluster, selection).await?;
+                survey.topics = Some(vec![topic.clone()]);
+                match placement {
+                    Placement::Replicas(ids) => {
+                        apply::nothing_moves(cluster).await?;
+                        let wanted = partitions.iter().map(|index| ((topic.clone(), *index), ids.clone())).collect();
+                        return assign(cluster, &wanted, constraints).await;
+                    }
+                    Placement::Onto(ids) => {
+                        chosen = Some(partitions);
+                        planner::Goal::Onto(ids.iter().copied().collect())
+                    }
+                }
+            }
+            Goal::ReplicationFactor(topic, factor) => {
+                survey.topics = Some(vec![topic.clone()]);
+                planner::Goal::ReplicationFactor(*factor)
+            }
+            &Goal::Rebalance { replicas, leaders, tolerance } => {
+                survey.traffic = Traffic::Sampled;
+                planner::Goal::Balance { replicas, leaders, tolerance: f64::from(tolerance) / 100.0 }
+            }
+        };
+        apply::nothing_moves(cluster).await?;
+        let mut snapshot = survey.read(cluster).await?;
+        snapshot.partitions.retain(|p| chosen.as_ref().is_none_or(|chosen| chosen.contains(&p.partition)));
+        let plan = planner::plan(&snapshot, &goal, &constraints.limits).map_err(|error| match (self, &error) {
+            (Goal::Drain(_), PlanError::NoSuchBroker(_)) => {
+                ActionError::from(blocked(error)).with_code(ErrorCode::BrokerIdNotRegistered)
+            }
+            _ => blocked(error).into(),
+        })?;
+        Ok((snapshot, plan))
+    }
+}
+
+/// Checks an assignment that a user has chosen against the hard limits.
+async fn assign(
+    cluster: &Cluster,
+    wanted: &BTreeMap<At, Vec<i32>>,
+    constraints: &Constraints,
+) -> Result<(Snapshot, planner::Plan)> {
+    if wanted.is_empty() {
+        return Ok(Default::default());
+    }
+    let topics = Some(Resources::topics(wanted.keys().map(|at| &at.0)).topics);
+    let snapshot = Survey { topics, disk_size: constraints.disk_size, ..Survey::default() }.read(cluster).await?;
+    let mut moves = Vec::new();
+    for (at, to) in wanted {
+        let missing = || {
+            let hint = format!("`{}` lists its partitions", SuggestedCommand::new("topics describe").arg(&at.0));
+            ActionError::blocked(format!("{}: the partition does not exist", name(at)), hint)
+        };
+        let m = Move::new(snapshot.partition(&at.0, at.1).ok_or_else(missing)?, to.clone());
+        // A broker that is down may keep its replicas.
+        m.adding().try_for_each(|id| constraints.limits.check_target(&snapshot, id)).map_err(blocked)?;
+        moves.extend((m.from != m.to).then_some(m));
+    }
+    let plan = planner::check(&snapshot, moves, &constraints.limits).map_err(blocked)?;
+    Ok((snapshot, plan))
+}
+
+/// Fails if an undo file is for an earlier topic of the same name.
+async fn check_not_recreated(cluster: &Cluster, path: &Path) -> Result<()> {
+    let saved = file::topic_ids(&read_text(path).map_err(|e| ActionError::file("read", path, &e))?);
+    if saved.is_empty() {
+        return Ok(());
+    }
+    let current = apply::topic_ids(cluster, saved.keys()).await?;
+    let Some((topic, _)) = current.iter().find(|(topic, id)| saved.get(*topic) != Some(id)) else { return Ok(()) };
+    let message = format!("topic {topic} was deleted and created again after this undo file was written");
+    Err(ActionError::blocked(message, "to apply its replicas to the new topic, remove `topic_ids` from the file"))
+}
