@@ -75,7 +75,12 @@ pub struct Outcome {
 }
 
 impl Execution {
-    /// Prepares a job, which an earlier execution may have started.
+    /// Prepares a job that an earlier execution has started.
+    pub fn resume(job: Job) -> Execution {
+        Execution { has_started: true, ..Execution::new(job) }
+    }
+
+    /// Prepares a job that was just planned.
     pub fn new(job: Job) -> Execution {
         Execution {
             pending: job.moves.clone(),

@@ -250,7 +250,8 @@ impl Planned {
 impl Reassignment {
     /// Returns the sentence about the throttle and the duration.
     pub fn pace(&self) -> Option<String> {
-        let (rate, time) = self.throttle.map(|rate| (rate_argument(rate), self.impact.duration(rate)))?;
+        let (rate, time) =
+            self.throttle.filter(|_| !self.is_resumed).map(|rate| (rate_argument(rate), self.impact.duration(rate)))?;
         Some(format!(
             "replication is throttled to {rate}/s per broker, so copying takes about {}",
             display::duration(time)
@@ -271,7 +272,11 @@ impl Reassign {
 
     fn command(&self, throttle: Option<u64>) -> SuggestedCommand {
         let needs_flag = matches!(self.goal, Goal::Drain(_) | Goal::Partitions(..) | Goal::Rebalance { .. });
-        self.goal.command().options("--throttle", throttle.map(rate_argument)).flag_if(needs_flag, "--execute")
+        let Constraints { limits, disk_size } = &self.constraints;
+        let disk_limit = Some(limits.disk_percent).filter(|percent| *percent != planner::DEFAULT_DISK_LIMIT);
+        let command = self.goal.command().options("--disk-limit", disk_limit).options("--disk-size", *disk_size);
+        let command = command.options("--exclude-broker", &limits.excluded);
+        command.options("--throttle", throttle.map(rate_argument)).flag_if(needs_flag, "--execute")
     }
 
     fn output(&self, planned: &Planned) -> Reassignment {
@@ -294,7 +299,11 @@ impl Reassign {
             job.moves.iter().all(|m| wanted.get(&(m.topic.clone(), m.partition)) == Some(&m.to))
         };
         let is_same = match &self.goal {
-            Goal::File(path) => is_same_file(path),
+            Goal::File(path) => {
+                let Constraints { limits, disk_size } = &self.constraints;
+                let excludes = job.moves.iter().flat_map(|m| m.adding()).any(|id| limits.excluded.contains(&id));
+                is_same_file(path) && !excludes && (job.disk_limit, job.disk_size) == (limits.disk_percent, *disk_size)
+            }
             _ => earlier.record.command == self.command(None).to_string(),
         };
         let mut states = earlier.states(cluster).await?;
@@ -388,7 +397,7 @@ impl Reassign {
         let (claim, mut job) = (earlier.claim()?, earlier.record.job.clone());
         job.moves_per_broker = self.moves_per_broker;
         job.throttle = job.throttle.map(|(rate, prior)| (self.throttle.unwrap_or(rate), prior));
-        let mut execution = Execution::new(job);
+        let mut execution = Execution::resume(job);
         execution.start(cluster).await?;
         Ok(Running { execution, claim: Some(claim) })
     }

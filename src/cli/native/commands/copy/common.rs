@@ -140,7 +140,17 @@ impl Common {
     fn destination(&self, source: &ClientConfig, properties: &Properties) -> Result<(Cluster, Properties), CliError> {
         let is_named = self.to_profile.is_some() || self.to_command_config.is_some();
         let (mut config, own) = match &self.to_bootstrap_server {
-            _ if is_named => self.named_destination()?,
+            _ if is_named => {
+                let (mut config, own) = self.named_destination()?;
+                // A file must not lift the guards that the source's profile has on the same cluster.
+                let is_guarded = source.guard != source.guard.without_profile();
+                if self.to_profile.is_none() && is_guarded && is_same_cluster(source, &config)? {
+                    let mut guards = own.clone();
+                    logbus_settings::add_guards(&mut guards, properties);
+                    config.guard = logbus_client::Guard::from_properties(&guards.resolved()?)?;
+                }
+                (config, own)
+            }
             None => (source.clone(), properties.clone()),
             Some(list) => {
                 let (mut config, _) = self.connect.settings_for(Some(list))?;

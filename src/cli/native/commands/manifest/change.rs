@@ -196,6 +196,9 @@ impl ManifestArgs {
         if self.prune && declared.topics.is_some() && declared.owns.is_empty() {
             note!("note: no topics are pruned, because the manifest lists no topic prefixes in `owns`");
         }
+        if self.prune && declared.topics.is_some() && declared.owns.iter().any(String::is_empty) {
+            note!("warning: `owns` has an empty prefix, so every topic that the manifest omits is pruned");
+        }
         if declared.cluster.is_none() {
             note!("note: the manifest applies to any cluster; add `cluster: ID` to restrict it to one");
         }

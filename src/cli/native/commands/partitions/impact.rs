@@ -39,7 +39,7 @@ pub fn show(impact: &Plan, throttle: Option<u64>, output: &Output) -> Result<(),
             print_out(&format!("\n{}\n", broker_table(brokers).render()))?;
         }
         print_out(&format!("{}\n", summary(&plan)))?;
-        if bytes > 0 {
+        if bytes > 0 && !brokers.is_empty() {
             let (time, rate) = (display::duration(time), format::byte_rate(rate as f64));
             print_out(&format!("Copying takes about {time} at {rate} per broker.\n"))?;
         }

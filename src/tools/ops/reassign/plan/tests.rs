@@ -1,5 +1,6 @@
 //! Checks that plans are valid, rack-aware and minimal.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
