@@ -41,6 +41,7 @@ const INSPECTING: &[(&str, &str)] = &[
     ("quorum describe", ""),
     ("quotas list", ""),
     ("report capacity", ""),
+    ("report failures", ""),
     ("report stale", ""),
     ("topics describe", ""),
     ("topics list", ""),

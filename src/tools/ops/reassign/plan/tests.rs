@@ -184,5 +184,5 @@ fn a_replica_on_an_offline_broker_counts_for_its_rack() {
     };
     assert_eq!(layout.spread(&[4, 3]), 1);
     let drained = drain(&layout, 1).unwrap();
-    assert_eq!(drained.moves[0].to, [3, 2], "4 is free, but would leave both on one rack");
+    assert_eq!(drained.moves[0].to, [2, 3], "4 is free, but would leave both on one rack");
 }
