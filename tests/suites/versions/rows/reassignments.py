@@ -141,13 +141,16 @@ def plan_decommission(c: Check) -> None:
     c.matches(output.err, "not enough brokers")
 
 
-@row("report failures", situations=[Situation.SUPER_USER])
+@row("report failures")
 def report_failures(c: Check) -> None:
-    topic = c.new_name()
-    c.run(f"topics create {topic} --assignment 2")
-    c.wait_for_brokers()
-    losses = c.json("report failures", exit=5, warns=True)["losses"]
-    c.equal([loss["brokers"] for loss in losses if f"{topic}-0" in loss["offline"] and not loss["rack"]], [[2]])
+    if c.limited:
+        c.matches(c.run("report failures", exit=1).err, "whole cluster")
+        return
+    partitions = {f"{name}-{n}": p for name, topic in c.oracle.topics().items() for n, p in enumerate(topic)}
+    alone = {name for name, partition in partitions.items() if partition.replicas == [1]}
+    output = c.json("report failures", exit=4 if c.down else 5, warns=True)
+    (loss,) = (loss for loss in output["losses"] if loss["brokers"] == [1] and not loss["rack"])
+    c.holds(alone <= set(loss["offline"]), "the partitions that only broker 1 has")
 
 
 @row("brokers rebalance")
