@@ -434,7 +434,7 @@ describe("actions", () => {
   test("a drain shows its progress and is cancelled", async () => {
     await sandbox.cluster("small", 2);
     const run = (line, input) => sandbox.run(`${line} -C small`, input);
-    await run("topics create big -p 2 --replication-factor 1");
+    await run("topics create big --assignment 2,2");
     for (const partition of [0, 1]) await run(`produce big -p ${partition}`, `${"x".repeat(100_000)}\n`.repeat(200));
     const small = await sandbox.admin(["-C", "small"]);
     await open(page, `${small.url}/#/c/small/brokers`);

@@ -178,6 +178,7 @@ ALLOWED = [
     (r"^kafka-configs @B --describe --entity-type groups$", "Scala's sets of more than four come in an order of their own, ours are sorted"),
     (r'(--create|--(delete|reset)-offsets --group @X-[gs]) --(input-)?topic ""', "Java's client refuses an empty topic name itself; we print the broker's words for the same exception"),
     (r"^kafka-acls @B --remove (--allow-principal \S+ )?--topic @X-kept$", "without a terminal, both remove nothing and fail; Java's message is a NullPointerException"),
+    (r"^kafka-consumer-groups @B --list --(state|type) ,$", "both list all groups, in an order that changes from run to run"),
 ]
 ALLOWED = [(re.compile(pattern), reason) for pattern, reason in ALLOWED]
 
