@@ -443,13 +443,12 @@ describe("actions", () => {
     await see(/logbus brokers rebalance --leaders --replicas/, dialog());
     await dialog().locator(".impact .meter").first().waitFor();
     await assertSound("a plan");
-    if (process.env.SHOT) await page.screenshot({ path: process.env.SHOT });
     await press("Cancel", dialog());
     await open(page, `${small.url}/#/c/small/brokers/2`);
     await act("Drain…", { throttle: "10kB" }, /logbus brokers drain 2/);
     await done();
     await page.getByRole("link", { name: "Reassignments" }).click();
-    await row("big-").waitFor();
+    await row("big-").first().waitFor();
     await assertSound("reassignments");
     await act("Cancel all…", null, /logbus partitions reassign cancel/);
     await done();
