@@ -148,7 +148,7 @@ def report_failures(c: Check) -> None:
         return
     partitions = {f"{name}-{n}": p for name, topic in c.oracle.topics().items() for n, p in enumerate(topic)}
     alone = {name for name, partition in partitions.items() if partition.replicas == [1]}
-    output = c.json("report failures", exit=4 if c.down else 5, warns=True)
+    output = c.json("report failures", exit=5, warns=True)
     (loss,) = (loss for loss in output["losses"] if loss["brokers"] == [1] and not loss["rack"])
     c.holds(alone <= set(loss["offline"]), "the partitions that only broker 1 has")
 
