@@ -14,7 +14,7 @@ use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE, LEADER_REPLICAS, Route};
 use logbus_planner::{Move, Snapshot};
 
-/// Tells a running reassignment that a user has taken over the throttles.
+/// Signals to a running reassignment that a user has taken over the throttles.
 #[derive(Clone, Debug, Default)]
 pub struct ThrottleSwitch(Arc<AtomicBool>);
 

@@ -13,7 +13,7 @@ use logbus_planner::{Partition, Snapshot};
 
 /// The time over which the timestamps of records are counted.
 const WINDOW: Duration = Duration::from_secs(600);
-/// A plan does without a figure that takes longer. The cluster may be in trouble, which is why replicas have to move.
+/// A plan does without a figure that takes longer. Replicas often have to move during an incident.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The records that a sample needs to contradict the timestamps, and the factor by which it must exceed them.
 const CONVINCING: (f64, f64) = (20.0, 3.0);

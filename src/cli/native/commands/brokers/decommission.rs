@@ -116,7 +116,7 @@ impl State {
         let those = |applies: &dyn Fn(&i32) -> bool| Vec::from_iter(brokers.iter().copied().filter(applies));
         let running = those(&|id| metadata.brokers.contains_key(id));
         let to_drain = those(&|id| running.contains(id) || holders.contains(id));
-        // An older cluster does not list a stopped broker. Unregistering then tells whether it exists.
+        // An older cluster does not list a stopped broker. Unregistering then shows whether it exists.
         if cluster.supports(Capability::FencedBrokers).await? {
             let listed = cluster::listed_brokers(cluster).await?.nodes;
             if let Some(id) = those(&|id| !to_drain.contains(id) && listed.iter().all(|node| node.id != *id)).first() {
