@@ -95,15 +95,21 @@ pub async fn cordons(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Cordon
     let mut requests = JoinSet::new();
     for &id in brokers {
         let cluster = cluster.clone();
-        requests.spawn(async move {
-            let version = cluster.connection(Target::Broker(id)).await.ok()?.version_of::<DescribeLogDirsRequest>();
-            version.ok().filter(|version| *version >= 5)?;
-            let all = request(&cluster, id, &DescribeLogDirsRequest { topics: Some(Vec::new()) }).await.ok()?.results;
-            let dirs = all.iter().filter(|dir| dir.is_cordoned).map(|dir| dir.log_dir.clone()).to_set();
-            Some((id, Cordon { is_whole: !dirs.is_empty() && dirs.len() == all.len(), dirs }))
-        });
+        requests.spawn(async move { Some((id, cordon(&cluster, id).await.ok()??)) });
     }
     requests.join_all().await.into_iter().flatten().to_map()
+}
+
+/// Returns the cordon of a broker, or `None` if its version has no cordons.
+#[doc(hidden)]
+pub async fn cordon(cluster: &Cluster, id: i32) -> Result<Option<Cordon>, ClientError> {
+    let version = cluster.connection(Target::Broker(id)).await?.version_of::<DescribeLogDirsRequest>();
+    if !version.is_ok_and(|version| version >= 5) {
+        return Ok(None);
+    }
+    let all = request(cluster, id, &DescribeLogDirsRequest { topics: Some(Vec::new()) }).await?.results;
+    let dirs = all.iter().filter(|dir| dir.is_cordoned).map(|dir| dir.log_dir.clone()).to_set();
+    Ok(Some(Cordon { is_whole: !dirs.is_empty() && dirs.len() == all.len(), dirs }))
 }
 
 /// Sends DescribeLogDirs to a broker, and checks the response as a whole.

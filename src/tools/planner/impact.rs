@@ -190,6 +190,9 @@ pub(crate) fn out_of_reach(draft: &Draft<'_>, goal: &Goal) -> Vec<String> {
     );
     let unmeasured = named(&|p| draft.snapshot.partitions[p].bytes_in_per_second.is_none());
     notes.extend(unmeasured.map(|names| format!("the traffic of {names} is unknown, and is not balanced")));
+    if leaders && partitions().any(|(_, p)| p.readers.is_none() && p.bytes_in_per_second > Some(0.0)) {
+        notes.push("the consumer groups could not be read, so their traffic is not balanced".to_owned());
+    }
     let of_replicas = replicas.then(|| Balance::of_replicas(draft, goal));
     for balance in of_replicas.into_iter().chain(leaders.then(|| Balance::of_leaders(draft, tolerance))) {
         notes.extend(balance.measures.iter().filter_map(|measure| imbalance(draft, &balance, measure)));

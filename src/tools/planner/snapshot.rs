@@ -66,8 +66,7 @@ pub struct Partition {
     /// The bytes that producers write.
     pub bytes_in_per_second: Option<f64>,
     /// The number of groups that read it.
-    #[serde(default)]
-    pub readers: u32,
+    pub readers: Option<u32>,
 }
 
 /// A replica.
@@ -111,7 +110,8 @@ impl Partition {
 
     /// Returns the bytes per second that the leader sends to consumers and to the other `replicas`.
     pub(crate) fn output(&self, replicas: usize) -> f64 {
-        self.bytes_in_per_second.unwrap_or(0.0) * (replicas.saturating_sub(1) as f64 + f64::from(self.readers))
+        self.bytes_in_per_second.unwrap_or(0.0)
+            * (replicas.saturating_sub(1) as f64 + f64::from(self.readers.unwrap_or(0)))
     }
 }
 

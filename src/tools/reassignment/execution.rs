@@ -207,12 +207,13 @@ impl Execution {
         self.cancel_onto_full_disks(cluster, &snapshot).await?;
         let batch = self.choose(&snapshot);
         if let Some(throttles) = self.throttles.as_mut().filter(|_| !self.switch.is_off()) {
-            if self.running.iter().all(|m| !moving.contains_key(&at(m))) {
+            // A move that may have been cancelled must not get its throttle back, which would replace a user's new one.
+            let copying = Vec::from_iter(self.running.iter().filter(|m| moving.contains_key(&at(m))).cloned());
+            if copying.is_empty() {
                 throttles.forget();
             }
             let is_checked = !batch.is_empty();
-            let result =
-                throttles.set(cluster, &[&self.running[..], &batch].concat(), &snapshot, &self.live.rates).await;
+            let result = throttles.set(cluster, &[&copying[..], &batch].concat(), &snapshot, &self.live.rates).await;
             // The running moves go on with the rate that they have.
             result.or_else(|error| if is_checked { Err(error) } else { Ok(()) })?;
         }

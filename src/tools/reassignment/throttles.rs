@@ -9,7 +9,6 @@ use crate::at;
 use logbus_client::{At, Cluster, ErrorKind, Topics};
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Change, Resource};
-use logbus_ops::reassign::apply;
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE, LEADER_REPLICAS, Route};
 use logbus_planner::{Move, Snapshot};
@@ -35,10 +34,8 @@ fn routes<'a>(moves: impl IntoIterator<Item = &'a Move>) -> BTreeMap<At, Route> 
     moves.into_iter().map(|m| (at(m), route(m))).filter(|(_, route)| !route.destinations.is_empty()).collect()
 }
 
-/// Removes what earlier reassignments have left, and returns the throttles that the moves will replace.
+/// Returns the throttles that the moves will replace.
 pub async fn read_prior_throttles(cluster: &Cluster, moves: &[Move]) -> Result<PriorThrottles> {
-    // If this fails, the leftovers only affect a later `status`.
-    let _ = apply::settle(cluster, None).await;
     let (routes, live) = (routes(moves), cluster.metadata(Topics::None).await?.brokers);
     let brokers = throttle::brokers(&routes).into_iter().filter(|id| live.contains_key(id)).collect();
     PriorThrottles::read(cluster, &brokers, routes.keys().map(|(topic, _)| topic).collect()).await

@@ -42,7 +42,7 @@ pub(crate) async fn measure(cluster: &Cluster, snapshot: &mut Snapshot, sample: 
         ends,
         timeout(TIMEOUT, count_readers(cluster, &mut unlisted)),
     );
-    let readers = readers.ok().and_then(Result::ok).unwrap_or_default();
+    let readers = readers.ok().and_then(Result::ok).filter(|_| unlisted.is_empty());
     for topic in snapshot.partitions.chunk_by_mut(|a, b| a.topic == b.topic) {
         let log = |partition: &Partition| {
             let at = at(partition);
@@ -59,7 +59,7 @@ pub(crate) async fn measure(cluster: &Cluster, snapshot: &mut Snapshot, sample: 
         let logs = Vec::from_iter(topic.iter().map(log));
         let known = Vec::from_iter(logs.iter().flatten());
         let mut rates = byte_rates(&known, now, elapsed).into_iter();
-        let readers = readers.get(&topic[0].topic).map_or(0, |count| u32::try_from(*count).unwrap_or(u32::MAX));
+        let readers = readers.as_ref().and_then(|all| u32::try_from(*all.get(&topic[0].topic).unwrap_or(&0)).ok());
         for (partition, log) in topic.iter_mut().zip(&logs) {
             (partition.bytes_in_per_second, partition.readers) = (log.as_ref().and_then(|_| rates.next()), readers);
         }

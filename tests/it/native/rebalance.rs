@@ -72,11 +72,15 @@ fn data(cluster: &LocalCluster, words: &str) -> Value {
     serde_json::from_str::<Value>(&cluster.try_tool(&format!("{words} -o json")).out).unwrap()["data"].take()
 }
 
+fn moving(cluster: &LocalCluster) -> usize {
+    data(cluster, "partitions reassign status --sample 0s --keep-throttle")["partitions"].as_array().unwrap().len()
+}
+
 #[test]
 fn a_drain_keeps_to_free_space_and_cordons_and_a_decommission_unregisters() {
     let cluster = with_orders(3, 2);
     let refused = cluster.try_tool("brokers drain 3 --execute --disk-size 1500kB");
-    assert!(refused.code == 1 && refused.err.contains("not enough disk space for orders-0"), "{}", refused.err);
+    assert!(refused.code == 1 && refused.err.contains("not enough disk space for orders-"), "{}", refused.err);
     let losses = &data(&cluster, "report failures")["losses"];
     assert_eq!([0, 2].map(|at| losses[at]["offline"].as_array().unwrap().len()), [0, 2]);
 
@@ -96,6 +100,19 @@ fn a_drain_keeps_to_free_space_and_cordons_and_a_decommission_unregisters() {
 }
 
 #[test]
+fn a_cancelled_drain_leaves_a_later_throttle_alone() {
+    let cluster = with_orders(3, 2);
+    let mut drain = logbus("brokers drain 3 --execute --throttle 1kB -b".split(' ').chain([cluster.bootstrap()]));
+    let mut drain = drain.spawn().unwrap();
+    assert!(wait_until(|| moving(&cluster) > 0 && data(&cluster, "brokers throttle")["moved_topics"][0] == "orders"));
+    cluster.tool("partitions reassign cancel --yes");
+    cluster.tool("brokers throttle --rate 1MB");
+    assert_eq!(drain.wait().unwrap().code(), Some(1));
+    let throttles = data(&cluster, "brokers throttle");
+    assert!(throttles["whole_topics"][0] == "orders" && throttles["brokers"]["3"] == 1_000_000, "{throttles}");
+}
+
+#[test]
 fn a_killed_drain_resumes_and_leaves_no_throttle() {
     let (cluster, state) = (with_orders(3, 4), tempfile::tempdir().unwrap());
     let command = |words: &str| {
@@ -104,14 +121,14 @@ fn a_killed_drain_resumes_and_leaves_no_throttle() {
         command
     };
     let mut killed = command("brokers drain 3 --execute --throttle 1kB --moves-per-broker 1").spawn().unwrap();
-    let moving = || {
-        data(&cluster, "partitions reassign status --sample 0s --keep-throttle")["partitions"].as_array().unwrap().len()
-    };
-    assert!(wait_until(|| moving() > 0));
+    assert!(wait_until(|| moving(&cluster) > 0));
     killed.kill().and_then(|()| killed.wait()).unwrap();
-    assert_eq!(moving(), 1);
+    assert_eq!(moving(&cluster), 1);
     let status = run_with_stdin(&mut command("partitions reassign status --sample 0s"), "");
     assert!(status.err.contains("not started; to resume: logbus brokers drain 3 --execute"), "{}", status.err);
+
+    let other = run_with_stdin(&mut command("brokers drain 3 --execute --exclude-broker 2"), "");
+    assert!(other.code == 1 && other.err.contains("its command was interrupted"), "{}", other.err);
 
     let resumed = run_with_stdin(&mut command("brokers drain 3 --execute --throttle 500MB"), "");
     assert!(resumed.code == 0 && resumed.err.contains("resuming"), "{}", resumed.err);

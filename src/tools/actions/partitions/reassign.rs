@@ -15,7 +15,7 @@ use logbus_client::{At, Cluster, read_text};
 use logbus_model::{SortRows as _, SuggestedCommand, plural};
 use logbus_ops::configs::impact::min_isr_above;
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
-use logbus_ops::reassign::{Move, Plan, apply, file, name};
+use logbus_ops::reassign::{Move, Plan, apply, file, name, throttle};
 use logbus_ops::undo;
 use logbus_planner::schedule::{DEFAULT_MOVES_PER_BROKER, next_batch};
 use logbus_planner::{self as planner, Snapshot};
@@ -200,7 +200,7 @@ impl Action for Reassign {
             return Ok((report, output));
         }
         let (running, file) = match &planned.earlier {
-            Some((earlier, true)) => (self.resume(cluster, earlier).await?, earlier.record.undo_file.clone()),
+            Some((earlier, true)) => (self.resume(context, earlier).await?, earlier.record.undo_file.clone()),
             _ => Box::pin(self.start(context, &mut output, &mut report)).await?,
         };
         report.skips_journal = output.is_resumed;
@@ -282,9 +282,7 @@ impl Reassign {
     fn output(&self, planned: &Planned) -> Reassignment {
         let is_large = self.moves_per_broker.is_some() && planned.plan.bytes() >= LARGE_PLAN_BYTES;
         let throttle = match &planned.earlier {
-            Some((earlier, true)) => {
-                earlier.record.job.throttle.as_ref().map(|(rate, _)| self.throttle.unwrap_or(*rate))
-            }
+            Some((earlier, true)) => self.throttle.or(earlier.record.job.throttle.as_ref().map(|(rate, _)| *rate)),
             _ => self.throttle.or(is_large.then_some(DEFAULT_THROTTLE)).filter(|_| planned.plan.replicas() > 0),
         };
         let (plan, impact) = (planned.plan.clone(), planned.impact.clone());
@@ -357,6 +355,8 @@ impl Reassign {
         let (cluster, moves) = (&context.cluster, Vec::from_iter(output.impact.moves.iter().map(|(m, _)| m.clone())));
         let mut throttle = None;
         if let Some(rate) = output.throttle {
+            // What an earlier reassignment has left must not be restored afterwards. If it stays, `status` removes it.
+            let _ = apply::settle(cluster, None).await;
             let prior = reassignment::read_prior_throttles(cluster, &moves).await;
             let refusal = match &prior {
                 _ if self.throttle.is_some() => None,
@@ -393,13 +393,19 @@ impl Reassign {
         }
     }
 
-    async fn resume(&self, cluster: &Cluster, earlier: &Unfinished) -> Result<Running> {
-        let (claim, mut job) = (earlier.claim()?, earlier.record.job.clone());
+    async fn resume(&self, context: &Context, earlier: &Unfinished) -> Result<Running> {
+        let (cluster, old_claim, mut job) = (&context.cluster, earlier.claim()?, earlier.record.job.clone());
         job.moves_per_broker = self.moves_per_broker;
-        job.throttle = job.throttle.map(|(rate, prior)| (self.throttle.unwrap_or(rate), prior));
+        job.throttle = match (job.throttle, self.throttle) {
+            (None, Some(rate)) => Some((rate, reassignment::read_prior_throttles(cluster, &job.moves).await?)),
+            (throttle, rate) => throttle.map(|(old, prior)| (rate.unwrap_or(old), prior)),
+        };
+        // After another interruption, the new throttle must be known.
+        let claim = Claim::create(context, earlier.record.command.clone(), &earlier.record.undo_file, &job).await?;
+        old_claim.remove();
         let mut execution = Execution::resume(job);
         execution.start(cluster).await?;
-        Ok(Running { execution, claim: Some(claim) })
+        Ok(Running { execution, claim })
     }
 
     fn write_undo_file(&self, plan: &Plan, job: &Job) -> Result<PathBuf> {
@@ -431,6 +437,15 @@ impl Reassign {
         }
         if output.throttle.is_none() && plan.bytes() >= LARGE_PLAN_BYTES {
             warnings.push("copying without a throttle can slow down clients".to_owned());
+        }
+        if output.throttle.is_some()
+            && !output.is_resumed
+            && let Ok((limits, _)) = throttle::available_limits(cluster).await
+            && !limits.moved_topics.is_empty()
+        {
+            let topics = list(limits.moved_topics.into_iter());
+            warnings
+                .push(format!("this removes the throttled replicas of {topics}, as left by an earlier reassignment"));
         }
         warnings.extend(placement::warnings(cluster, plan).await?.into_iter().chain(output.impact.warnings.clone()));
         Ok(Report { warnings, ..Report::new(format!("{activity}{}", summary(plan))) })

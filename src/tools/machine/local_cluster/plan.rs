@@ -1,7 +1,7 @@
 //! Creates a local cluster: chooses its ports and voters, and writes a config file for each node.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
 
 use super::error::{IoContext as _, LocalError};
@@ -157,12 +157,21 @@ fn fixed_ports(base: u16, nodes: u16) -> Result<Vec<Ports>, LocalError> {
     })
 }
 
-/// Finds free ports. Each stays bound until all are found, so that they are distinct.
 fn free_ports(nodes: u16) -> std::io::Result<Vec<Ports>> {
-    let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-    let held = (0..nodes * 3).map(|_| bind()).collect::<std::io::Result<Vec<_>>>()?;
-    let ports = held.iter().map(|l| Ok(l.local_addr()?.port())).collect::<std::io::Result<Vec<u16>>>()?;
-    Ok(ports.chunks_exact(3).map(|p| Ports { kafka: p[0], controller: p[1], admin: p[2] }).collect())
+    (0..nodes)
+        .map(|_| Ok(Ports { kafka: reserve_port()?, controller: reserve_port()?, admin: reserve_port()? }))
+        .collect()
+}
+
+/// Finds a free port, and leaves a connection to it in TIME_WAIT. For a minute, the kernel then assigns the port to no
+/// other process, while a node can still bind it.
+fn reserve_port() -> std::io::Result<u16> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let address = listener.local_addr()?;
+    let _client = TcpStream::connect(address)?;
+    // The side that closes first enters TIME_WAIT.
+    drop(listener.accept()?);
+    Ok(address.port())
 }
 
 #[cfg(test)]
@@ -242,10 +251,10 @@ mod tests {
 
     #[test]
     fn free_ports_are_all_different() {
-        let ports = free_ports(20).unwrap();
+        let ports = free_ports(200).unwrap();
         let all: std::collections::BTreeSet<u16> =
             ports.iter().flat_map(|p| [p.kafka, p.controller, p.admin]).collect();
-        assert_eq!(all.len(), 60);
+        assert_eq!(all.len(), 600);
     }
 
     #[test]

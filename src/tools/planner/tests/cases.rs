@@ -21,7 +21,7 @@ fn cluster(count: i32, topics: &[(&str, u64, Vec<Vec<i32>>)]) -> Snapshot {
                 leader,
                 min_isr,
                 bytes_in_per_second,
-                readers: 0,
+                readers: Some(0),
             });
         }
     }

@@ -90,7 +90,7 @@ fn populated(
         let (factor, size) =
             (random.pick(factors).min(used), random.pick(&[1, 3, 6, 12, 50]).min(partitions - all.len()));
         let (bytes, is_uneven) = (random.heavy() * random.pick(&[0.0, 1e8, 1e9, 1e9]), random.chance(0.5));
-        let (rate, readers) = (bytes / random.pick(&[1e3, 1e3, 1e4, 1e6]), random.below(4) as u32);
+        let (rate, readers) = (bytes / random.pick(&[1e3, 1e3, 1e4, 1e6]), Some(random.below(4) as u32));
         let is_rack_aware = racks > 0 && !random.chance(ignores_racks);
         for partition in 0..size as i32 {
             let share = if is_uneven { random.heavy().min(10.0) } else { 0.95 + random.unit() / 10.0 };

@@ -31,6 +31,8 @@ pub struct Args {
 /// What is left to do for the chosen brokers.
 struct State {
     running: Vec<i32>,
+    /// All running brokers of the cluster.
+    live: Vec<i32>,
     /// Those that are running or have replicas.
     to_drain: Vec<i32>,
     to_cordon: Vec<i32>,
@@ -100,7 +102,9 @@ impl CommonArgs {
             }
             return Ok(Exit::ConditionFails);
         } else if state.quorum.is_none() {
-            return actions.print(&format!("decommissioned {}", named(brokers))).map(|()| Exit::Done);
+            // ZooKeeper forgets a stopped broker, so a mistyped ID looks the same.
+            let (gone, live) = (named(brokers), named(&state.live));
+            return actions.print(&format!("the cluster has no {gone}; it still has {live}")).map(|()| Exit::Done);
         }
         let (report, ()) = self.connect.act(UnregisterBrokers(brokers.to_vec()), false)?;
         report.lines.iter().try_for_each(|line| actions.print(line))?;
@@ -129,10 +133,15 @@ impl State {
                 });
             }
         }
-        let (cordons, quorum) = (log_dirs::cordons(cluster, &running).await, restart::quorum_if_any(cluster).await?);
-        let to_cordon = those(&|id| cordons.get(id).is_some_and(|cordon| !cordon.is_whole));
-        let too_old = those(&|id| running.contains(id) && !cordons.contains_key(id));
-        Ok(State { running, to_drain, to_cordon, too_old, quorum })
+        let (mut to_cordon, mut too_old) = (Vec::new(), Vec::new());
+        for &id in &running {
+            match log_dirs::cordon(cluster, id).await? {
+                Some(cordon) => to_cordon.extend((!cordon.is_whole).then_some(id)),
+                None => too_old.push(id),
+            }
+        }
+        let (live, quorum) = (metadata.brokers.into_keys().collect(), restart::quorum_if_any(cluster).await?);
+        Ok(State { running, live, to_drain, to_cordon, too_old, quorum })
     }
 
     fn loses_quorum(&self) -> bool {

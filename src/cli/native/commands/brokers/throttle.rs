@@ -95,7 +95,7 @@ fn table(Throttles { limits, inherited }: &Throttles, style: Style) -> Table {
         table.row([format!("topic {topic}"), String::new(), "all".to_owned()]);
     }
     for topic in &limits.moved_topics {
-        table.row([format!("topic {topic}"), String::new(), "reassigning".to_owned()]);
+        table.row([format!("topic {topic}"), String::new(), "listed".to_owned()]);
     }
     table
 }
