@@ -60,6 +60,8 @@ enum Command {
     Copy(copy::CopyArgs),
     /// Send dead-letter records back to their original topics
     Redrive(copy::RedriveArgs),
+    /// Promote a standby cluster: fence its copy, and show what is missing
+    Failover(copy::FailoverArgs),
     /// Query topics and cluster state with SQL
     Sql(Box<sql::Args>),
     /// Back up and restore topics, group offsets, ACLs and schemas
@@ -187,6 +189,7 @@ impl Command {
             Command::Consume(args) => args.run(),
             Command::Copy(args) => args.run(),
             Command::Redrive(args) => args.run(),
+            Command::Failover(args) => args.run(),
             Command::Sql(args) => args.run(),
             Command::Backup(verb) => verb.run(),
             Command::Groups(verb) => verb.run(),

@@ -7,7 +7,10 @@ use clap::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     (
         "Topics and records",
-        &["topics", "produce", "consume", "sql", "offsets", "schemas", "copy", "redrive", "backup", "connect"],
+        &[
+            "topics", "produce", "consume", "sql", "offsets", "schemas", "copy", "redrive", "failover", "backup",
+            "connect",
+        ],
     ),
     ("Consumer groups and transactions", &["groups", "lag", "transactions", "producers"]),
     (

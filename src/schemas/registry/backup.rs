@@ -117,10 +117,8 @@ impl Backup {
         found: &mut Vec<Dependency>,
     ) {
         for reference in &definition.references {
-            let context = context_prefix(referrer).filter(|_| context_prefix(&reference.subject).is_none());
-            let name = format!("{}{}", context.unwrap_or_default(), reference.subject);
-            let mut versions =
-                self.subjects.get(name.trim_start_matches(":.:")).into_iter().flat_map(|subject| &subject.versions);
+            let name = referenced_subject(referrer, &reference.subject);
+            let mut versions = self.subjects.get(&name).into_iter().flat_map(|subject| &subject.versions);
             if let Some(target) = versions.find(|each| each.version == reference.version)
                 && seen.len() < MAX_REFERENCES
                 && seen.insert(&reference.name)
@@ -138,9 +136,11 @@ pub async fn export(registry: &RegistryClient, mut names: Vec<String>) -> Result
     while !names.is_empty() {
         let requests: Vec<_> = names.iter().map(|name| export_subject(registry, name)).collect();
         let found: Vec<Subject> = stream::iter(requests).buffered(CONCURRENCY).try_collect().await?;
-        let references =
-            found.iter().flat_map(|subject| &subject.versions).flat_map(|each| &each.definition.references);
-        let referenced: BTreeSet<String> = references.map(|reference| reference.subject.clone()).to_set();
+        let mut referenced = BTreeSet::new();
+        for (name, subject) in names.iter().zip(&found) {
+            let references = subject.versions.iter().flat_map(|each| &each.definition.references);
+            referenced.extend(references.map(|reference| referenced_subject(name, &reference.subject)));
+        }
         subjects.extend(names.into_iter().zip(found));
         names = referenced.into_iter().filter(|name| !subjects.contains_key(name)).collect();
     }
@@ -178,6 +178,9 @@ pub struct Import<'a> {
     modes: BTreeMap<&'a str, Option<String>>,
     /// The IDs and versions that the target uses for other schemas. Any of them prevents the import.
     pub conflicts: Vec<String>,
+    /// The subjects of the target that have those IDs and versions.
+    #[doc(hidden)]
+    pub conflicting_subjects: BTreeSet<String>,
 }
 
 impl<'a> Import<'a> {
@@ -208,11 +211,13 @@ impl<'a> Import<'a> {
                 && !is_same(registry, &other, &wanted.definition).await?
             {
                 self.conflicts.push(format!("ID {id} (version {version} of {name}) belongs to another schema"));
+                self.conflicting_subjects.extend(registry.subjects_of(id, name).await.unwrap_or_default());
             }
             match existing.iter().find(|other| other.version == version) {
                 Some(other) if other.id == id => {}
                 Some(other) => {
-                    self.conflicts.push(format!("version {version} of {name} has ID {}, not {id}", other.id))
+                    self.conflicts.push(format!("version {version} of {name} has ID {}, not {id}", other.id));
+                    self.conflicting_subjects.insert(name.to_owned());
                 }
                 None => self.missing.push((name, wanted)),
             }
@@ -300,13 +305,22 @@ impl<'a> Import<'a> {
     }
 }
 
+/// Returns the full name of a referenced subject. Without a context, it is in that of the referring subject.
+#[doc(hidden)]
+pub fn referenced_subject(referrer: &str, subject: &str) -> String {
+    let context = context_prefix(referrer).filter(|_| context_prefix(subject).is_none());
+    format!("{}{subject}", context.unwrap_or_default()).trim_start_matches(":.:").to_owned()
+}
+
 /// Returns `:.NAME:` for a subject in a named context.
-fn context_prefix(subject: &str) -> Option<&str> {
+#[doc(hidden)]
+pub fn context_prefix(subject: &str) -> Option<&str> {
     Some(&subject[..subject.strip_prefix(":.")?.find(':')? + 3])
 }
 
 /// Returns whether two schemas are the same, although two registries may have printed them differently.
-async fn is_same(registry: &RegistryClient, existing: &Definition, wanted: &Definition) -> Result<bool> {
+#[doc(hidden)]
+pub async fn is_same(registry: &RegistryClient, existing: &Definition, wanted: &Definition) -> Result<bool> {
     if (existing.schema_type, &existing.references) != (wanted.schema_type, &wanted.references) {
         return Ok(false);
     }
@@ -323,7 +337,9 @@ fn in_dependency_order<'a>(mut left: Vec<(&'a str, &'a Version)>) -> Result<Vec<
         left.retain(|&(name, each)| {
             let mut references = each.definition.references.iter();
             let must_wait = pending.range((name, i32::MIN)..(name, each.version)).next().is_some()
-                || references.any(|reference| pending.contains(&(reference.subject.as_str(), reference.version)));
+                || references.any(|reference| {
+                    pending.contains(&(&*referenced_subject(name, &reference.subject), reference.version))
+                });
             if !must_wait {
                 pending.remove(&(name, each.version));
                 ordered.push((name, each));

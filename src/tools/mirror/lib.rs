@@ -1,16 +1,20 @@
 //! Everything in `logbus copy` that spans topics. `logbus_transfer::copy` copies each of them.
 //!
 //! A [`Plan`] has a preflight, after which it runs `once` or as a `standby`. `verify` compares the result with the
-//! source. `origins` keeps copies from forming a loop, and `lock` keeps two of them from sharing their state.
+//! source. A standby leaves `notes` in the destination, from which `origins` finds loops, and in which a `failover`
+//! fences it. `view` says what ACLs hide, and `lock` keeps two copies from sharing their state.
 //! `mirror_maker` translates a plan into connectors for Kafka Connect.
 
+pub mod failover;
 mod lock;
 mod mirror_maker;
+mod notes;
 mod once;
 mod origins;
 mod plan;
 mod standby;
 mod verify;
+mod view;
 
 pub use lock::StateLock;
 pub use mirror_maker::{ConnectorConfig, Connectors, Endpoint, MirrorMaker};
@@ -26,4 +30,15 @@ type Result<T, E = TransferError> = std::result::Result<T, E>;
 
 fn blocked(message: impl Into<String>, hint: impl Into<String>) -> TransferError {
     OpsError::Blocked { message: message.into(), details: Vec::new(), hint: hint.into() }.into()
+}
+
+/// Returns an error and what to do about it, in one line.
+fn with_hint(error: &TransferError) -> String {
+    let (details, hint) = match error {
+        TransferError::Ops(error @ OpsError::Blocked { details, .. }) => (details.first(), error.hint()),
+        TransferError::Ops(error) => (None, error.hint()),
+        TransferError::Registry(error) => (None, error.hint()),
+    };
+    let detail = details.map(|first| format!(" ({first})")).unwrap_or_default();
+    format!("{error}{detail}{}", hint.map(|hint| format!("; {hint}")).unwrap_or_default())
 }

@@ -6,6 +6,12 @@ use std::path::{Path, PathBuf};
 
 use crate::{Result, blocked};
 
+/// Returns the path of a hidden file in a state directory, or beside a state file.
+pub(crate) fn hidden_file(state: &Path, is_directory: bool, suffix: &str) -> PathBuf {
+    let name = [".".as_ref(), state.file_name().unwrap_or_default(), suffix.as_ref()];
+    if is_directory { state.join(suffix) } else { state.with_file_name(name.into_iter().collect::<OsString>()) }
+}
+
 /// Holds the lock until it is dropped or the process ends.
 pub struct StateLock {
     path: PathBuf,
@@ -22,13 +28,10 @@ impl StateLock {
         let failed = |error: std::io::Error| {
             blocked(format!("cannot write {}: {error}", state.display()), "check the path and its permissions")
         };
-        let path = if is_directory {
+        if is_directory {
             std::fs::create_dir_all(state).map_err(failed)?;
-            state.join(".lock")
-        } else {
-            let name = [".".as_ref(), state.file_name().unwrap_or_default(), ".lock".as_ref()];
-            state.with_file_name(name.into_iter().collect::<OsString>())
-        };
+        }
+        let path = hidden_file(state, is_directory, ".lock");
         let file = File::options().create(true).truncate(false).write(true).open(&path).map_err(failed)?;
         match file.try_lock() {
             Ok(()) => Ok(StateLock { path, _file: file }),

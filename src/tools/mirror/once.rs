@@ -8,7 +8,8 @@ use logbus_client::LocalBoxFuture;
 use logbus_transfer::copy::{self, CopyProgress, Outcome, Translation};
 use logbus_transfer::transfer::TransferError;
 
-use crate::{Plan, Preflight, Result};
+use crate::standby::SyncedOffsets;
+use crate::{Plan, Preflight, Result, failover};
 
 /// The result of a copy of many topics.
 #[derive(Default)]
@@ -21,6 +22,8 @@ pub struct Finished {
     pub translation: Option<Translation>,
     /// The reasons why a cutover would lose records, although every topic was copied.
     pub left_behind: Vec<String>,
+    /// Whether a standby was refused while it ran, so that repeating its command does not help.
+    pub is_refused: bool,
 }
 
 /// Runs a plan until the end offsets are reached or `stop` is set. A topic that fails does not keep the others from
@@ -48,7 +51,9 @@ fn copy_once_boxed<'f>(
         let is_unprepared =
             |to: &String| preflight.created.contains(to) || preflight.grown.iter().any(|(name, _)| name == to);
         for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && is_unprepared(&pair.to))) {
-            match copy::run_with(&plan.job(&pair.from, &pair.to), &plan.options, stop, &mut *on_progress).await {
+            let mut options = plan.options.clone();
+            options.has_failed_over = preflight.failed_over.contains(&pair.to);
+            match copy::run_with(&plan.job(&pair.from, &pair.to), &options, stop, &mut *on_progress).await {
                 Ok(outcome) if outcome.report.interrupted => {
                     finished.outcomes.push(outcome);
                     return Ok(finished);
@@ -68,6 +73,9 @@ fn copy_once_boxed<'f>(
             finished.failures.is_empty() && finished.outcomes.iter().all(|outcome| outcome.held_back.is_empty());
         if let Some(groups) = plan.groups.as_ref().filter(|_| is_whole && !is_dry_run) {
             let copies: Vec<_> = finished.outcomes.iter().map(|outcome| outcome.copied.clone()).collect();
+            let names = Vec::from_iter(preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.to.clone())));
+            failover::check_not_fenced(plan, &names).await?;
+            SyncedOffsets::forget(plan)?;
             let translation = copy::translate_copied(&copies, groups).await?;
             finished.left_behind = left_behind::find(plan, &preflight.pairs, &copies, &translation).await?;
             finished.translation = Some(translation);

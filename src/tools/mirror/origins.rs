@@ -1,31 +1,13 @@
 //! Keeps records from being copied back to a topic that they came from.
-//!
-//! A standby notes the origins of each topic in the destination cluster, as the metadata of a committed offset. That
-//! needs no topic of its own, leaves the records unchanged, and is deleted with the topic.
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
-
-use logbus_client::{At, ClientError, Cluster, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
-use logbus_model::CollectRows as _;
-use logbus_ops::groups::translated::{STANDBY_GROUP, SourceOffsets};
+use logbus_client::{Metadata, Topics};
 use logbus_transfer::transfer::TopicIdentity;
 
+use crate::notes::{self, Note, Notes};
 use crate::{Plan, Result, blocked};
 
 /// Maximum length of a chain of copies that is remembered.
 const MAX_ORIGINS: usize = 8;
-const MAX_TOPICS_PER_COMMIT: usize = 200;
-
-/// The metadata of a topic's offset.
-#[derive(Serialize, Deserialize)]
-struct Note {
-    /// The topics that its records came through, nearest first.
-    origins: Vec<TopicIdentity>,
-    /// The time before which all records of the source have arrived, in milliseconds since the Unix epoch.
-    complete_until_ms: Option<i64>,
-}
 
 /// The existing destination topics of a copy, each with the topics that its records come through.
 pub(crate) struct Origins(Vec<(TopicIdentity, Vec<TopicIdentity>)>);
@@ -35,7 +17,7 @@ impl Origins {
         let (from, to): (Vec<String>, Vec<String>) = pairs.iter().cloned().unzip();
         let source = plan.template.source.metadata(Topics::Named(&from)).await?;
         let destination = plan.template.destination.metadata(Topics::Named(&to)).await?;
-        let mut notes = notes(&plan.template.source).await?;
+        let mut notes = notes::listed(&plan.template.source).await?;
         let identity = |metadata: &Metadata, name: &String| {
             metadata
                 .topics
@@ -68,42 +50,12 @@ impl Origins {
         ))
     }
 
-    /// Notes the origins in the destination. `complete_until_ms` is by source topic.
-    pub(crate) async fn write(self, cluster: &Cluster, complete_until_ms: impl Fn(&str) -> Option<i64>) -> Result<()> {
-        // With the end offset, the group has no lag that would draw attention.
-        let wanted: Vec<_> = self.0.iter().map(|(to, _)| ((to.topic.clone(), 0), OffsetAt::Latest)).collect();
-        let ends = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
-        let offset = |(to, origins): (TopicIdentity, Vec<TopicIdentity>)| {
-            let at = (to.topic, 0);
-            let note =
-                Note { complete_until_ms: origins.first().and_then(|from| complete_until_ms(&from.topic)), origins };
-            let offset = ends.get(&at).and_then(|end| end.ok()).map_or(0, |end| end.offset);
-            (
-                at,
-                CommittedOffset {
-                    offset,
-                    leader_epoch: -1,
-                    metadata: serde_json::to_string(&note).unwrap_or_default(),
-                },
-            )
+    /// Returns the notes for the destination. `note` returns the rest of one, for a source topic.
+    pub(crate) fn into_notes(self, note: impl Fn(&str) -> Note) -> Notes {
+        let with_origins = |(to, origins): (TopicIdentity, Vec<TopicIdentity>)| {
+            let rest = note(&origins.first()?.topic);
+            Some((to.topic, Note { origins, ..rest }))
         };
-        let offsets: Vec<(At, CommittedOffset)> = self.0.into_iter().map(offset).collect();
-        for offsets in offsets.chunks(MAX_TOPICS_PER_COMMIT) {
-            for code in cluster.commit_saved(STANDBY_GROUP, offsets).await?.into_values() {
-                ClientError::check(code.code(), None, || format!("cannot commit offsets for group {STANDBY_GROUP}"))?;
-            }
-        }
-        Ok(())
+        self.0.into_iter().filter_map(with_origins).collect()
     }
-}
-
-/// Returns the notes of a cluster by topic. A principal that may not describe the group sees none.
-async fn notes(cluster: &Cluster) -> Result<BTreeMap<String, Note>> {
-    // Listing first avoids a search for a coordinator, which would create the offsets topic.
-    let read = match SourceOffsets::read_any(cluster, &|group| group == STANDBY_GROUP).await {
-        Err(error) if error.is_retriable() => return Err(error.into()),
-        read => read.unwrap_or_default(),
-    };
-    let offsets = read.groups.into_values().flatten();
-    Ok(offsets.filter_map(|((topic, _), offset)| Some((topic, serde_json::from_str(&offset.metadata).ok()?))).to_map())
 }

@@ -1,13 +1,16 @@
 //! What to copy, and the checks before the first record moves.
 
+use std::collections::BTreeMap;
+
 use logbus_client::{LocalBoxFuture, Topics};
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
+use logbus_transfer::transfer::{TopicIdentity, preflight};
 
 use crate::origins::Origins;
-use crate::{Result, blocked};
+use crate::{Result, blocked, failover, notes, view, with_hint};
 
 /// Maximum number of topics that a warning names.
 const MAX_LISTED: usize = 5;
@@ -42,6 +45,12 @@ pub struct Preflight {
     pub warnings: Vec<String>,
     /// The warnings among them that say that the destination will delete records of the source.
     pub losses: Vec<String>,
+    /// What ACLs may hide in the source.
+    pub hidden: Option<String>,
+    /// The subjects that could not be transferred, each with a message.
+    pub failed_subjects: BTreeMap<String, String>,
+    /// The destination topics that are in use after a failover.
+    pub failed_over: Vec<String>,
 }
 
 impl Plan {
@@ -92,22 +101,68 @@ impl Plan {
     fn preflight_boxed(&self) -> LocalBoxFuture<'_, Result<Preflight>> {
         Box::pin(async move {
             let (names, [source, destination]) = (self.topics().await?, self.cluster_ids().await?);
-            let is_same_cluster = source.is_some() && source == destination;
-            if is_same_cluster && self.from == self.to {
+            let job = &self.template;
+            if self.is_into_itself(&names).await? {
                 return Err(OpsError::Invalid(format!("cannot copy topic {} into itself", self.from)).into());
             }
             for (from, to) in &names {
                 copy::check_progress(&self.job(from, to), [&source, &destination]).await?;
             }
-            if !is_same_cluster || self.template.until == Until::Never {
+            let pairs = copy::describe_pairs(job, &names).await?;
+            let failed_over = self.check_failover(&names, &pairs).await?;
+            if job.until == Until::Never || !copy::is_same_cluster(&job.source, &job.destination).await? {
                 Origins::read(self, &names).await?.refuse_loops()?;
             }
-            self.prepare(copy::describe_pairs(&self.template, &names).await?).await
+            let hidden = view::gap(self).await?;
+            let mut preflight = self.prepare(pairs, self.from == "*").await?;
+            if job.until == Until::Never {
+                preflight.warnings.extend(hidden.iter().chain(preflight.failed_subjects.values()).cloned());
+            }
+            Ok(Preflight { hidden, failed_over, ..preflight })
         })
     }
 
-    /// Prepares the destinations of some topics.
-    pub(crate) async fn prepare(&self, mut pairs: Vec<TopicPair>) -> Result<Preflight> {
+    /// Returns whether a topic is its own destination. Two clusters can have the same ID, but two topics cannot.
+    pub(crate) async fn is_into_itself(&self, names: &[(String, String)]) -> Result<bool> {
+        let Some((name, _)) = names.iter().find(|(from, to)| from == to) else { return Ok(false) };
+        let (source, _) = TopicIdentity::look_up(&self.template.source, name).await?;
+        let metadata = self.template.destination.metadata(Topics::Named(std::slice::from_ref(name))).await?;
+        let destination = metadata.topics.get(name).filter(|topic| topic.error.is_ok());
+        Ok(source.cluster.is_some()
+            && destination.is_some_and(|topic| TopicIdentity::of(&metadata, topic).matches(&source)))
+    }
+
+    /// Returns the destinations that have failed over. A copy may only append their missing records.
+    async fn check_failover(&self, names: &[(String, String)], pairs: &[TopicPair]) -> Result<Vec<String>> {
+        if self.template.until == Until::Never || self.groups.is_some() {
+            return failover::check_not_fenced(self, names).await.map(|()| Vec::new());
+        }
+        let fenced = failover::fenced(self, names, &notes::listed(&self.template.destination).await?).await?;
+        let fenced = Vec::from_iter(fenced.into_iter().map(|(topic, _)| topic));
+        let is_at_risk = |pair: &&TopicPair| {
+            fenced.contains(&pair.to) && preflight::has_policy(&pair.destination_configs, "compact")
+        };
+        match pairs.iter().find(is_at_risk).filter(|_| !self.options.accepts_gaps) {
+            Some(TopicPair { to, .. }) => Err(blocked(
+                format!("{to} is compacted and has failed over, so old records would replace its newer values"),
+                "leave it out, or copy it to another name; --accept-gaps appends the records all the same",
+            )),
+            None => Ok(fenced),
+        }
+    }
+
+    /// Transfers the subjects of these topics, or all. Returns a message for each that has failed.
+    pub(crate) async fn sync_subjects(&self, topics: Option<&[String]>) -> Result<BTreeMap<String, String>> {
+        let Some(schemas) = &self.options.schemas else { return Ok(BTreeMap::new()) };
+        let describe = |(name, error)| {
+            let message = format!("subject {name} is not copied: {}", with_hint(&error));
+            (name, message)
+        };
+        Ok(schemas.sync_subjects(topics).await?.into_iter().map(describe).collect())
+    }
+
+    /// Prepares the destinations of some topics, and transfers their subjects or all.
+    pub(crate) async fn prepare(&self, mut pairs: Vec<TopicPair>, with_all_subjects: bool) -> Result<Preflight> {
         let job = &self.template;
         if let Resume::Group(group) = &job.resume {
             pairs.iter().try_for_each(|pair| job.source.config().guard.check_commit(group, &pair.from))?;
@@ -119,15 +174,21 @@ impl Plan {
             }
             copy::create_destinations(job, &mut pairs, false).await?;
         }
-        if let Some(schemas) = &self.options.schemas {
-            let topics: Vec<String> = pairs.iter().map(|pair| pair.from.clone()).collect();
-            schemas.transfer_subjects(Some(&topics[..]).filter(|_| self.from != "*")).await?;
+        let topics: Vec<String> = pairs.iter().map(|pair| pair.from.clone()).collect();
+        // The first copy of one topic is refused whole. Otherwise, a conflict stops only the records that need its ID.
+        if let Some(schemas) = &self.options.schemas
+            && !self.has_pattern()
+            && pairs.iter().all(|pair| pair.destination_partitions.is_none())
+        {
+            schemas.transfer_subjects(Some(&topics)).await?;
         }
+        let failed_subjects = self.sync_subjects(Some(&topics[..]).filter(|_| !with_all_subjects)).await?;
         let prepared = copy::create_destinations(job, &mut pairs, self.create_topics).await?;
         let mut preflight = Preflight {
             created: prepared.created,
             grown: prepared.grown,
             warnings: prepared.warnings,
+            failed_subjects,
             ..Preflight::default()
         };
         for pair in &pairs {

@@ -1,14 +1,17 @@
 //! Keeps topics and group offsets up to date in another cluster, so that a failover needs nothing from the source.
 //!
 //! Each topic has a task that copies in short `rounds`, of which only a few run at once. That bounds the memory, and an
-//! idle topic costs nothing. Three loops drive them: one `polls` the end offsets, one follows the `topics`, and one
-//! translates the `offsets`. All of them publish their `status`.
+//! idle topic costs nothing. Four loops drive them: one `polls` the end offsets, two follow the `topics` and the
+//! `subjects`, and one translates the `offsets`. All of them publish their `status`, and check the fence of a failover
+//! before they write.
 
 mod lag;
 mod offsets;
 mod polls;
 mod rounds;
 mod status;
+mod subjects;
+mod synced;
 mod topics;
 
 use std::cell::RefCell;
@@ -16,15 +19,17 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::{JoinSet, LocalSet};
 
 pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
-use crate::{Finished, Plan, Preflight, Result};
+pub(crate) use self::synced::SyncedOffsets;
+use crate::{Finished, Plan, Preflight, Result, failover};
 use logbus_client::LocalBoxFuture;
+use logbus_ops::OpsError;
 use logbus_transfer::copy::{Copied, Outcome, TopicPair};
 use logbus_transfer::transfer::TransferError;
 
@@ -37,6 +42,8 @@ const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The state that the loops share with the task of a topic.
 #[derive(Default)]
 struct Topic {
+    /// The name in the destination.
+    to: String,
     /// The last stable offsets of the source.
     ends: BTreeMap<i32, i64>,
     /// What the destination has acknowledged, while the copier is open.
@@ -61,6 +68,8 @@ struct Standby {
     rounds: Semaphore,
     /// The reason why no topic may be copied any more.
     refusal: RefCell<Option<TransferError>>,
+    /// The time at which the destination was last known to have no fence.
+    lease: tokio::sync::Mutex<Option<Instant>>,
     status: Arc<Mutex<Status>>,
     stop: Arc<AtomicBool>,
     /// Follows `stop`, so that idle tasks need not poll it.
@@ -69,10 +78,30 @@ struct Standby {
 
 impl Standby {
     fn start(self: &Rc<Standby>, pair: &TopicPair) {
-        self.topics.borrow_mut().insert(pair.from.clone(), Topic::default());
+        self.topics.borrow_mut().insert(pair.from.clone(), Topic { to: pair.to.clone(), ..Topic::default() });
         self.status.lock().topics.insert(pair.from.clone(), TopicStatus::default());
         let (standby, job) = (Rc::clone(self), self.plan.job(&pair.from, &pair.to));
         self.tasks.borrow_mut().spawn_local(async move { (job.from.clone(), rounds::run(&standby, job).await) });
+    }
+
+    /// Returns whether it may write to the destination. Once it may not, it ends.
+    async fn may_write(&self) -> Result<bool> {
+        let mut lease = self.lease.lock().await;
+        if !self.is_refused() && lease.is_none_or(|since| since.elapsed() >= failover::LEASE) {
+            let pairs =
+                Vec::from_iter(self.topics.borrow().iter().map(|(from, topic)| (from.clone(), topic.to.clone())));
+            let started = Instant::now();
+            match failover::check_not_fenced(&self.plan, &pairs).await {
+                Ok(()) => *lease = Some(started),
+                Err(fenced @ TransferError::Ops(OpsError::Blocked { .. })) => *self.refusal.borrow_mut() = Some(fenced),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(!self.is_refused())
+    }
+
+    fn is_refused(&self) -> bool {
+        self.refusal.borrow().is_some()
     }
 
     fn topic<T>(&self, name: &str, visit: impl FnOnce(&mut Topic) -> T) -> T {
@@ -98,7 +127,7 @@ impl Standby {
     async fn ended(&self) {
         let has_ended = |topic: &TopicStatus| matches!(topic.health, Health::Failed(_) | Health::Done);
         while !self.stop.load(Ordering::Acquire)
-            && self.refusal.borrow().is_none()
+            && !self.is_refused()
             && !self.status.lock().topics.values().all(has_ended)
         {
             tokio::time::sleep(STOP_CHECK_INTERVAL).await;
@@ -128,7 +157,9 @@ fn follow_boxed(
         // Each checkpoint of each topic syncs a file.
         plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;
         (plan.options.patience, plan.options.on_warning) = (Some(PATIENCE), None);
-        let (topics, tasks, refusal, stopping) = Default::default();
+        let (topics, tasks, refusal, lease, stopping) = Default::default();
+        status.lock().hidden.clone_from(&preflight.hidden);
+        status.lock().failed_subjects.clone_from(&preflight.failed_subjects);
         let standby = Rc::new(Standby {
             plan,
             interval,
@@ -136,6 +167,7 @@ fn follow_boxed(
             tasks,
             rounds: Semaphore::new(MAX_ROUNDS),
             refusal,
+            lease,
             status,
             stop,
             stopping,
@@ -146,12 +178,13 @@ fn follow_boxed(
                 () = standby.ended() => {}
                 never = polls::run(&standby) => match never {},
                 never = topics::run(&standby, preflight) => match never {},
+                never = subjects::run(&standby) => match never {},
                 never = offsets::run(&standby) => match never {},
             }
             standby.stopping.send_replace(true);
             let mut ended = standby.tasks.take().join_all().await;
             ended.sort_by(|one, other| one.0.cmp(&other.0));
-            let mut finished = Finished::default();
+            let mut finished = Finished { is_refused: standby.is_refused(), ..Finished::default() };
             for (name, result) in ended {
                 match result {
                     Ok(outcome) => finished.outcomes.push(outcome),

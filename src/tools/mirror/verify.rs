@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use self::comparison::{Comparison, Remaining};
 use self::entries::{Entries, Side};
-use crate::{Plan, Result};
+use crate::{Plan, Result, view};
 use logbus_client::{At, Cluster, Isolation, LocalBoxFuture};
 use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::OpsError;
@@ -71,8 +71,7 @@ pub async fn verify(plan: &Plan, on_topic: &mut dyn FnMut(&str)) -> Result<Verif
 fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBoxFuture<'f, Result<Verification>> {
     Box::pin(async move {
         let (job, names) = (&plan.template, plan.topics().await?);
-        let [source, destination] = plan.cluster_ids().await?;
-        if source.is_some() && source == destination && plan.from == plan.to {
+        if plan.is_into_itself(&names).await? {
             return Err(OpsError::Invalid(format!("cannot compare topic {} with itself", plan.from)).into());
         }
         let mut verifier = Verifier {
@@ -81,6 +80,7 @@ fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalB
             offsets: Default::default(),
             result: Default::default(),
         };
+        verifier.result.unverified.extend(view::gap(plan).await?);
         if let Some(patterns) = &plan.groups {
             for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
                 *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
@@ -254,21 +254,36 @@ impl Verifier<'_> {
                 self.result.unverified.push(format!("retention deleted records of {name} while they were compared"));
             }
             Some(difference) => self.result.differences.push(format!("{name}: {difference}")),
-            None => self.compare_groups(partitions, &name, &compared.remaining),
+            None if sides[0].with_time
+                && self.plan.template.filter.since_ms.is_none()
+                && compared.are_older_records_newer() =>
+            {
+                let records = plural(format::grouped(compared.older), "record");
+                self.result.unverified.push(format!(
+                    "the copy of {name} starts with {records} that the source lacks, and that are newer than its first"
+                ));
+            }
+            None => self.compare_groups(partitions, &name, extents[0].start, &compared),
         }
         Ok(compared)
     }
 
-    fn compare_groups(&mut self, [from, to]: &[At; 2], name: &str, [source, copy]: &[Remaining; 2]) {
-        let copied: BTreeMap<_, _> = self.offsets[1].of(to.clone()).to_map();
-        for (group, offsets) in &self.offsets[0].groups {
+    /// Compares the groups of a partition whose source begins at `start`.
+    fn compare_groups(&mut self, [from, to]: &[At; 2], name: &str, start: i64, compared: &Comparison) {
+        let ([source, copy], [in_source, in_copy]) = (&compared.remaining, &self.offsets);
+        let copied: BTreeMap<_, _> = in_copy.of(to.clone()).to_map();
+        let gone = copied.keys().copied().filter(|group| in_source.is_gone(group, in_copy));
+        for group in in_source.groups.keys().chain(gone) {
+            let committed = in_source.groups.get(group).and_then(|offsets| offsets.get(from)).map(|each| each.offset);
             // Without an offset in the source, the group may start at the first record.
-            let Some(offset) = offsets.get(from).map(|each| each.offset).or(copied.get(group).map(|_| 0)) else {
-                continue;
-            };
+            let Some(offset) = committed.or(copied.get(group).map(|_| 0)) else { continue };
             self.result.groups.insert(group.clone());
+            // The older records are new only to a group that the source's retention has overtaken.
+            let has_read_older = committed >= Some(start) && self.plan.template.filter.since_ms.is_none();
+            let there =
+                |offset| copy.from(offset) + if has_read_older { compared.remaining_older.from(offset) } else { 0 };
             let records = |count: u64| plural(format::grouped(count), "record");
-            let difference = match (source.from(offset), copied.get(group).map(|each| copy.from(each.offset))) {
+            let difference = match (source.from(offset), copied.get(group).map(|each| there(each.offset))) {
                 (_, None) => format!("has no offset in the copy of {name}"),
                 (here, Some(there)) if there < here => {
                     format!("would skip {} in the copy of {name}", records(here - there))
@@ -317,11 +332,12 @@ async fn in_order(
     mut is_older: impl FnMut(Option<Fingerprint>, Fingerprint) -> bool,
 ) -> Result<Comparison> {
     let mut pair = [source.next().await?, copy.next().await?];
+    comparison.first_timestamp = pair[0].map(|first| first.timestamp);
     while let Some(entry) = pair[1]
         && comparison.older < max_older
         && is_older(pair[0].map(|first| first.content), entry.content)
     {
-        comparison.add_older();
+        comparison.add_older(entry);
         pair[1] = copy.next().await?;
     }
     while pair.iter().any(Option::is_some) {
@@ -336,6 +352,7 @@ async fn by_key(sides: &mut [Entries<'_>; 2], mut comparison: Comparison, may_ha
     for (side, entries) in sides.iter_mut().enumerate() {
         while let Some(entry) = entries.next().await? {
             comparison.records[side] += 1;
+            comparison.first_timestamp = comparison.first_timestamp.or((side == 0).then_some(entry.timestamp));
             last[side].insert(entry.key, entry);
         }
     }

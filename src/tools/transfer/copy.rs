@@ -4,11 +4,14 @@
 //! `job` defines the options, `filter` selects records and `route` picks their destination. `progress` tracks the
 //! completed offsets of a partition, `state` stores them as a checkpoint, and `tail` finds records that were copied
 //! after the last checkpoint. `copier` applies the rules of `transfer` to one topic, and `run` drives it. `topics`
-//! resolves patterns and prepares the destinations before a copy, and `translate` carries group offsets over after it.
+//! resolves patterns and prepares the destinations before a copy, and `translate` carries group offsets over after it,
+//! with their `offset_metadata`, and never across `foreign` records.
 
 mod copier;
 mod filter;
+mod foreign;
 mod job;
+pub mod offset_metadata;
 mod progress;
 mod route;
 mod run;
@@ -19,11 +22,13 @@ mod translate;
 
 pub use copier::{Copier, Flow, Remarks};
 pub use filter::Filter;
+pub use foreign::ForeignRecords;
 pub use job::{CopyProgress, Counts, Job, Options, Report, Until};
 pub use route::{Partitioning, Route};
 pub use run::{Outcome, run, run_with};
 pub use state::{Resume, check_progress};
 pub use topics::{
-    Prepared, TopicPair, create_destinations, describe_pairs, match_topics, pairs_in, prepare_destinations,
+    Prepared, TopicPair, create_destinations, describe_pairs, is_same_cluster, match_topics, pairs_in,
+    prepare_destinations,
 };
 pub use translate::{Copied, Translation, translate_copied, translate_offsets};

@@ -1,5 +1,7 @@
 //! `copy` and `backup` between two clusters that change under them.
 
+mod failover;
+mod failover_model;
 mod model;
 mod preflight;
 mod progress;
@@ -126,6 +128,13 @@ impl Site {
 
     fn commit(&self, group: &str, topic: &str, offset: i64) {
         self.done(&format!("groups reset-offsets {group} --topic {topic}:0 --to-offset {offset} --execute"));
+    }
+
+    /// Commits as a consumer that uses `assign()` does.
+    fn commit_directly(&self, group: &str, topic: &str, offset: i64) {
+        let cluster = Cluster::new(ClientConfig::new(vec![self.broker.bootstrap()]));
+        let codes = runtime().block_on(cluster.commit_offsets(group, &[((topic.to_owned(), 0), offset)])).unwrap();
+        assert!(codes.values().all(|code| code.is_ok()), "{codes:?}");
     }
 
     /// Returns the committed offset of a group in partition 0.

@@ -32,7 +32,7 @@ WRITERS = re.compile(r"produce|bench |consume .*--group|doctor .*--write")
 # These read their input from stdin.
 READ_STDIN = ("produce", "users set-scram")
 # `logbus undo` does not list these, as docs/tools/README.md says.
-NOT_LISTED = re.compile(r"copy|redrive|backup|features|tokens|quorum")
+NOT_LISTED = re.compile(r"copy|redrive|failover|backup|features|tokens|quorum")
 # A line that reports a change.
 CLAIM = re.compile(r"^(changed|added|removed|deleted|created|set|moved|done|fixed)\b(?!: restored 0 )", re.MULTILINE)
 # The attempts to generate ordinary arguments with which a command changes something.

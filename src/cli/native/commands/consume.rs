@@ -43,7 +43,7 @@ pub struct Args {
     /// Start at the earliest offset; with --group, only in partitions that have no committed offset
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
-    /// Stop before this position: `end` (the current end offset), an offset or a time
+    /// Stop before this position: `end` (the current end offset), an offset, or the first record at or after a time
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = parse_until, conflicts_with = "group")]
     until: Option<Until>,
     /// Stop after this many records
@@ -133,7 +133,15 @@ impl Args {
                 note!("found {count} of {} in {elapsed}", plural(display::grouped(totals.scanned as i64), "record"));
             }
         }
-        let exit = result?.report(self.max_messages.is_some_and(|max| totals.records >= max));
+        let ends = result?;
+        if !query.is_empty() && ends.after_time > 0 {
+            note!(
+                "note: --until ends at the first later record, so the search left out {}; if timestamps are out of \
+                 order, `logbus sql` filters by them",
+                plural(display::grouped(ends.after_time as i64), "offset")
+            );
+        }
+        let exit = ends.report(self.max_messages.is_some_and(|max| totals.records >= max));
         let unusable = query.unusable_fields();
         for problem in &unusable {
             note!("warning: {problem}");

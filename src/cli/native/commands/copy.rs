@@ -1,7 +1,8 @@
-//! `logbus copy`, and `logbus redrive`, which shares most of its options.
+//! `logbus copy`, `logbus redrive`, which shares most of its options, and `logbus failover`.
 
 mod bar;
 mod common;
+mod failover;
 mod key;
 mod metrics;
 mod mirror_maker;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use self::bar::Bar;
 pub(crate) use self::common::parse_time;
 use self::common::{Common, is_same_cluster};
+pub use self::failover::FailoverArgs;
 pub use self::redrive::RedriveArgs;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
@@ -98,11 +100,7 @@ impl CopyArgs {
         if self.verify {
             let Job { source, destination, .. } = &plan.template;
             // Within one cluster, a group that reads a topic is not expected to read its copy.
-            if plan.groups.is_none()
-                && !self.no_groups
-                && !self.by_key
-                && !is_same_cluster(source.config(), destination.config())?
-            {
+            if plan.groups.is_none() && !self.no_groups && !self.by_key && !is_same_cluster(source, destination)? {
                 plan.groups = Some(vec!["*".to_owned()]);
             }
             return verify::run(&plan, output);

@@ -93,16 +93,28 @@ async fn deleted(pair: &TopicPair, copied: &Copied, destination: &Extents) -> Re
 /// Describes the groups that have consumed more in the destination than in the source.
 async fn groups_ahead(plan: &Plan, translation: &Translation, destination: &Extents) -> Result<Vec<String>> {
     let is_translated = |name: &str| translation.groups.iter().any(|group| group.group == name);
-    let current = SourceOffsets::read(&plan.template.destination, &is_translated).await?;
-    let mut reasons = Vec::new();
+    let (job, patterns) = (&plan.template, plan.groups.as_deref().unwrap_or_default());
+    let current = SourceOffsets::read(&job.destination, &|group| job.selects_group(patterns, group)).await?;
+    let is_ahead = |at: &At, offset: i64, wanted: Option<&i64>| {
+        // Without an offset in the source, the group may start at the first record.
+        destination.of(at).is_ok_and(|log| offset > *wanted.unwrap_or(&log.start))
+    };
+    let is_other = |group: &str| current.groups.contains_key(group) && !is_translated(group);
+    let (mut reasons, in_source) = (Vec::new(), SourceOffsets::read(&job.source, &is_other).await?);
+    for (group, offsets) in current.groups.iter().filter(|(group, _)| is_other(group)) {
+        let ahead = offsets.iter().find(|(at, committed)| is_ahead(at, committed.offset, None));
+        if let Some(((topic, index), _)) = ahead.filter(|_| in_source.is_gone(group, &current)) {
+            reasons
+                .push(format!("group {group} is only in the destination, and would skip records of {topic}-{index}"));
+        }
+    }
     for group in &translation.groups {
         let wanted: BTreeMap<At, i64> =
             group.offsets.iter().map(|each| ((each.topic.clone(), each.partition), each.offset)).to_map();
-        // Without an offset in the source, the group may start at the first record.
-        let is_ahead =
-            |at: &At, offset: i64| destination.of(at).is_ok_and(|log| offset > *wanted.get(at).unwrap_or(&log.start));
         let mut offsets = current.groups.get(&group.group).into_iter().flatten();
-        if let Some(((topic, index), _)) = offsets.find(|(at, committed)| is_ahead(at, committed.offset)) {
+        if let Some(((topic, index), _)) =
+            offsets.find(|(at, committed)| is_ahead(at, committed.offset, wanted.get(at)))
+        {
             reasons.push(format!(
                 "group {} is ahead in the destination, and would skip records of {topic}-{index}",
                 group.group

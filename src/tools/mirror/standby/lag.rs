@@ -10,7 +10,7 @@ pub(super) struct Lag {
     latest: Option<(Offsets, i64)>,
     /// The oldest poll that the copy has not reached.
     goal: Option<(Offsets, i64)>,
-    complete_until_ms: Option<i64>,
+    pub(super) complete_until_ms: Option<i64>,
     /// The timestamp of the last copied record of each partition.
     pub(super) timestamps: BTreeMap<i32, i64>,
 }

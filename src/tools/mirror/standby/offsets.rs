@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::rounds::with_hint;
+use super::synced::{Synced, SyncedOffsets};
 use super::{GroupCounts, Health, Notice, Standby};
-use crate::Result;
-use logbus_client::{At, Isolation, OffsetAt};
+use crate::{Result, with_hint};
+use logbus_client::{At, CommittedOffset, Isolation, OffsetAt};
 use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
 use logbus_transfer::copy::Copied;
@@ -25,16 +25,28 @@ const START_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of search results that a partition keeps.
 const MAX_SEARCHED: usize = 1_000;
 
-/// The new offset and the metadata, by group and destination partition.
-type Wanted<'a> = BTreeMap<String, BTreeMap<At, (Synced, &'a str)>>;
+/// By group and destination partition.
+type AllWanted<'a> = BTreeMap<String, BTreeMap<At, Wanted<'a>>>;
 
-/// An offset that the standby has set, or found as it would have set it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Synced {
-    source: i64,
-    destination: i64,
+/// The offset that a group should have in the destination.
+struct Wanted<'a> {
+    /// The source topic, and the group's offset there.
+    from: (&'a str, &'a CommittedOffset),
+    offsets: Synced,
     /// Whether it points at the same record, and not just at none after it.
     is_exact: bool,
+    /// The log start offset in the destination.
+    start: i64,
+}
+
+/// What to do for a group.
+#[derive(Default)]
+struct Changes {
+    offsets: Vec<TranslatedOffset>,
+    /// Whether they replace offsets that the standby has not set.
+    saves_undo: bool,
+    /// The reason why the group does not follow, or not in every partition.
+    reason: Option<String>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -46,14 +58,14 @@ enum Decision {
 }
 
 /// Decides about one offset, which is `current` in the destination.
-fn decide(wanted: Synced, current: Option<i64>, last: Option<Synced>) -> Decision {
+fn decide(wanted: Synced, is_exact: bool, current: Option<i64>, last: Option<Synced>) -> Decision {
     match (current, last) {
         (None, _) => Decision::Commit,
         (Some(current), _) if current == wanted.destination => Decision::Keep,
         (Some(current), Some(last)) if current != last.destination => Decision::LeaveAlone,
         (Some(current), _) if current < wanted.destination => Decision::Commit,
         // The group was reset in the source, or the destination has lost records.
-        (_, Some(last)) if wanted.source < last.source || wanted.is_exact => Decision::Commit,
+        (_, Some(last)) if wanted.source < last.source || is_exact => Decision::Commit,
         // The offset map has become less exact since.
         (_, Some(_)) => Decision::Keep,
         (_, None) => Decision::LeaveAlone,
@@ -63,10 +75,8 @@ fn decide(wanted: Synced, current: Option<i64>, last: Option<Synced>) -> Decisio
 struct Syncer<'a> {
     standby: &'a Rc<Standby>,
     patterns: &'a [String],
-    /// By group and destination partition.
-    synced: BTreeMap<String, BTreeMap<At, Synced>>,
-    /// The reason why each skipped group is, and under an empty name the last error.
-    reasons: BTreeMap<String, String>,
+    /// The deleted groups that were reported.
+    gone: BTreeSet<String>,
     search: Option<JoinHandle<()>>,
     searched_at: BTreeMap<At, Instant>,
 }
@@ -75,14 +85,14 @@ pub(super) async fn run(standby: &Rc<Standby>) -> Infallible {
     let Some(patterns) = standby.plan.groups.as_ref().filter(|_| !standby.plan.template.dry_run) else {
         return std::future::pending().await;
     };
-    let (synced, reasons, searched_at) = Default::default();
-    let mut syncer = Syncer { standby, patterns, synced, reasons, search: None, searched_at };
+    let (gone, searched_at, mut synced) = Default::default();
+    let mut syncer = Syncer { standby, patterns, gone, search: None, searched_at };
     while standby.status.lock().topics.values().any(|topic| topic.health == Health::Starting) {
         tokio::time::sleep(START_INTERVAL).await;
     }
     loop {
         let next = tokio::time::Instant::now() + standby.interval;
-        match syncer.sync().await {
+        match syncer.sync(&mut synced).await {
             // The polls and the rounds report outages, and the age of the last sync shows the effect.
             Err(error) if error.is_retriable() && standby.status.lock().outage().is_some() => {}
             Err(error) => syncer.skip("", format!("cannot sync group offsets: {}", with_hint(&error))),
@@ -95,64 +105,72 @@ pub(super) async fn run(standby: &Rc<Standby>) -> Infallible {
 impl Syncer<'_> {
     /// Warns, unless the group is skipped for the same reason as last time.
     fn skip(&mut self, group: &str, warning: String) {
-        if self.reasons.insert(group.to_owned(), warning.clone()).as_ref() != Some(&warning) {
+        let before = self.standby.status.lock().skipped_groups.insert(group.to_owned(), warning.clone());
+        if before.as_ref() != Some(&warning) {
             self.standby.notify(Notice::Warning(warning));
         }
     }
 
-    async fn sync(&mut self) -> Result<()> {
+    async fn sync(&mut self, synced: &mut Option<SyncedOffsets>) -> Result<()> {
         let (standby, job, now) = (self.standby, &self.standby.plan.template, TimestampMs::now().0);
+        let synced = match synced {
+            Some(synced) => synced,
+            None => synced.insert(SyncedOffsets::load(&standby.plan)?),
+        };
         let source = SourceOffsets::read(&job.source, &|group| job.selects_group(self.patterns, group)).await?;
-        let destination = SourceOffsets::read(&job.destination, &|group| source.groups.contains_key(group)).await?;
+        let is_known = |group: &str| source.groups.contains_key(group) || synced.has(group);
+        let destination = SourceOffsets::read(&job.destination, &is_known).await?;
         // Without a group's current offsets, it is unknown whether someone else commits them.
         if let Some(failure) = destination.failures.first() {
             self.skip("", format!("cannot sync group offsets: in the destination, {failure}"));
             return Ok(());
         }
-        let (mut wanted, pending) = self.translate(&source);
+        synced.retain(|group| destination.groups.contains_key(group));
+        self.note_deletions(&source, &destination);
+        let (mut wanted, mut skipped) = self.translate(&source);
         let partitions: BTreeSet<&At> = wanted.values().flat_map(BTreeMap::keys).to_set();
         let earliest: Vec<_> = partitions.into_iter().map(|at| (at.clone(), OffsetAt::Earliest)).collect();
         let starts = job.destination.list_offsets(earliest, Isolation::ReadUncommitted).await?;
-        for (at, (offset, _)) in wanted.values_mut().flatten() {
+        for (at, wanted) in wanted.values_mut().flatten() {
             // An offset that is out of range makes most consumers skip to the end.
-            offset.destination =
-                offset.destination.max(starts.get(at).and_then(|start| start.ok()).map_or(0, |s| s.offset));
+            wanted.start = starts.get(at).and_then(|start| start.ok()).map_or(0, |start| start.offset);
+            wanted.offsets.destination = wanted.offsets.destination.max(wanted.start);
         }
-        let (mut commits, mut skipped) = (JoinSet::new(), pending);
-        let mut results = Vec::new();
-        for (group, offsets) in &wanted {
-            match self.changes(group, offsets, &destination) {
-                Err(reason) => drop(skipped.insert(group.clone(), reason)),
-                Ok((changes, _)) if changes.is_empty() => {}
-                Ok((changes, saves_undo)) => {
-                    let (cluster, group, kind) = (job.destination.clone(), group.clone(), source.kind(group));
-                    commits.spawn_local(async move {
-                        let mut translation = GroupTranslation::plan(&cluster, group, kind, changes).await;
-                        translation.apply(&cluster, saves_undo).await;
-                        translation
-                    });
-                }
+        let changes =
+            |(group, offsets): (&String, _)| (group.clone(), self.changes(group, offsets, &destination, synced));
+        let changes = Vec::from_iter(wanted.iter().map(changes));
+        // After a kill, the next run must recognize these commits as its own.
+        synced.save()?;
+        let (mut commits, mut results) = (JoinSet::new(), Vec::new());
+        for (group, Changes { offsets, saves_undo, reason }) in changes {
+            skipped.extend(reason.map(|reason| (group.clone(), reason)));
+            if offsets.is_empty() {
+                continue;
+            } else if !standby.may_write().await? {
+                return Ok(());
             }
+            let (cluster, kind) = (job.destination.clone(), source.kind(&group));
+            commits.spawn_local(async move {
+                let mut translation = GroupTranslation::plan(&cluster, group, kind, offsets).await;
+                translation.apply(&cluster, saves_undo).await;
+                translation
+            });
             if commits.len() >= MAX_CONCURRENT_COMMITS {
                 results.extend(commits.join_next().await.and_then(|joined| joined.ok()));
             }
         }
-        for translation in results.into_iter().chain(commits.join_all().await) {
-            if translation.state == TranslationState::Committed {
-                let done = translation.offsets.iter().map(|each| {
-                    (
-                        (each.topic.clone(), each.partition),
-                        Synced { source: each.source_offset, destination: each.offset, is_exact: false },
-                    )
-                });
-                self.synced.entry(translation.group).or_default().extend(done);
-            } else if let Some(reason) = translation.reason {
-                skipped.insert(translation.group, reason);
+        for GroupTranslation { group, state, reason, offsets, .. } in
+            results.into_iter().chain(commits.join_all().await)
+        {
+            for each in offsets.into_iter().filter(|_| state == TranslationState::Committed) {
+                let done = Synced { source: each.source_offset, destination: each.offset };
+                synced.set(&group, &(each.topic, each.partition), [done]);
             }
+            skipped.extend(reason.map(|reason| (group, reason)));
         }
-        self.synced.retain(|group, _| source.groups.contains_key(group) || !source.failures.is_empty());
-        self.reasons
-            .retain(|group, _| skipped.contains_key(group) || (group.is_empty() && !source.failures.is_empty()));
+        let is_current =
+            |group: &String| skipped.contains_key(group) || (group.is_empty() && !source.failures.is_empty());
+        standby.status.lock().skipped_groups.retain(|group, _| is_current(group));
         let counts = GroupCounts {
             synced: wanted.keys().filter(|group| !skipped.contains_key(*group)).count(),
             skipped: skipped.len(),
@@ -167,46 +185,67 @@ impl Syncer<'_> {
         Ok(())
     }
 
-    /// Returns the offsets to commit for a group and whether they replace someone else's, or the reason not to move it.
-    fn changes(
-        &mut self,
-        group: &str,
-        wanted: &BTreeMap<At, (Synced, &str)>,
-        destination: &SourceOffsets,
-    ) -> Result<(Vec<TranslatedOffset>, bool), String> {
-        if destination.active.contains(group) {
-            return Err("it has members in the destination".to_owned());
+    /// Reports the groups that were deleted in the source, or whose offsets have expired there.
+    fn note_deletions(&mut self, source: &SourceOffsets, destination: &SourceOffsets) {
+        let gone = destination.groups.keys().filter(|group| source.is_gone(group, destination)).cloned().to_set();
+        for group in gone.difference(&self.gone) {
+            let warning = format!("group {group} is gone from the source; its offsets stay in the destination");
+            self.standby.notify(Notice::Warning(warning));
         }
-        let (synced, mut changes, mut replaces_others) =
-            (self.synced.entry(group.to_owned()).or_default(), Vec::new(), false);
-        for (at, &(offset, metadata)) in wanted {
-            let current = destination.groups.get(group).and_then(|offsets| offsets.get(at)).map(|found| found.offset);
-            match decide(offset, current, synced.get(at).copied()) {
-                Decision::Keep => {
-                    synced.insert(at.clone(), Synced { destination: current.unwrap_or(-1), ..offset });
-                }
-                Decision::Commit => {
-                    replaces_others |= current.is_some() && !synced.contains_key(at);
-                    changes.push(
-                        TranslatedOffset::new(at.clone(), offset.source, offset.destination, metadata)
-                            .replacing(current),
-                    );
-                }
-                Decision::LeaveAlone => {
-                    return Err(format!(
-                        "it has other offsets in the destination; if nothing consumes there, `{}` lets them follow again",
-                        SuggestedCommand::new("groups delete").arg(group)
-                    ));
-                }
-            }
-        }
-        Ok((changes, replaces_others))
+        self.gone = gone;
     }
 
-    /// Returns the new offsets and the metadata of each group, and the groups that lack one, with the reason.
-    fn translate<'s>(&mut self, source: &'s SourceOffsets) -> (Wanted<'s>, BTreeMap<String, String>) {
+    /// Decides about a group, and notes the result in `synced`.
+    fn changes(
+        &self,
+        group: &str,
+        wanted: &BTreeMap<At, Wanted<'_>>,
+        destination: &SourceOffsets,
+        synced: &mut SyncedOffsets,
+    ) -> Changes {
+        let left_alone = |reason: String| Changes { reason: Some(reason), ..Changes::default() };
+        if destination.active.contains(group) {
+            return left_alone("it has members in the destination".to_owned());
+        }
+        let (topics, mut changes, mut noted) = (self.standby.topics.borrow(), Changes::default(), Vec::new());
+        for (at, &Wanted { from: (name, committed), offsets, is_exact, start }) in wanted {
+            let Some(copied) = topics.get(name).and_then(|topic| topic.copied.as_ref()) else {
+                return left_alone(format!("its topic {name} is not being copied"));
+            };
+            let found = destination.groups.get(group).and_then(|offsets| offsets.get(at));
+            let current = found.map(|found| found.offset);
+            let last = synced.last(group, at, current);
+            let decision = decide(offsets, is_exact, current, last);
+            if decision == Decision::LeaveAlone {
+                return left_alone(format!(
+                    "it has other offsets in the destination; if nothing consumes there, `{}` in that cluster lets them \
+                     follow again",
+                    SuggestedCommand::new("groups delete").arg(group)
+                ));
+            }
+            let look_up = |old| if let Translated::Exact(new) = copied.look_up(at.1, old) { Some(new) } else { None };
+            let (offset, reason) = copied.move_group((at, start), committed, found, (offsets.destination, &look_up));
+            match offset.filter(|offset| decision == Decision::Commit || offset.is_replacing()) {
+                Some(offset) => {
+                    changes.saves_undo |= current.is_some() && last.is_none();
+                    noted.push((at, [last, Some(Synced { destination: offset.offset, ..offsets })]));
+                    changes.offsets.push(offset.replacing(current));
+                }
+                None if reason.is_none() => {
+                    noted.push((at, [None, current.map(|destination| Synced { destination, ..offsets })]));
+                }
+                None => {}
+            }
+            changes.reason = changes.reason.or(reason);
+        }
+        noted.into_iter().for_each(|(at, offsets)| synced.set(group, at, offsets.into_iter().flatten()));
+        changes
+    }
+
+    /// Returns the new offsets of each group, and the groups that lack one, with the reason.
+    fn translate<'s>(&mut self, source: &'s SourceOffsets) -> (AllWanted<'s>, BTreeMap<String, String>) {
         let (mut wanted, mut pending, mut unmapped) =
-            (Wanted::new(), BTreeMap::new(), BTreeMap::<At, BTreeSet<i64>>::new());
+            (AllWanted::new(), BTreeMap::new(), BTreeMap::<At, BTreeSet<i64>>::new());
         let topics = self.standby.topics.borrow();
         let status = self.standby.status.lock();
         for (group, offsets) in &source.groups {
@@ -234,8 +273,8 @@ impl Syncer<'_> {
                 );
                 match new {
                     Some(destination) => {
-                        let offset =
-                            (Synced { source: committed.offset, destination, is_exact }, committed.metadata.as_str());
+                        let offsets = Synced { source: committed.offset, destination };
+                        let offset = Wanted { from: (name, committed), offsets, is_exact, start: 0 };
                         wanted.entry(group.clone()).or_default().insert((to.to_owned(), *index), offset);
                     }
                     None => drop(pending.insert(group.clone(), format!("its record in {name} has not been found yet"))),
@@ -276,7 +315,7 @@ mod tests {
 
     #[test]
     fn an_offset_follows_the_source_unless_someone_else_has_committed_it() {
-        let at = |source, destination| Synced { source, destination, is_exact: false };
+        let at = |source, destination| Synced { source, destination };
         for (wanted, current, last, expected) in [
             (at(20, 10), None, Some(at(15, 5)), Decision::Commit),
             (at(20, 10), Some(10), None, Decision::Keep),
@@ -286,9 +325,9 @@ mod tests {
             (at(20, 10), Some(7), Some(at(15, 5)), Decision::LeaveAlone),
             (at(12, 2), Some(5), Some(at(15, 5)), Decision::Commit),
             (at(15, 2), Some(5), Some(at(15, 5)), Decision::Keep),
-            (Synced { is_exact: true, ..at(15, 2) }, Some(5), Some(at(15, 5)), Decision::Commit),
         ] {
-            assert_eq!(decide(wanted, current, last), expected, "{wanted:?} {current:?} {last:?}");
+            assert_eq!(decide(wanted, false, current, last), expected, "{wanted:?} {current:?} {last:?}");
         }
+        assert_eq!(decide(at(15, 2), true, Some(5), Some(at(15, 5))), Decision::Commit);
     }
 }

@@ -8,8 +8,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 
 use super::polls::{after_silence, publish_lag};
 use super::{Health, Notice, Standby};
-use crate::Result;
-use logbus_ops::OpsError;
+use crate::{Result, with_hint};
 use logbus_transfer::copy::{Copier, Flow, Job, Outcome};
 use logbus_transfer::transfer::TransferError;
 
@@ -80,7 +79,9 @@ pub(super) async fn run(standby: &Standby, job: Job) -> Result<Outcome> {
         }
     };
     let is_deleted = task.is_deleted();
-    if task.is_open {
+    task.copier.note_complete_at(standby.topic(&task.name, |topic| topic.lag.complete_until_ms));
+    // Finishing sends the records that are still in memory.
+    if task.is_open && (task.copier.is_flushed() || !standby.is_refused()) {
         match timeout(GRACE, task.copier.finish()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) if !error.is_retriable() || flow != Flow::Stopped => failure = Some(error),
@@ -100,7 +101,7 @@ impl Task<'_> {
         if self.permit.is_none() {
             self.permit = standby.rounds.acquire().await.ok();
         }
-        if *standby.stopping.borrow() {
+        if *standby.stopping.borrow() || !standby.may_write().await? {
             return Ok(Flow::Stopped);
         }
         let must_revalidate = standby.topic(&self.name, |topic| std::mem::take(&mut topic.must_revalidate));
@@ -118,6 +119,7 @@ impl Task<'_> {
             for (index, position) in self.copier.positions() {
                 topic.ends.entry(index).or_insert(position);
             }
+            self.copier.note_complete_at(topic.lag.complete_until_ms);
             topic.ends.clone()
         });
         // During an outage of the destination, nothing more is read.
@@ -137,6 +139,7 @@ impl Task<'_> {
         for warning in remarks.warnings.into_iter().chain(deleted).chain(remarks.gaps.clone()) {
             standby.notify(Notice::Warning(warning));
         }
+        standby.report(&self.name, |status| status.gaps.extend_from_slice(&remarks.gaps));
         self.gaps.extend(remarks.gaps);
         if self.is_open && self.copier.is_flushed() {
             standby.report(&self.name, |status| status.counts = self.copier.counts());
@@ -179,15 +182,4 @@ impl Task<'_> {
             status.notices.push(Notice::Warning(format!("{} is not being copied: {}", self.name, with_hint(error))));
         }
     }
-}
-
-/// Returns an error and what to do about it, in one line.
-pub(super) fn with_hint(error: &TransferError) -> String {
-    let (details, hint) = match error {
-        TransferError::Ops(error @ OpsError::Blocked { details, .. }) => (details.first(), error.hint()),
-        TransferError::Ops(error) => (None, error.hint()),
-        TransferError::Registry(error) => (None, error.hint()),
-    };
-    let detail = details.map(|first| format!(" ({first})")).unwrap_or_default();
-    format!("{error}{detail}{}", hint.map(|hint| format!("; {hint}")).unwrap_or_default())
 }

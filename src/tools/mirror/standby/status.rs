@@ -34,6 +34,8 @@ pub struct TopicStatus {
     pub lag_records: Option<u64>,
     /// The time before which all records of the source have arrived, in milliseconds since the Unix epoch.
     pub complete_until_ms: Option<i64>,
+    /// The ways in which the copy is known to differ from its source.
+    pub gaps: Vec<String>,
 }
 
 /// The groups of the last sync.
@@ -65,6 +67,12 @@ pub struct Status {
     pub destination_outage: Option<String>,
     /// The groups of the last sync, and the time at which it read their offsets.
     pub groups: Option<(GroupCounts, i64)>,
+    /// A message for each group that is not synced, and under an empty name the error of the last sync.
+    pub skipped_groups: BTreeMap<String, String>,
+    /// The same for subjects.
+    pub failed_subjects: BTreeMap<String, String>,
+    /// What ACLs may hide in the source.
+    pub hidden: Option<String>,
     /// The events that have not been shown yet.
     pub notices: Vec<Notice>,
 }
@@ -88,6 +96,19 @@ impl Status {
     /// Returns the offsets that the copies lack, if that is known for all.
     pub fn lag_records(&self) -> Option<u64> {
         self.live_topics().map(|(_, topic)| topic.lag_records).sum()
+    }
+
+    /// Returns what a failover would lack, apart from the latest records.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let mut problems = Vec::from_iter(self.hidden.clone());
+        for (name, topic) in self.live_topics() {
+            if let Health::Failed(cause) = &topic.health {
+                problems.push(format!("{name} is not being copied: {cause}"));
+            }
+            problems.extend(topic.gaps.last().cloned());
+        }
+        problems.extend(self.skipped_groups.values().chain(self.failed_subjects.values()).cloned());
+        problems
     }
 
     /// Returns one line about the progress.
@@ -117,6 +138,8 @@ impl Status {
             let of = if skipped > 0 { format!("{synced} of ") } else { String::new() };
             line.push_str(&format!("; {of}{} synced {} ago", plural(synced + skipped, "group"), age(at)));
         }
+        line.extend((!self.failed_subjects.is_empty()).then_some("; some subjects are not copied"));
+        line.extend(self.hidden.as_ref().map(|_| "; the view is partial"));
         line
     }
 }

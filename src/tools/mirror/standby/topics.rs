@@ -3,18 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::time::Duration;
 
 use super::polls::{SILENCE, after_silence};
-use super::rounds::with_hint;
 use super::{Health, Notice, Standby, TopicStatus};
+use crate::notes::{self, Note};
 use crate::origins::Origins;
-use crate::{Preflight, Result};
+use crate::{Preflight, Result, view, with_hint};
 use logbus_client::{Metadata, Topics};
 use logbus_model::{CollectRows as _, Uuid, format, plural};
 use logbus_ops::configs::{self, Change, Resource};
 use logbus_transfer::copy::{self, TopicPair};
 use logbus_transfer::transfer::TransferError;
 use logbus_transfer::transfer::preflight::{self, Configs, SourceConfigs};
+
+/// Maximum length of a problem in a note, in characters.
+const MAX_PROBLEM_LEN: usize = 240;
+const MAX_PROBLEMS: usize = 20;
+/// Time between the first syncs, so that the notes soon have the state of the copy.
+const START_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A topic's ID and the leader epoch of each partition. While they stay the same, so does its log.
 type Shape = Option<(Uuid, Vec<i32>)>;
@@ -32,6 +39,7 @@ pub(super) async fn run(standby: &Rc<Standby>, preflight: &Preflight) -> Infalli
     let pairs = preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.clone())).collect();
     let mut follower =
         Follower { standby, pairs, shapes: BTreeMap::new(), warned: preflight.warnings.iter().cloned().to_set() };
+    let mut pause = START_INTERVAL;
     loop {
         match follower.sync().await {
             // The polls and the rounds report outages.
@@ -40,7 +48,8 @@ pub(super) async fn run(standby: &Rc<Standby>, preflight: &Preflight) -> Infalli
             }
             _ => {}
         }
-        tokio::time::sleep(standby.interval).await;
+        tokio::time::sleep(pause.min(standby.interval)).await;
+        pause = (pause * 2).min(standby.interval);
     }
 }
 
@@ -66,7 +75,13 @@ impl Follower<'_> {
         set_outage(destination.as_ref().err().map(ToString::to_string));
         let source = job.source.metadata(if plan.has_pattern() { Topics::All } else { Topics::Named(only) }).await?;
         let destination = destination?;
-        let is_same_cluster = source.cluster_id == destination.cluster_id;
+        if !standby.may_write().await? {
+            return Ok(());
+        }
+        let hidden = view::gap(plan).await?;
+        hidden.iter().for_each(|warning| self.warn(warning.clone()));
+        standby.status.lock().hidden = hidden;
+        let is_same_cluster = plan.from != plan.to && copy::is_same_cluster(&job.source, &job.destination).await?;
         let names = match plan.has_pattern() {
             true if source.topics.keys().any(|name| logbus_client::glob_matches(&plan.from, name)) => {
                 copy::pairs_in(&source, &plan.from, &plan.to, is_same_cluster)?
@@ -101,16 +116,33 @@ impl Follower<'_> {
                 self.report_failure(&name, &error);
             }
         }
-        let complete_until_ms = |from: &str| standby.status.lock().topics.get(from)?.complete_until_ms;
-        if !job.dry_run
-            && let Err(error) = origins.write(&job.destination, complete_until_ms).await
-        {
+        if job.dry_run || !standby.may_write().await? {
+            return Ok(());
+        }
+        if let Err(error) = notes::write(&job.destination, &self.notes(origins)).await {
             let is_outage = error.is_retriable() && job.destination.metadata(Topics::None).await.is_err();
             if !is_outage {
-                self.warn(format!("a copy in the opposite direction would not be refused: {error}"));
+                self.warn(format!(
+                    "neither a failover nor a copy in the opposite direction would notice this standby: {error}"
+                ));
             }
         }
         Ok(())
+    }
+
+    fn notes(&self, origins: Origins) -> notes::Notes {
+        let status = self.standby.status.lock();
+        let problems = status.problems().into_iter().take(MAX_PROBLEMS);
+        // What follows the semicolon is advice for a running standby.
+        let shorten = |problem: String| problem.chars().take_while(|c| *c != ';').take(MAX_PROBLEM_LEN).collect();
+        let problems: Vec<String> = problems.map(shorten).collect();
+        origins.into_notes(|from| Note {
+            complete_until_ms: status.topics.get(from).and_then(|topic| topic.complete_until_ms),
+            lag_records: status.topics.get(from).and_then(|topic| topic.lag_records),
+            groups_synced_ms: status.groups.map(|(_, time)| time),
+            problems: problems.clone(),
+            ..Note::default()
+        })
     }
 
     fn note_deletions(&mut self, names: &[(String, String)]) {
@@ -155,7 +187,7 @@ impl Follower<'_> {
         {
             self.copy_config_changes(&mut pair, before, &now).await?;
         }
-        let Preflight { pairs, created, grown, warnings, .. } = standby.plan.prepare(vec![pair]).await?;
+        let Preflight { pairs, created, grown, warnings, .. } = standby.plan.prepare(vec![pair], false).await?;
         created.iter().for_each(|name| standby.notify(Notice::Info(format!("created topic {name}"))));
         for (name, count) in grown {
             standby.notify(Notice::Info(format!("topic {name} now has {}", plural(count, "partition"))));

@@ -33,6 +33,11 @@ pub(super) struct Comparison {
     /// The records of the copy that are older than anything the source still has.
     pub(super) older: u64,
     pub(super) remaining: [Remaining; 2],
+    /// The same for the copy's older records.
+    pub(super) remaining_older: Remaining,
+    /// The timestamp of the source's first record.
+    pub(super) first_timestamp: Option<i64>,
+    min_older_timestamp: Option<i64>,
     /// Whether the source's first record was found.
     pub(super) has_common_start: bool,
     /// The offsets of the first records that differ, or that one side lacks.
@@ -43,7 +48,7 @@ pub(super) struct Comparison {
 
 impl Comparison {
     pub(super) fn new(remaining: [Remaining; 2]) -> Comparison {
-        Comparison { remaining, ..Comparison::default() }
+        Comparison { remaining_older: remaining[1].clone(), remaining, ..Comparison::default() }
     }
 
     /// Compares the next record of both sides.
@@ -58,9 +63,21 @@ impl Comparison {
         }
     }
 
-    pub(super) const fn add_older(&mut self) {
-        self.older += 1;
+    pub(super) fn add_older(&mut self, entry: Entry) {
         self.records[1] += 1;
+        self.count_as_older(entry);
+    }
+
+    fn count_as_older(&mut self, entry: Entry) {
+        self.older += 1;
+        self.remaining_older.add(entry.offset);
+        self.min_older_timestamp =
+            Some(self.min_older_timestamp.map_or(entry.timestamp, |min| min.min(entry.timestamp)));
+    }
+
+    /// Returns whether the timestamps contradict that the source has deleted the older records.
+    pub(super) fn are_older_records_newer(&self) -> bool {
+        self.first_timestamp.is_some_and(|first| first >= 0 && self.min_older_timestamp > Some(first))
     }
 
     /// Compares the last record of each key, because the two sides are compacted at different times. With
@@ -71,19 +88,22 @@ impl Comparison {
             let copied = copy.remove(&entry.key);
             first_shared = first_shared.min(copied.map_or(i64::MAX, |copied| copied.offset));
             match (entry.is_tombstone, copied.filter(|copied| !copied.is_tombstone)) {
-                (true, None) => {}
+                // Either side may have removed its tombstone.
+                (true, None) => copied.into_iter().for_each(|copied| self.add_remaining(entry, &copied)),
                 (true, Some(_)) => self.keys[2] += 1,
                 (false, None) => self.keys[0] += 1,
                 (false, Some(copied)) if copied.content != entry.content => self.keys[1] += 1,
-                (false, Some(copied)) => {
-                    self.remaining[0].add(entry.offset);
-                    self.remaining[1].add(copied.offset);
-                }
+                (false, Some(copied)) => self.add_remaining(entry, &copied),
             }
         }
         for entry in copy.values().filter(|entry| !entry.is_tombstone) {
-            *(if may_have_older && entry.offset < first_shared { &mut self.older } else { &mut self.keys[2] }) += 1;
+            if may_have_older && entry.offset < first_shared { self.count_as_older(*entry) } else { self.keys[2] += 1 }
         }
+    }
+
+    fn add_remaining(&mut self, source: &Entry, copy: &Entry) {
+        self.remaining[0].add(source.offset);
+        self.remaining[1].add(copy.offset);
     }
 
     /// Describes how the copy differs.
@@ -119,6 +139,7 @@ mod tests {
             let hash = |bytes: &[u8]| std::array::from_fn(|index| bytes.get(index).copied().unwrap_or(0));
             Entry {
                 offset,
+                timestamp: 0,
                 content: hash(word.as_bytes()),
                 key: hash(&word.as_bytes()[..1]),
                 is_tombstone: word.len() == 1,

@@ -16,6 +16,7 @@ use crate::Result;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     pub(super) offset: i64,
+    pub(super) timestamp: i64,
     pub(super) content: Fingerprint,
     /// The fingerprint of the key, in a compacted topic.
     pub(super) key: Fingerprint,
@@ -78,6 +79,12 @@ impl<'a> Entries<'a> {
             }
             _ => content,
         };
-        Entry { offset: record.offset.0, content, key, is_tombstone: record.value.is_none() }
+        Entry {
+            offset: record.offset.0,
+            timestamp: record.timestamp.0,
+            content,
+            key,
+            is_tombstone: record.value.is_none(),
+        }
     }
 }

@@ -93,6 +93,11 @@ impl SourceOffsets {
         self.groups.iter().filter_map(move |(group, offsets)| Some((group, offsets.get(&at)?)))
     }
 
+    /// Returns whether a group has no offsets here, and is not one that consumes only in the `destination`.
+    pub fn is_gone(&self, group: &str, destination: &SourceOffsets) -> bool {
+        self.failures.is_empty() && !self.groups.contains_key(group) && !destination.active.contains(group)
+    }
+
     /// Returns the kind of a group's positions.
     pub fn kind(&self, group: &str) -> PositionKind {
         if self.share_groups.contains(group) { PositionKind::Share } else { PositionKind::Committed }
@@ -132,18 +137,6 @@ async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Committed> {
     Ok(share::start_offsets(cluster, group).await?.into_iter().map(committed).collect())
 }
 
-/// Returns the metadata for a translated offset. That of a named query has a topic ID and a second offset, which
-/// would stop the query in the new topic.
-fn translated_metadata(metadata: &str, shift: i64) -> String {
-    let mut json: serde_json::Value = serde_json::from_str(metadata).unwrap_or_default();
-    let (Some(read_to), Some(topic_id)) = (json["read_to"].as_i64(), json.pointer_mut("/query/topic_id")) else {
-        return metadata.to_owned();
-    };
-    *topic_id = "".into();
-    json["read_to"] = read_to.saturating_add(shift).into();
-    json.to_string()
-}
-
 /// A group's offset in one destination partition.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
@@ -168,7 +161,7 @@ pub struct TranslatedOffset {
 impl TranslatedOffset {
     #[doc(hidden)]
     pub fn new((topic, partition): At, source_offset: i64, offset: i64, metadata: &str) -> TranslatedOffset {
-        let metadata = translated_metadata(metadata, offset - source_offset);
+        let metadata = metadata.to_owned();
         TranslatedOffset { topic, partition, source_offset, offset, previous: None, metadata, replaces: None }
     }
 
@@ -177,6 +170,12 @@ impl TranslatedOffset {
     #[must_use]
     pub fn replacing(self, previous: Option<i64>) -> TranslatedOffset {
         TranslatedOffset { replaces: previous, ..self }
+    }
+
+    /// Returns whether it replaces an offset that is not an earlier one.
+    #[doc(hidden)]
+    pub const fn is_replacing(&self) -> bool {
+        self.replaces.is_some()
     }
 
     fn needs_commit(&self) -> bool {

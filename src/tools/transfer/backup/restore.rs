@@ -293,7 +293,9 @@ fn translate_offsets(
             for (index, partition) in (0..).zip(&topic.partitions) {
                 let Some(stored) = offsets.get(&index) else { continue };
                 let (at, new) = ((topic.name.clone(), index), partition.survey.translate(stored.offset));
-                let translated = TranslatedOffset::new(at, stored.offset, new, &stored.metadata);
+                let look_up = |old| Some(partition.survey.translate(old));
+                let metadata = crate::copy::offset_metadata::translate(stored.offset, &stored.metadata, new, &look_up);
+                let translated = TranslatedOffset::new(at, stored.offset, new, &metadata);
                 groups.entry(group.clone()).or_insert((kind, Vec::new())).1.push(translated);
             }
         }

@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 
 use self::destinations::Destination;
 pub(super) use self::destinations::readable_configs;
-use super::job::{CopyProgress, Counts, Job, Options};
+use self::records::FramingSample;
+use super::job::{CopyProgress, Counts, Job, Options, Until};
 use super::progress::{CompletedOffsets, OffsetTracker};
 use super::route::{Partitioning, Route};
 use super::state::Checkpoint;
@@ -24,6 +25,7 @@ use super::tail::Tail;
 use super::translate::Copied;
 use crate::bounded::Omission;
 use crate::fetch::{self, Batch, Chunk};
+use crate::transfer::preflight::{Configs, may_have_removed_tombstones};
 use crate::transfer::{OffsetMap, Position, SourceReader, TransferError, Writer};
 use logbus_client::{At, OffsetAt};
 use logbus_model::{CollectRows as _, TimestampMs, format, plural};
@@ -109,10 +111,12 @@ pub struct Copier {
     /// Whether a checkpoint of an earlier run was found, once the copier has been opened.
     is_resumed: Option<bool>,
     remarks: Remarks,
-    /// Whether a record has been checked for a schema ID that nothing takes along.
-    has_checked_framing: bool,
-    /// Whether a hole in the offsets may be a tombstone that the cleaner removed before it was copied.
-    may_miss_tombstones: bool,
+    framing_sample: FramingSample,
+    /// The configs of the source, once they were needed.
+    source_configs: Option<Configs>,
+    has_warned_about_tombstones: bool,
+    /// Whether the caller says when the copy was complete, because it knows how old its end offsets are.
+    is_timed_by_caller: bool,
     /// Earliest time at which the rate limits allow the next record.
     due: Instant,
     pause_at: Option<Instant>,
@@ -137,8 +141,10 @@ impl Copier {
             counts: Counts::default(),
             is_resumed: None,
             remarks: Remarks::default(),
-            has_checked_framing: false,
-            may_miss_tombstones: false,
+            framing_sample: FramingSample::default(),
+            source_configs: None,
+            has_warned_about_tombstones: false,
+            is_timed_by_caller: false,
             due: Instant::now(),
             pause_at: None,
             saved_at: Instant::now(),
@@ -185,7 +191,13 @@ impl Copier {
     pub fn copied(&self) -> Copied {
         let maps = self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.map.clone()?)));
         let rewrites_ids = self.options.schemas.as_ref().is_some_and(|schemas| schemas.rewrites_ids());
-        Copied { job: Arc::clone(&self.job), next: self.resume_offsets(), maps: maps.collect(), rewrites_ids }
+        let foreign = self.state.foreign.clone();
+        Copied { job: Arc::clone(&self.job), next: self.resume_offsets(), maps: maps.collect(), foreign, rewrites_ids }
+    }
+
+    /// Sets the time at which the source last had no record that the copy lacks, if it is known.
+    pub fn note_complete_at(&mut self, time_ms: Option<i64>) {
+        (self.state.caught_up_ms, self.is_timed_by_caller) = (self.state.caught_up_ms.max(time_ms), true);
     }
 
     /// Returns the remarks since the last call.
@@ -240,7 +252,8 @@ impl Copier {
         }
         let (started, flow) = (TimestampMs::now().0, self.read_to(ends, ends, stop, &mut on_progress).await?);
         if flow == Flow::CaughtUp {
-            (self.state.caught_up_ms, self.may_miss_tombstones) = (Some(started), false);
+            self.has_warned_about_tombstones = false;
+            self.state.caught_up_ms = if self.is_timed_by_caller { self.state.caught_up_ms } else { Some(started) };
         }
         Ok(flow)
     }
@@ -293,12 +306,8 @@ impl Copier {
             self.note_deleted(index, chunk.offsets.end)?;
         }
         let records: i64 = chunk.batches.iter().map(Batch::record_count).sum();
-        if records < chunk.offsets.end - chunk.offsets.start && std::mem::take(&mut self.may_miss_tombstones) {
-            let fact = format!(
-                "the last copy of {} is older than its delete.retention.ms, so the copy may keep deleted keys",
-                self.job.from
-            );
-            if self.options.must_be_exact { self.note_gap(fact) } else { self.warn(fact) }
+        if records < chunk.offsets.end - chunk.offsets.start {
+            self.check_tombstones().await?;
         }
         for batch in &chunk.batches {
             let partition = self.partition(index);
@@ -317,6 +326,34 @@ impl Copier {
         partition.tracker.advance_to(chunk.offsets.end);
         self.has_unsaved_progress = true;
         Ok(None)
+    }
+
+    /// Reports a hole in the source's offsets if the cleaner has had the time to remove tombstones that were never copied.
+    async fn check_tombstones(&mut self) -> Result<()> {
+        let is_open = self.mirror_topic().is_some() && !self.has_warned_about_tombstones;
+        let Some(caught_up_ms) = self.state.caught_up_ms.filter(|_| is_open) else { return Ok(()) };
+        let configs = match self.source_configs.take() {
+            Some(configs) => configs,
+            None => readable_configs(&self.job.source, &self.job.from).await?,
+        };
+        if may_have_removed_tombstones(self.source_configs.insert(configs), TimestampMs::now().0 - caught_up_ms) {
+            self.report_deleted_keys();
+        }
+        Ok(())
+    }
+
+    fn report_deleted_keys(&mut self) {
+        let fact = format!(
+            "the copy of {} was behind for longer than its delete.retention.ms, so it may keep deleted keys",
+            self.job.from
+        );
+        if self.options.must_be_exact {
+            self.note_gap(fact)
+        } else {
+            self.warn(fact)
+        }
+        self.has_warned_about_tombstones = true;
+        self.state.may_keep_deleted_keys = self.job.until == Until::Never || !self.options.must_be_exact;
     }
 
     fn partition(&mut self, index: i32) -> &mut Partition {
@@ -372,11 +409,12 @@ impl Copier {
             self.state.ends.keys().filter(|(topic, index)| self.queue(topic, *index).is_some()).cloned().collect();
         self.acknowledged.extend(fetch::log_offsets(&self.job.destination, &partitions, OffsetAt::Latest).await?);
         let Some(recovery) = self.recovery.take() else { return Ok(()) };
-        if let (Some(topic), true, count @ 1..) = (self.mirror_topic(), recovery.had_election, recovery.tail.len()) {
+        let is_suspect = recovery.had_election && !self.options.has_failed_over;
+        if let (Some(topic), true, count @ 1..) = (self.mirror_topic(), is_suspect, recovery.tail.len()) {
             let (records, from) = (plural(format::grouped(count as u64), "record"), &self.job.from);
             self.note_gap(format!(
-                "{topic} has {records} that {from} lacks: an election removed them from the source, or another producer \
-                 wrote them"
+                "the destination's {topic} has {records} that the source's {from} lacks: an election removed them from \
+                 the source, or another producer wrote them"
             ));
         }
         self.partitions.values_mut().for_each(|each| each.tracker = OffsetTracker::new(each.tracker.done()));

@@ -91,6 +91,10 @@ pub struct Options {
     pub checkpoint_interval: Duration,
     /// Time without an acknowledgement before a retriable error, instead of `delivery.timeout.ms`.
     pub patience: Option<Duration>,
+    /// The headers that name a dead letter's original topic. Each has a counterpart for the original partition.
+    pub origin_headers: Vec<String>,
+    /// Whether the destination is in use after a failover, so that it is expected to have records that the source lacks.
+    pub has_failed_over: bool,
 }
 
 impl Default for Options {
@@ -106,6 +110,8 @@ impl Default for Options {
             on_warning: None,
             checkpoint_interval: Duration::from_secs(1),
             patience: None,
+            origin_headers: Vec::new(),
+            has_failed_over: false,
         }
     }
 }

@@ -48,8 +48,8 @@ impl CompletedOffsets {
     pub(super) fn from_run_lengths(next: i64, lengths: &[i64]) -> CompletedOffsets {
         let mut at = next;
         let range = |pair: &[i64]| {
-            let from = at + pair[0];
-            at = from + pair[1];
+            let from = at.saturating_add(pair[0]);
+            at = from.saturating_add(pair[1]);
             (from, at)
         };
         CompletedOffsets { next, ranges: lengths.chunks_exact(2).map(range).collect() }

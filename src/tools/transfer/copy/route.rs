@@ -28,14 +28,31 @@ impl Route {
     pub(super) fn topic<'a>(&'a self, record: &Record<'a>) -> Option<&'a str> {
         match self {
             Route::Topic(topic) => Some(topic),
-            Route::Header(names) => names.iter().find_map(|name| {
-                let mut headers = record.headers;
-                let header = headers.find(|header| header.key == name.as_bytes())?;
-                let topic = std::str::from_utf8(header.value?).ok()?;
-                (!topic.is_empty()).then_some(topic)
-            }),
+            Route::Header(names) => origin(names, record).map(|(_, topic)| topic),
         }
     }
+}
+
+fn header<'a>(record: &Record<'a>, name: &str) -> Option<&'a [u8]> {
+    let mut headers = record.headers;
+    headers.find(|header| header.key == name.as_bytes())?.value
+}
+
+/// Returns the first of these headers that names a topic, and that topic.
+fn origin<'n, 'a>(names: &'n [String], record: &Record<'a>) -> Option<(&'n str, &'a str)> {
+    names.iter().find_map(|name| {
+        let topic = std::str::from_utf8(header(record, name)?).ok()?;
+        (!topic.is_empty()).then_some((name.as_str(), topic))
+    })
+}
+
+/// Returns the partition of `topic` that a dead letter came from. Clients hash keys in different ways, so only its
+/// header can tell. Spring writes the number as four bytes, and Kafka Connect as text.
+pub(super) fn original_partition(names: &[String], record: &Record<'_>, topic: &str) -> Option<i32> {
+    let (name, _) = origin(names, record).filter(|(_, origin)| *origin == topic)?;
+    let value = header(record, &format!("{}partition", name.strip_suffix("topic")?))?;
+    let as_text = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
+    as_text.or_else(|| Some(i32::from_be_bytes(value.try_into().ok()?)))
 }
 
 impl Partitioning {

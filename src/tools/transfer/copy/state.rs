@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::foreign::ForeignRecords;
 use super::job::Job;
 use super::progress::CompletedOffsets;
 use super::route::Route;
@@ -74,6 +75,10 @@ pub(super) struct Checkpoint {
     pub(super) filter: Option<u32>,
     /// The time at which the copy last reached the end, in milliseconds since the Unix epoch.
     pub(super) caught_up_ms: Option<i64>,
+    /// The records of other producers in each partition of the destination that has any.
+    pub(super) foreign: BTreeMap<i32, ForeignRecords>,
+    /// Whether a standby may have missed tombstones, which the last copy before a cutover must still report.
+    pub(super) may_keep_deleted_keys: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -105,36 +110,47 @@ struct StateFile {
     filter: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     caught_up_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    foreign: BTreeMap<i32, ForeignRecords>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    may_keep_deleted_keys: bool,
 }
 
 /// The metadata that a group commits with the offset of a partition.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-struct OffsetMetadata {
+pub(super) struct OffsetMetadata {
     #[serde(skip_serializing_if = "String::is_empty")]
-    id: String,
+    pub(super) id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    under_way: Option<i64>,
+    pub(super) under_way: Option<i64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    beyond: Vec<i64>,
+    pub(super) beyond: Vec<i64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    ends: Vec<EndOffsets>,
+    pub(super) ends: Vec<EndOffsets>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    since: Option<Since>,
+    pub(super) since: Option<Since>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    destination: Option<TopicIdentity>,
+    pub(super) destination: Option<TopicIdentity>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    read: Option<Position>,
+    pub(super) read: Option<Position>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    written: Option<Position>,
+    pub(super) written: Option<Position>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    filter: Option<u32>,
+    pub(super) filter: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    caught_up_ms: Option<i64>,
+    pub(super) caught_up_ms: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) foreign: Option<ForeignRecords>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) may_keep_deleted_keys: bool,
+    /// Whether a copy or a restore has brought it from another topic.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) translated: bool,
 }
 
 impl OffsetMetadata {
-    fn to_json(&self) -> String {
+    pub(super) fn to_json(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 
@@ -188,6 +204,9 @@ impl Checkpoint {
                 written: self.written.get(&partition).copied(),
                 filter: self.filter,
                 caught_up_ms: self.caught_up_ms,
+                foreign: self.foreign.get(&partition).copied(),
+                may_keep_deleted_keys: self.may_keep_deleted_keys,
+                translated: false,
             };
             while let Some(next) = ends.next_if(|next| note.has_space_for(next)) {
                 note.ends.push(next);
@@ -295,6 +314,8 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
                     state.ends.extend(by_partition(note.ends));
                     state.read.extend(note.read.map(|read| (partition, read)));
                     state.written.extend(note.written.map(|written| (partition, written)));
+                    state.foreign.extend(note.foreign.map(|foreign| (partition, foreign)));
+                    state.may_keep_deleted_keys |= note.may_keep_deleted_keys;
                     state.id = if note.id.is_empty() { state.id } else { note.id };
                     state.since = note.since.or(state.since);
                     (state.filter, state.caught_up_ms) =
@@ -347,6 +368,8 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         maps: file.offset_maps,
         filter: file.filter,
         caught_up_ms: file.caught_up_ms,
+        foreign: file.foreign,
+        may_keep_deleted_keys: file.may_keep_deleted_keys,
     }))
 }
 
@@ -377,6 +400,8 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 offset_maps: state.maps.clone(),
                 filter: state.filter,
                 caught_up_ms: state.caught_up_ms,
+                foreign: state.foreign.clone(),
+                may_keep_deleted_keys: state.may_keep_deleted_keys,
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
             replace_file(path, text.as_bytes(), FileClass::Durable)
@@ -426,6 +451,8 @@ mod tests {
             maps: BTreeMap::from([(0, OffsetMap::resumed(0, Some(3)))]),
             filter: Some(1),
             caught_up_ms: Some(2),
+            foreign: BTreeMap::from([(0, ForeignRecords::before(3))]),
+            may_keep_deleted_keys: true,
         };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {

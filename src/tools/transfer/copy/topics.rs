@@ -64,8 +64,27 @@ pub async fn match_topics(
     Rename::new(from, to).map_err(OpsError::Invalid)?;
     let metadata = source.metadata(Topics::All).await?;
     TopicSelection { include: vec![from.to_owned()], exclude: Vec::new() }.check_not_hidden(source, &metadata).await?;
-    let is_same_cluster = from != to && metadata.cluster_id == destination.metadata(Topics::None).await?.cluster_id;
-    pairs_in(&metadata, from, to, is_same_cluster)
+    pairs_in(&metadata, from, to, from != to && is_same_cluster(source, destination).await?)
+}
+
+/// Returns whether two clients reach the same cluster. Many clusters have the default ID of a container image, so
+/// their topic IDs decide.
+///
+/// # Errors
+/// Fails if one does not respond.
+pub async fn is_same_cluster(one: &Cluster, other: &Cluster) -> Result<bool> {
+    let (mine, theirs) = (one.metadata(Topics::None).await?, other.metadata(Topics::None).await?);
+    if mine.cluster_id != theirs.cluster_id {
+        return Ok(false);
+    }
+    let (a, b) = (one.config(), other.config());
+    if a.route() == b.route() && a.bootstrap.iter().any(|address| b.bootstrap.contains(address)) {
+        return Ok(true);
+    }
+    let ids =
+        |metadata: Metadata| metadata.topics.into_values().map(|topic| topic.id).filter(|id| !id.is_zero()).to_set();
+    let (mine, theirs) = (ids(one.metadata(Topics::All).await?), ids(other.metadata(Topics::All).await?));
+    Ok(mine.is_empty() && theirs.is_empty() || !mine.is_disjoint(&theirs))
 }
 
 /// Like [`match_topics`], for the source's metadata.

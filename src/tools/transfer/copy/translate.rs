@@ -13,12 +13,14 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::copier::readable_configs;
+use super::foreign::ForeignRecords;
 use super::job::{Job, Report};
+use super::offset_metadata;
 use super::route::{Partitioning, Route};
 use super::state::Resume;
 use crate::fetch;
 use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
-use logbus_client::{At, LocalBoxFuture, OffsetAt, glob_matches};
+use logbus_client::{At, CommittedOffset, LocalBoxFuture, OffsetAt, glob_matches};
 use logbus_model::{CollectRows as _, TimestampMs, plural};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
 use logbus_ops::{OpsError, Result};
@@ -49,6 +51,8 @@ pub struct Copied {
     pub next: BTreeMap<i32, i64>,
     /// The offset maps.
     pub maps: BTreeMap<i32, OffsetMap>,
+    /// The records of other producers in the destination.
+    pub foreign: BTreeMap<i32, ForeignRecords>,
     /// Whether the copies may have other schema IDs.
     pub rewrites_ids: bool,
 }
@@ -68,6 +72,36 @@ impl Copied {
     /// Looks up an offset of a partition in its map.
     pub fn look_up(&self, partition: i32, offset: i64) -> Translated {
         self.maps.get(&partition).map_or(Translated::Unknown { floor: None, next: None }, |map| map.translate(offset))
+    }
+
+    /// Returns the commit that takes a group from `current` to `new` in a destination partition that begins at `start`.
+    /// If the group would skip records of other producers, it stays before them, and the reason comes second.
+    pub fn move_group(
+        &self,
+        (at, start): (&At, i64),
+        source: &CommittedOffset,
+        current: Option<&CommittedOffset>,
+        (new, look_up): (i64, &dyn Fn(i64) -> Option<i64>),
+    ) -> (Option<TranslatedOffset>, Option<String>) {
+        let foreign = self.foreign.get(&at.1).copied().unwrap_or_default();
+        if let Some(first) = foreign.first_skipped(current.map(|current| current.offset), start, new) {
+            let reason = format!(
+                "it would skip records that another producer wrote to {}-{} from offset {first} on",
+                at.0, at.1
+            );
+            return (
+                current.is_none().then(|| TranslatedOffset::new(at.clone(), source.offset, first, "")),
+                Some(reason),
+            );
+        }
+        let look_up = |old| look_up(old).filter(|later| foreign.first_skipped(Some(new), start, *later).is_none());
+        let metadata = offset_metadata::translate(source.offset, &source.metadata, new, &look_up);
+        // A redrive and a named query can make progress while their offset stays the same.
+        let outdated = current.filter(|current| {
+            current.offset == new && current.metadata != metadata && offset_metadata::is_translated(&current.metadata)
+        });
+        let offset = TranslatedOffset::new(at.clone(), source.offset, new, &metadata);
+        (Some(offset.replacing(outdated.map(|current| current.offset))), None)
     }
 
     /// Translates offsets of a partition by finding their records in the destination. Those that are not there are
@@ -127,6 +161,7 @@ pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) ->
         job: Arc::new(job.clone()),
         next: report.next.clone(),
         maps: BTreeMap::new(),
+        foreign: BTreeMap::new(),
         rewrites_ids: false,
     };
     translate_copied(&copies.iter().map(copied).collect::<Vec<_>>(), patterns).await
@@ -145,6 +180,12 @@ fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> L
         let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
         let source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;
         let mut result = Translation { failures: source.failures.clone(), ..Translation::default() };
+        let destination = SourceOffsets::read(&first.destination, &|group| source.groups.contains_key(group)).await?;
+        // Without the groups' current offsets, it is unknown what they would skip.
+        if !destination.failures.is_empty() {
+            result.failures.extend(destination.failures.iter().map(|failure| format!("in the destination, {failure}")));
+            return Ok(result);
+        }
         let mut translated: BTreeMap<&String, Vec<TranslatedOffset>> = BTreeMap::new();
         let mut seen = BTreeSet::new();
         for copied in copies {
@@ -153,20 +194,29 @@ fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> L
             let partitions: Vec<At> = copied.next.keys().filter(is_read).map(|index| (to.to_owned(), *index)).collect();
             for (at, start) in fetch::log_offsets(&first.destination, &partitions, OffsetAt::Earliest).await? {
                 let committed = || source.of((topic.clone(), at.1));
-                let found = copied.translate(at.1, committed().map(|(_, each)| each.offset).collect(), start).await?;
+                let mut wanted = committed().map(|(_, each)| each.offset).to_set();
+                wanted.extend(committed().flat_map(|(_, each)| offset_metadata::offsets(each.offset, &each.metadata)));
+                let found = copied.translate(at.1, wanted, start).await?;
                 for (group, committed) in committed() {
                     seen.insert(group);
-                    let old = committed.offset;
-                    match found.get(&old) {
-                        Some(&new) => {
-                            let offset = TranslatedOffset::new(at.clone(), old, new, &committed.metadata);
-                            translated.entry(group).or_default().push(offset);
-                        }
-                        None => result.failures.push(format!(
-                            "cannot translate offset {old} of group {group} in {topic}-{}: its record is not in {to}",
-                            at.1
-                        )),
+                    let (old, look_up) = (committed.offset, |old| found.get(&old).copied());
+                    let current = destination.groups.get(group).and_then(|offsets| offsets.get(&at));
+                    let (offset, reason) = match look_up(old) {
+                        Some(new) => copied.move_group((&at, start), committed, current, (new, &look_up)),
+                        None => (None, Some(format!("its record is not in {to}"))),
+                    };
+                    let is_unfinished = offset_metadata::is_unfinished(&committed.metadata)
+                        || offset_metadata::offsets(old, &committed.metadata)
+                            .iter()
+                            .any(|old| !found.contains_key(old));
+                    let unfinished = || "its copy or redrive is unfinished, and may send records twice".to_owned();
+                    if let Some(reason) = reason.or_else(|| is_unfinished.then(unfinished)) {
+                        let partition = format!("{topic}-{}", at.1);
+                        result
+                            .failures
+                            .push(format!("cannot translate offset {old} of group {group} in {partition}: {reason}"));
                     }
+                    offset.into_iter().for_each(|offset| translated.entry(group).or_default().push(offset));
                 }
             }
         }

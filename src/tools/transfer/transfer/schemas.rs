@@ -1,12 +1,13 @@
 //! Takes schemas to the destination's registry before the records that use them.
 //!
-//! The subjects that are named after the topics go first, so that a conflict stops a transfer before it starts. Any other
-//! schema follows when a record with its ID appears.
+//! The `subjects` that are named after the topics go first. Any other schema follows when a record with its ID appears.
+//! A record is copied only if its ID means the same in the destination.
 
 mod register;
+mod subjects;
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,18 +16,15 @@ use tokio::sync::Mutex;
 use super::TransferError;
 use crate::fetch::{Batch, batch_error};
 use logbus_client::At;
-use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_records::framing::{Frame, header_name, prefix};
 use logbus_records::{Ownership, Part};
-use logbus_registry::backup::{Import, export};
-use logbus_registry::{RegistryClient, SchemaId};
+use logbus_registry::backup::{context_prefix, is_same};
+use logbus_registry::{Definition, RegistryClient, SchemaId};
 use logbus_schema::{JsonStyle, Schema, SchemaType};
 use logbus_wire::batch::{BatchBuilder, BatchError, BatchHeader, BuilderOptions, Headers, Record, RecordToWrite};
 use logbus_wire::compression::Compression;
 
-/// Maximum number of conflicts that an error lists.
-const MAX_LISTED: usize = 20;
 /// Maximum number of IDs to remember for a topic. Numeric keys can look like any ID.
 const MAX_CACHED_IDS: usize = 100_000;
 /// Size of the magic byte and the ID.
@@ -58,14 +56,32 @@ struct State {
     /// The schemas by topic, and by the part and the ID in a record. `None` is an ID that the source does not know.
     schemas: HashMap<String, HashMap<(usize, SchemaId), Option<Known>>>,
     /// The ID in the destination for each transferred ID of the source.
-    new_ids: HashMap<i32, i32>,
+    new_ids: HashMap<ContextId, i32>,
+    /// The subjects that records have needed.
+    needed: BTreeSet<String>,
+    /// The JSON of each subject, as it was last transferred.
+    transferred: HashMap<String, String>,
+    /// The compatibility level that the source last had for each subject and context, and globally.
+    levels: BTreeMap<Option<String>, Option<String>>,
     /// The versions that the destination lacked, as subject and version.
     missing: BTreeSet<(String, i32)>,
 }
 
+/// A context and an ID. Each context has its own IDs.
+type ContextId = (String, i32);
+
+fn context_id(subject: &str, id: i32) -> ContextId {
+    (context_prefix(subject).unwrap_or_default().to_owned(), id)
+}
+
+fn without_context(subject: &str) -> &str {
+    &subject[context_prefix(subject).map_or(0, str::len)..]
+}
+
 struct Known {
     /// The ID in the source, also if records have the GUID.
-    id: i32,
+    id: ContextId,
+    definition: Definition,
     /// `None` if it cannot be parsed.
     schema: Option<Arc<Schema>>,
     subjects: Vec<String>,
@@ -99,6 +115,8 @@ pub(crate) fn looks_framed(record: &Record<'_>) -> bool {
     // Read as a frame, a long that holds a time has a large ID.
     let is_long = |data: &[u8], id| data.len() == size_of::<i64>() && matches!(id, SchemaId::Id(1_000..));
     frame(record, Part::Value).is_some_and(|(data, frame, is_in_header)| is_in_header || !is_long(data, frame.id))
+        || frame(record, Part::Key)
+            .is_some_and(|(data, _, is_in_header)| is_in_header || data.len() != size_of::<i64>())
 }
 
 /// Returns a record without the parts that a rewrite may change.
@@ -107,12 +125,6 @@ pub(crate) fn without_schema_ids<'a>(record: &Record<'a>) -> Record<'a> {
     let has_id_header = PARTS.iter().any(|part| frame(record, *part).is_some_and(|(.., is_in_header)| is_in_header));
     let headers = if has_id_header { Headers::default() } else { record.headers };
     Record { key: record.key.map(payload), value: record.value.map(payload), headers, ..*record }
-}
-
-/// Returns whether a subject follows `TopicNameStrategy` or `TopicRecordNameStrategy` for a topic.
-fn is_subject_of(subject: &str, topic: &str) -> bool {
-    let rest = subject.strip_prefix(topic).and_then(|rest| rest.strip_prefix('-'));
-    rest.is_some_and(|rest| matches!(rest, "key" | "value") || (rest.contains('.') && !rest.contains('-')))
 }
 
 impl SchemaTransfer {
@@ -134,55 +146,6 @@ impl SchemaTransfer {
     /// Returns the versions that the destination lacked, as subject and version.
     pub async fn missing_versions(&self) -> BTreeSet<(String, i32)> {
         self.state.lock().await.missing.clone()
-    }
-
-    /// Transfers the subjects that are named after these topics, or all subjects.
-    ///
-    /// # Errors
-    /// Fails on a conflict, or if a registry does.
-    pub async fn transfer_subjects(&self, topics: Option<&[String]>) -> Result<(), TransferError> {
-        let subjects = self.subjects_of(topics).await?;
-        self.transfer(&mut *self.state.lock().await, subjects, None).await
-    }
-
-    async fn subjects_of(&self, topics: Option<&[String]>) -> Result<Vec<String>, TransferError> {
-        let mut subjects = self.source.subjects(true).await?;
-        subjects.retain(|subject| topics.is_none_or(|topics| topics.iter().any(|topic| is_subject_of(subject, topic))));
-        Ok(subjects)
-    }
-
-    /// Transfers subjects. `needed` is an ID that records use, even if its version is deleted.
-    async fn transfer(
-        &self,
-        state: &mut State,
-        subjects: Vec<String>,
-        needed: Option<i32>,
-    ) -> Result<(), TransferError> {
-        if subjects.is_empty() {
-            return Ok(());
-        }
-        let exported = export(&self.source, subjects).await?;
-        if self.rewrites_ids() {
-            return register::register(self, state, &exported, needed).await;
-        }
-        let import = Import::plan(&self.destination, &exported).await?;
-        if !import.conflicts.is_empty() {
-            let conflicts = plural(import.conflicts.len(), "conflict");
-            return Err(TransferError::Ops(OpsError::Blocked {
-                message: format!("the destination's Schema Registry has {conflicts} with the source's"),
-                details: import.conflicts.into_iter().take(MAX_LISTED).collect(),
-                hint: "records would be decoded with the wrong schemas; use an empty registry, or add \
-                       --rewrite-schema-ids"
-                    .to_owned(),
-            }));
-        }
-        if !self.is_dry_run {
-            import.run(&self.destination).await?;
-        }
-        state.missing.extend(import.missing_versions().map(|(subject, version)| (subject.to_owned(), version)));
-        let versions = exported.subjects.values().flat_map(|subject| &subject.versions);
-        state.new_ids.extend(versions.map(|version| (version.id(), version.id())));
-        Ok(())
     }
 
     /// Transfers the schemas of a batch's records. Returns the batch with its new IDs, if any has changed.
@@ -211,10 +174,10 @@ impl SchemaTransfer {
                 };
                 let Some(known) = known else { continue };
                 // A GUID depends on the version numbers of the references, which a new registration may change.
-                let new_id = |state: &State, id| {
-                    state.new_ids.get(&id).copied().filter(|new| self.rewrites_ids() && SchemaId::Id(*new) != frame.id)
+                let new_id = |state: &State, id: &ContextId| {
+                    state.new_ids.get(id).copied().filter(|new| self.rewrites_ids() && SchemaId::Id(*new) != frame.id)
                 };
-                let has_work = !known.is_transferred || new_id(&state, known.id).is_some();
+                let has_work = !known.is_transferred || new_id(&state, &known.id).is_some();
                 if !has_work || !known.is_schema_of(data, &frame, is_in_header) {
                     continue;
                 }
@@ -223,7 +186,7 @@ impl SchemaTransfer {
                     known.is_transferred = true;
                 }
                 let old_len = if matches!(frame.id, SchemaId::Guid(_)) { GUID_PREFIX_LEN } else { PREFIX_LEN };
-                changes.extend(new_id(&state, known.id).map(|id| Change { index, part, is_in_header, old_len, id }));
+                changes.extend(new_id(&state, &known.id).map(|id| Change { index, part, is_in_header, old_len, id }));
             }
         }
         state.schemas.insert(at.0.clone(), schemas);
@@ -244,15 +207,31 @@ impl SchemaTransfer {
         };
         let is_owner =
             |schema: &Arc<Schema>| matches!(Ownership::of(Some(&subjects), schema, topic, part), Ownership::Own);
-        let is_own = subjects.contains(&subject) || schema.as_ref().is_some_and(is_owner);
-        Ok(Some(Known { id, schema, subjects, is_own, is_transferred: false }))
+        let is_own =
+            subjects.iter().any(|each| without_context(each) == subject) || schema.as_ref().is_some_and(is_owner);
+        let id = context_id(subjects.first().unwrap_or(&subject), id);
+        Ok(Some(Known { id, definition, schema, subjects, is_own, is_transferred: false }))
     }
 
     async fn transfer_schema(&self, state: &mut State, topic: &str, known: &Known) -> Result<(), TransferError> {
-        if !state.new_ids.contains_key(&known.id) {
-            self.transfer(state, known.subjects.clone(), Some(known.id)).await?;
+        let (context, id) = &known.id;
+        state.needed.extend(known.subjects.iter().cloned());
+        if state.new_ids.contains_key(&known.id) {
+            return Ok(());
         }
-        if state.new_ids.contains_key(&known.id) { Ok(()) } else { Err(without_subject(topic, SchemaId::Id(known.id))) }
+        let conflict = self.transfer_each(state, known.subjects.clone(), Some(*id)).await?.into_values().next();
+        // Other versions of its subjects may be in conflict, while this one is there.
+        if conflict.is_some()
+            && !self.rewrites_ids()
+            && let Some(found) = self.destination.by_id(SchemaId::Id(*id), context_prefix(context)).await?
+            && is_same(&self.destination, &found, &known.definition).await?
+        {
+            state.new_ids.insert(known.id.clone(), *id);
+        }
+        if state.new_ids.contains_key(&known.id) {
+            return Ok(());
+        }
+        Err(conflict.unwrap_or_else(|| without_subject(topic, SchemaId::Id(*id))))
     }
 }
 
@@ -300,16 +279,4 @@ fn rewritten(batch: &Batch, changes: &[Change], scratch: &mut Vec<u8>) -> Result
     }
     let bytes = Bytes::from(builder.build()?);
     Ok(Batch { header: BatchHeader::parse(&bytes)?, bytes })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_topic_owns_its_key_value_and_record_subjects_but_not_those_of_longer_names() {
-        let subjects =
-            ["a-key", "a-value", "a-com.shop.Order", "a-b-value", "a.b-value", "a-b.c-value", "com.shop.Order"];
-        assert_eq!(subjects.map(|subject| is_subject_of(subject, "a")), [true, true, true, false, false, false, false]);
-    }
 }

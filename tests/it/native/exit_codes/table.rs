@@ -224,6 +224,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("backup restore", "src", true, &[("/nowhere/backup", "cannot read /nowhere/backup: ")]),
     row("copy", "clicks other", true, &[("clicks nothing", "nothing: "), ("nothing clicks", "nothing: ")]),
     row("redrive", "clicks", true, &[("nothing", "nothing: ")]),
+    row("failover", "clicks", true, &[("nothing", "no topic in the cluster matches nothing")]),
     row("groups lag", "", true, &[("nobody", "cannot describe group nobody: ")]),
     row("groups list", "", true, &[]),
     row("groups describe", "readers", true, &[("nobody", "cannot describe group nobody: ")]),

@@ -85,3 +85,26 @@ fn a_schema_of_another_subject_is_found_by_the_guid_in_a_header() {
         assert_eq!(decoded(&destination, "t"), ENTRY);
     }
 }
+
+#[test]
+fn an_id_is_looked_up_in_its_own_context() {
+    for options in ["", " --rewrite-schema-ids"] {
+        let (source, destination) = sites([&[], &[]]);
+        register(&source, "a-value", &["credit", "debit"]);
+        register(&source, ":.eu:b-value", &["debit", "credit"]);
+        if !options.is_empty() {
+            register(&destination, "other-value", &["x"]);
+        }
+        source.done("topics create a b");
+        source.fill("b", 0..1);
+        source.produce("a --input-format json", r#"{"value_hex":"000000000102c801"}"#);
+        source.produce("b --input-format json", r#"{"value_hex":"0000000001c80102"}"#);
+        source.done(&format!("copy * * @TO --create-topics @SCHEMAS{options}"));
+        assert_eq!(
+            ["a", "b"].map(|topic| decoded(&destination, topic)),
+            ["a", "b"].map(|topic| decoded(&source, topic))
+        );
+        assert!(decoded(&destination, "b").ends_with(ENTRY));
+        source.expect(0, "copy b blind @TO --create-topics", "the records of b have schema IDs");
+    }
+}

@@ -75,3 +75,23 @@ fn records_that_are_due_for_deletion_may_be_missing() {
     source.done(copy);
     source.done("copy t t @TO --verify");
 }
+
+#[test]
+fn a_group_is_compared_across_tombstones_and_older_records() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create keyed -c cleanup.policy=compact");
+    source.done("topics create trimmed tested");
+    source.produce("keyed --input-format json", "{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":null}\n");
+    ["trimmed", "tested"].iter().for_each(|topic| source.fill(topic, 0..10));
+    source.done("topics trim tested --offset 5 --yes");
+    destination.done("topics create tested");
+    destination.fill("tested", 50..52);
+    source.done("copy * * @TO --create-topics");
+    source.done("topics trim trimmed --offset 5 --yes");
+    for (topic, offsets, difference) in [("keyed", [1, 2], "skip 1 record"), ("trimmed", [5, 0], "repeat 5 records")] {
+        source.commit_directly(topic, topic, offsets[0]);
+        destination.commit_directly(topic, topic, offsets[1]);
+        source.expect(5, &format!("copy {topic} {topic} @TO --verify"), difference);
+    }
+    source.expect(4, "copy tested tested @TO --verify", "newer than its first");
+}

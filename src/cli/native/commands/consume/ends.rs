@@ -18,6 +18,8 @@ pub struct Ends {
     held_back: BTreeMap<At, Range<i64>>,
     hides_committed_records: bool,
     pub deleted: BTreeMap<At, u64>,
+    /// The number of offsets from the first record after the time of `--until` to the end.
+    pub after_time: u64,
 }
 
 impl Ends {
@@ -43,6 +45,7 @@ impl Ends {
             let by_time = found.map(|found| found.offset).filter(|offset| *offset >= 0);
             let wanted = 0..by_time.unwrap_or(i64::MAX);
             ends.offsets.insert(at.clone(), wanted.end.min(extent.end));
+            ends.after_time += wanted.end.min(extent.end).abs_diff(extent.end);
             ends.held_back.extend(extent.held_back_in(&wanted).map(|held| (at.clone(), held)));
         }
         for (at, held) in &ends.held_back {

@@ -144,7 +144,7 @@ impl Common {
                 let (mut config, own) = self.named_destination()?;
                 // A file must not lift the guards that the source's profile has on the same cluster.
                 let is_guarded = source.guard != source.guard.without_profile();
-                if self.to_profile.is_none() && is_guarded && is_same_cluster(source, &config)? {
+                if self.to_profile.is_none() && is_guarded && may_be_same_cluster(source, &config)? {
                     let mut guards = own.clone();
                     logbus_settings::add_guards(&mut guards, properties);
                     config.guard = logbus_client::Guard::from_properties(&guards.resolved()?)?;
@@ -162,7 +162,7 @@ impl Common {
                 }
                 // A profile's restrictions apply to its own cluster, through any of its brokers, but not to other
                 // clusters.
-                if config.guard != config.guard.without_profile() && !is_same_cluster(source, &config)? {
+                if config.guard != config.guard.without_profile() && !may_be_same_cluster(source, &config)? {
                     config.guard = config.guard.without_profile();
                 }
                 (config, Properties::default())
@@ -222,7 +222,7 @@ impl Common {
                 let hint = "pass both --schema-registry and --to-schema-registry";
                 return Err(CliError::usage("schemas can only move between two registries").with_hint(hint));
             }
-            None => options.warns_about_schemas = !is_same_cluster(job.source.config(), job.destination.config())?,
+            None => options.warns_about_schemas = !is_same_cluster(&job.source, &job.destination)?,
         }
         Ok(options)
     }
@@ -304,8 +304,14 @@ impl Common {
     }
 }
 
-/// Returns whether two configs point to the same cluster. Without a cluster id, only the addresses can be compared.
-pub(super) fn is_same_cluster(one: &ClientConfig, other: &ClientConfig) -> Result<bool, CliError> {
+pub(super) fn is_same_cluster(one: &Cluster, other: &Cluster) -> Result<bool, CliError> {
+    // A connection belongs to the runtime that opened it.
+    let [one, other] = [one, other].map(|cluster| Cluster::new(cluster.config().clone()));
+    Ok(block_on(logbus_transfer::copy::is_same_cluster(&one, &other))??)
+}
+
+/// Returns whether two configs have an address or the cluster ID in common, which is enough to keep a guard.
+fn may_be_same_cluster(one: &ClientConfig, other: &ClientConfig) -> Result<bool, CliError> {
     if one.route() == other.route() && other.bootstrap.iter().any(|address| one.bootstrap.contains(address)) {
         return Ok(true);
     }

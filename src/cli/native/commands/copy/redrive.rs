@@ -34,7 +34,7 @@ pub struct RedriveArgs {
     /// Header that holds the original topic; may be repeated [default: the Spring and Kafka Connect headers]
     #[arg(long = "origin-header", value_name = "NAME", conflicts_with = "to")]
     origins: Vec<String>,
-    /// Keep each record's partition from the dead-letter topic instead of partitioning by key
+    /// Keep each record's partition from the dead-letter topic [default: the partition in its header, or by key]
     #[arg(long)]
     keep_partition: bool,
     #[command(flatten)]
@@ -45,17 +45,15 @@ impl RedriveArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         let partitioning = if self.keep_partition { Partitioning::Keep } else { Partitioning::ByKey };
-        let origins = ORIGIN_HEADERS.map(str::to_owned).to_vec();
-        let route = match &self.to {
-            Some(topic) => Route::Topic(topic.clone()),
-            None => Route::Header(if self.origins.is_empty() { origins } else { self.origins.clone() }),
-        };
+        let origins =
+            if self.origins.is_empty() { ORIGIN_HEADERS.map(str::to_owned).to_vec() } else { self.origins.clone() };
+        let route = self.to.clone().map_or_else(|| Route::Header(origins.clone()), Route::Topic);
         let default_group = || Resume::Group(format!("logbus-redrive-{}", self.from));
         let resume = self.common.resume().unwrap_or_else(default_group);
         report::validate(&self.common.output)?;
         let (job, mut options) = self.common.job(self.from.clone(), route, resume, false)?;
         // A redrive loses nothing when the time of --since moves, because it keeps the records that it skips.
-        options.since = None;
+        (options.since, options.origin_headers) = (None, origins);
         let (job, _lock, bar) = (Job { partitioning, keeps_rest: true, ..job }, self.common.lock(false)?, Bar::new());
         let outcome = block_on(async {
             copy::run_with(&job, &options, &stop_on_interrupt(), &mut |progress| bar.show(&progress)).await

@@ -39,7 +39,7 @@ struct Copies<'a> {
     translation: &'a Translation,
     /// The topics that could not be copied.
     failed: Vec<&'a String>,
-    left_behind: &'a [String],
+    left_behind: Vec<String>,
 }
 
 /// Checks the output options, before anything is copied.
@@ -60,7 +60,7 @@ fn show_many(output: &Output, plan: &Plan, preflight: &Preflight, finished: &Fin
         created: &preflight.created,
         translation: finished.translation.as_ref().unwrap_or(&untranslated),
         failed: finished.failures.iter().map(|(topic, _)| topic).collect(),
-        left_behind: &finished.left_behind,
+        left_behind: [not_copied(plan, preflight), finished.left_behind.clone()].concat(),
     };
     let reports: Vec<&Report> = finished.outcomes.iter().map(|outcome| &outcome.report).collect();
     let page = |wide| {
@@ -97,7 +97,16 @@ pub(super) fn finish(
         show_one(output, &plan.template, outcome)?;
     }
     let was_to_translate = plan.groups.is_some() && plan.template.until == Until::End;
-    let mut exit = problems(&plan.template, &finished.outcomes, was_to_translate);
+    let outcomes = if finished.is_refused { &[] } else { &finished.outcomes[..] };
+    let mut exit = problems(&plan.template, outcomes, was_to_translate);
+    if !not_copied(plan, preflight).is_empty() {
+        let hint = "resolve each cause, and run the command again; or name the topics and groups to copy";
+        CliError::failed("the copy may be incomplete")
+            .with_details(not_copied(plan, preflight))
+            .with_hint(hint)
+            .print();
+        exit = exit.or(Exit::Partly);
+    }
     if let Some(translation) = &finished.translation {
         exit = exit.or(translation_problems(translation));
     }
@@ -121,6 +130,12 @@ pub(super) fn finish(
     Ok(first.exit())
 }
 
+/// Returns what the preflight could not see or transfer. A standby reports that while it runs.
+fn not_copied(plan: &Plan, preflight: &Preflight) -> Vec<String> {
+    let all = preflight.hidden.iter().chain(preflight.failed_subjects.values());
+    all.filter(|_| plan.template.until == Until::End).cloned().collect()
+}
+
 fn translation_problems(translation: &Translation) -> Exit {
     note::warn(&translation.warnings);
     let exit = translated::report_problems(&translation.groups);
@@ -129,7 +144,9 @@ fn translation_problems(translation: &Translation) -> Exit {
     }
     CliError::failed("the records were copied, but some offsets were not translated")
         .with_details(translation.failures.clone())
-        .with_hint("choose those offsets with `logbus groups reset-offsets`; --to-earliest skips no record")
+        .with_hint(
+            "choose those offsets in the destination with `logbus groups reset-offsets`; --to-earliest skips no record",
+        )
         .print();
     Exit::Partly
 }

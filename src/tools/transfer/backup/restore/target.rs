@@ -78,7 +78,12 @@ pub(super) async fn inspect(
         for (index, partition) in (0..).zip(&stored.partitions) {
             let [start, end] =
                 [&starts, &ends].map(|offsets| offsets.get(&(name.clone(), index)).copied().unwrap_or(0));
-            let offsets = stored.positions().filter_map(|(.., offsets)| Some(offsets.get(&index)?.offset)).collect();
+            let committed = stored.positions().filter_map(|(.., offsets)| offsets.get(&index));
+            let offsets = committed
+                .flat_map(|each| {
+                    crate::copy::offset_metadata::offsets(each.offset, &each.metadata).into_iter().chain([each.offset])
+                })
+                .collect();
             let probe = (end.min(partition.records) - 1, !target.replaces_timestamps);
             let survey = Survey::new(options.before_ms, offsets, Some(probe));
             target.partitions.push(TargetPartition { survey, start, end, producer: None });

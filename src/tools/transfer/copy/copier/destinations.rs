@@ -1,7 +1,11 @@
 //! The topics that a copy writes to, and what they have acknowledged.
 
+use std::ops::Range;
+
 use super::{Copier, Result};
+use crate::copy::foreign::ForeignRecords;
 use crate::copy::job::{Job, Options};
+use crate::copy::route::{Partitioning, original_partition};
 use crate::fetch;
 use crate::transfer::preflight::{self, Configs};
 use crate::transfer::{Ack, Position, QueueId, Writer, WriterOptions};
@@ -10,6 +14,7 @@ use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::tiering::protection;
+use logbus_wire::batch::Record;
 
 /// Maximum number of entries in the offset map of a partition.
 const MAX_MAP_RUNS: usize = 256;
@@ -66,8 +71,12 @@ impl Copier {
         let mut queues = known;
         for (at, end) in ends {
             // After a resume without this position, the end may follow the records of other producers.
-            if self.mirror_topic().is_some() && !self.state.done.contains_key(&at.1) {
-                self.written.entry(at.1).or_insert(Position { offset: end.offset, leader_epoch: end.leader_epoch });
+            if self.mirror_topic().is_some()
+                && !self.state.done.contains_key(&at.1)
+                && !self.written.contains_key(&at.1)
+            {
+                self.written.insert(at.1, Position { offset: end.offset, leader_epoch: end.leader_epoch });
+                self.state.foreign.extend((end.offset > 0).then_some((at.1, ForeignRecords::before(end.offset))));
             }
             self.state.ends.entry(at.clone()).or_insert(end.offset);
             queues.push(self.writer.add(at, end.offset, preflight::max_message_bytes(&configs), None));
@@ -86,12 +95,14 @@ impl Copier {
     }
 
     /// Returns the queue for a record of source partition `from`.
-    pub(super) fn route(&self, topic: &str, from: i32, key: Option<&[u8]>) -> Result<QueueId> {
+    pub(super) fn route(&self, topic: &str, from: i32, record: &Record<'_>) -> Result<QueueId> {
         let count = self.partition_count(topic);
         if count == 0 {
             return Err(ClientError::refused(topic, ErrorCode::UnknownTopicOrPartition, None).into());
         }
-        let partition = self.job.partitioning.target(count as i32, from, key);
+        let original = original_partition(&self.options.origin_headers, record, topic)
+            .filter(|original| self.job.partitioning == Partitioning::ByKey && (0..count as i32).contains(original));
+        let partition = original.unwrap_or_else(|| self.job.partitioning.target(count as i32, from, record.key));
         Ok(self.queue(topic, partition).ok_or_else(|| too_few_partitions(&self.job.from, from, topic, count))?)
     }
 
@@ -126,15 +137,23 @@ impl Copier {
                 }
                 map.thin(MAX_MAP_RUNS);
             }
-            self.note_acknowledged(at, end);
+            self.note_acknowledged(at, base_offset..end);
         }
     }
 
     /// Advances the end of what a partition has got. The next checkpoint finds its leader epoch.
-    pub(super) fn note_acknowledged(&mut self, at: At, end: i64) {
+    pub(super) fn note_acknowledged(&mut self, at: At, Range { start, end }: Range<i64>) {
         if self.mirror_topic().is_some() {
-            let written = self.written.entry(at.1).or_insert(Position::without_epoch(end));
+            let written = self.written.entry(at.1).or_insert(Position::without_epoch(start));
+            let foreign = written.offset..start;
             written.offset = written.offset.max(end);
+            let is_first = !foreign.is_empty() && self.state.foreign.entry(at.1).or_default().add(foreign.clone());
+            if is_first && self.options.must_be_exact {
+                let ((topic, index), offset) = (&at, foreign.start);
+                self.warn(format!(
+                    "in the destination, another producer has written to {topic}-{index} at offset {offset}"
+                ));
+            }
         }
         self.acknowledged.entry(at).and_modify(|known| *known = end.max(*known)).or_insert(end);
     }

@@ -4,18 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::destinations::{new_writer, readable_configs, too_few_partitions};
+use super::destinations::{new_writer, too_few_partitions};
 use super::{CHANGE_HINT, Copier, Partition, Recovery, Result};
-use crate::bounded::{Extent, Extents, Leaders};
+use crate::bounded::{Extents, Leaders};
 use crate::copy::progress::{CompletedOffsets, OffsetTracker};
 use crate::copy::state::{self, Checkpoint, Since};
 use crate::copy::tail::Tail;
 use crate::copy::{Partitioning, Resume, Route};
 use crate::fetch;
-use crate::transfer::preflight::may_have_removed_tombstones;
 use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
 use logbus_client::{At, Cluster, ErrorKind, Isolation, OffsetAt, StartAt, Topic, Topics};
-use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs};
 use logbus_ops::OpsError;
 
 impl Copier {
@@ -55,10 +54,13 @@ impl Copier {
         }
         self.keep_start_time(&mut state);
         self.start_from(state, &extents).await?;
-        self.check_tombstones(&extents).await?;
+        if self.state.may_keep_deleted_keys && self.options.must_be_exact && self.is_resumed.is_none() {
+            self.report_deleted_keys();
+        }
         self.is_resumed.get_or_insert(is_resumed);
         if is_first_run {
             self.note_earlier_records();
+            self.note_missing_progress(&extents);
         }
         Ok(extents)
     }
@@ -80,6 +82,20 @@ impl Copier {
         }
     }
 
+    /// Reports that a redrive starts from the beginning. Its destination cannot show whether an earlier one has run.
+    fn note_missing_progress(&mut self, extents: &Extents) {
+        if !self.job.keeps_rest || extents.known().all(|(_, extent)| extent.readable().is_empty()) {
+            return;
+        }
+        let store = match &self.job.resume {
+            Resume::Group(group) => format!("group {group}, whose offsets expire when it is not used,"),
+            Resume::File(path) => path.display().to_string(),
+            Resume::No => return,
+        };
+        let from = &self.job.from;
+        self.warn(format!("{store} has no saved progress, so the redrive starts at the first record of {from}"));
+    }
+
     /// Limits the copy to these offsets for good, so that recovery after a kill checks no later record.
     pub fn bound(&mut self, ends: &BTreeMap<i32, i64>) {
         self.bounds.clone_from(ends);
@@ -91,6 +107,7 @@ impl Copier {
     /// Fails if one was deleted, recreated or truncated, or if the destination lacks a partition.
     pub async fn revalidate(&mut self) -> Result<()> {
         let (job, topic) = (Arc::clone(&self.job), self.confirm_source().await?);
+        self.source_configs = None;
         let mut has_grown = false;
         if let Some(destination) = self.state.destination.clone().filter(|_| !job.keeps_rest) {
             let count = unchanged(&job.destination, &destination, "destination").await?.partitions.len();
@@ -138,16 +155,26 @@ impl Copier {
             }
             if is_recreated {
                 self.accept_gap(format!("{} was recreated in the destination, and has other records", topic.name))?;
-                let (ends, written, maps) = Default::default();
-                return Ok(Some(Checkpoint { ends, written, maps, ..saved }));
+                let (ends, written, maps, foreign) = Default::default();
+                return Ok(Some(Checkpoint { ends, written, maps, foreign, ..saved }));
             }
         }
         if source.id.as_ref().is_none_or(|id| saved.id.is_empty() || saved.id == *id) {
             return Ok(Some(saved));
         }
-        // None of the dead letters in a new topic has been sent.
-        if !self.job.keeps_rest {
-            self.accept_gap(format!("topic {} was deleted and recreated", self.job.from))?;
+        let from = &self.job.from;
+        match &self.job.resume {
+            _ if !self.job.keeps_rest => self.accept_gap(format!("topic {from} was deleted and recreated"))?,
+            // Kafka deletes offsets with their topic, so these were brought from elsewhere without being translated.
+            Resume::Group(group) => {
+                let reset = SuggestedCommand::new("groups reset-offsets").arg(group).option("--topic", from);
+                let message = format!("cannot resume: the progress in group {group} is that of another topic {from}");
+                let hint = format!("choose the first record to send with `{reset}` and --to-offset or --to-earliest");
+                return Err(OpsError::blocked(message, hint).into());
+            }
+            _ => {
+                self.warn(format!("topic {from} was deleted and recreated, so the redrive starts at its first record"))
+            }
         }
         Ok(None)
     }
@@ -173,21 +200,6 @@ impl Copier {
 
     pub(super) fn filter_checksum(&self) -> u32 {
         crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, self.options.filter.as_bytes()) as u32
-    }
-
-    /// Notes whether the source's cleaner has had the time to remove tombstones that were never copied.
-    async fn check_tombstones(&mut self, extents: &Extents) -> Result<()> {
-        let is_behind =
-            |(at, extent): (&At, Extent)| self.state.done.get(&at.1).is_some_and(|done| done.next < extent.end);
-        let time = self.state.caught_up_ms.filter(|_| self.mirror_topic().is_some() && extents.known().any(is_behind));
-        self.may_miss_tombstones = match time {
-            Some(ms) => may_have_removed_tombstones(
-                &readable_configs(&self.job.source, &self.job.from).await?,
-                TimestampMs::now().0 - ms,
-            ),
-            None => false,
-        };
-        Ok(())
     }
 
     /// Checks that the source still has what was read.

@@ -1,5 +1,6 @@
 //! Decides what happens to each batch and record: it is sent, deferred to a later run, or was already copied.
 
+use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,6 +15,33 @@ use logbus_wire::compression::Codec;
 
 /// The shortest wait for a rate limit before which the open batches are sent.
 const LINGER: Duration = Duration::from_millis(1);
+
+/// Chooses the batches that are checked for schema IDs. To decode all would cost more than the rest of the copy.
+#[derive(Default)]
+pub(super) struct FramingSample {
+    producers: HashSet<i64>,
+    total_bytes: usize,
+    checked_bytes: usize,
+}
+
+impl FramingSample {
+    const FIRST_BYTES: usize = 1 << 20;
+    /// After the first bytes, one in this many is checked.
+    const RATIO: usize = 100;
+    const MAX_PRODUCERS: usize = 10_000;
+
+    fn takes(&mut self, batch: &Batch) -> bool {
+        if self.producers.len() == Self::MAX_PRODUCERS {
+            self.producers.clear();
+        }
+        self.total_bytes += batch.bytes.len();
+        // A topic's format changes when a producer is restarted.
+        let is_taken = self.producers.insert(batch.header.producer_id.0)
+            || self.checked_bytes < Self::FIRST_BYTES + self.total_bytes / Self::RATIO;
+        self.checked_bytes += if is_taken { batch.bytes.len() } else { 0 };
+        is_taken
+    }
+}
 
 /// Returns the size of a record's key, value and headers.
 fn size(record: &Record<'_>) -> u64 {
@@ -71,10 +99,11 @@ impl Copier {
 
     /// Warns once if the records seem to have schemas that stay behind.
     fn check_framing(&mut self, batch: &Batch) -> Result<(), BatchError> {
-        if !self.options.warns_about_schemas || std::mem::replace(&mut self.has_checked_framing, true) {
+        if !self.options.warns_about_schemas || !self.framing_sample.takes(batch) {
             return Ok(());
         }
         if batch.records(&mut Vec::new())?.flatten().any(|record| looks_framed(&record)) {
+            self.options.warns_about_schemas = false;
             self.warn(format!(
                 "the records of {} have schema IDs, which may mean other schemas in the destination; pass \
                  --schema-registry and --to-schema-registry, or --no-schemas if both clusters use one registry",
@@ -140,7 +169,7 @@ impl Copier {
             self.checkpoint().await?;
         }
         self.reserve(index, &(offset..offset + 1)).await?;
-        let queue = self.route(topic, index, record.key)?;
+        let queue = self.route(topic, index, record)?;
         if self.was_already_sent(index, record, queue) {
             return Ok(None);
         }
@@ -195,7 +224,7 @@ impl Copier {
         // With a filter, a missing record does not imply that later records are missing too.
         let Some(offset) = recovery.tail.take_match(index, to, content, !self.job.keeps_rest) else { return false };
         (self.counts.read, self.counts.already_there) = (self.counts.read + 1, self.counts.already_there + 1);
-        self.note_acknowledged(to.clone(), offset + 1);
+        self.note_acknowledged(to.clone(), offset..offset + 1);
         let partition = self.partition(index);
         partition.tracker.finish(record.offset.0);
         partition.map.iter_mut().for_each(|map| map.push(record.offset.0, offset, 1));

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::{SchemaTransfer, State};
+use super::{SchemaTransfer, State, context_id};
 use crate::transfer::TransferError;
-use logbus_model::CollectRows as _;
 use logbus_ops::OpsError;
-use logbus_registry::backup::{Backup, Version};
+use logbus_registry::backup::{Backup, Version, referenced_subject};
 use logbus_registry::{Definition, RegisterOptions, Registered, RegistryClient, RegistryError, Setting};
 
 /// Registers the live versions of an export, those that they refer to, and the one with the ID `needed`.
@@ -17,17 +16,20 @@ pub(super) async fn register(
     needed: Option<i32>,
 ) -> Result<(), TransferError> {
     let ordered = exported.in_dependency_order()?;
-    let references = ordered.iter().flat_map(|(_, version)| &version.definition().references);
-    let referenced: BTreeSet<(&str, i32)> = references.map(|each| (each.subject.as_str(), each.version)).to_set();
-    let mut new_versions: HashMap<(&str, i32), i32> = HashMap::new();
+    let mut referenced = BTreeSet::new();
+    for (subject, version) in &ordered {
+        let references = version.definition().references.iter();
+        referenced.extend(references.map(|each| (referenced_subject(subject, &each.subject), each.version)));
+    }
+    let mut new_versions: HashMap<(String, i32), i32> = HashMap::new();
     for &(subject, version) in &ordered {
-        let key = (subject, version.number());
+        let key = (subject.to_owned(), version.number());
         if version.is_deleted() && needed != Some(version.id()) && !referenced.contains(&key) {
             continue;
         }
         let mut definition = version.definition().clone();
         for reference in &mut definition.references {
-            let new = new_versions.get(&(reference.subject.as_str(), reference.version)).copied();
+            let new = new_versions.get(&(referenced_subject(subject, &reference.subject), reference.version)).copied();
             reference.version = new.unwrap_or(reference.version);
         }
         let mut found = match transfer.destination.lookup(subject, &definition, false).await {
@@ -44,7 +46,7 @@ pub(super) async fn register(
         }
         new_versions.extend(found.as_ref().map(|found| (key, found.version)));
         // Two subjects can share a schema, and every run must give its records the same ID.
-        state.new_ids.entry(version.id()).or_insert(found.map_or(version.id(), |found| found.id));
+        state.new_ids.entry(context_id(subject, version.id())).or_insert(found.map_or(version.id(), |found| found.id));
     }
     Ok(())
 }

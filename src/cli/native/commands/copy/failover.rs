@@ -1,0 +1,87 @@
+//! `logbus failover`.
+
+use crate::connection::ConnectionArgs;
+use crate::error::{CliError, Exit};
+use crate::note;
+use crate::output::Output;
+use crate::style::Style;
+use crate::table::Table;
+use logbus_mirror::failover::{self, Failover};
+use logbus_model::plural;
+
+/// Promote a standby cluster: fence its copy, and show what is missing
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  logbus failover                       show how far the standby has got
+  logbus failover --execute             fence it
+  logbus failover 'orders*' --execute
+
+Run it against the standby's destination. It does not need the source. A fenced
+standby stops, and refuses to start. The exit code is 4 if a topic, a group or
+a subject was not being copied.")]
+pub struct FailoverArgs {
+    /// Topics or patterns in this cluster [default: all that a standby has written]
+    #[arg(value_name = "TOPIC", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    topics: Vec<String>,
+    /// Fence the standby
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl FailoverArgs {
+    /// Runs the command.
+    pub fn run(self) -> Result<Exit, CliError> {
+        self.output.validate(&Failover::default(), |wide, style| table(&Failover::default(), wide, style))?;
+        let result = self.connect.run(async |cluster| failover::run(&cluster, &self.topics, self.execute).await)?;
+        let names = || result.topics.iter().map(|topic| topic.topic.clone()).collect();
+        let page = |wide| format!("{}\n{}", table(&result, wide, Style::Human).render(), self.summary(&result));
+        self.output.show_pages("failover", &result, names, page, |wide, style| table(&result, wide, style))?;
+        note::warn(&result.warnings);
+        if result.problems.is_empty() {
+            return Ok(Exit::Done);
+        }
+        CliError::failed("the standby may lack more than the latest records")
+            .with_details(result.problems.into_iter().collect())
+            .with_hint(
+                "check each before you start its clients; `logbus groups reset-offsets --to-earliest` skips no record",
+            )
+            .print();
+        Ok(Exit::Partly)
+    }
+
+    fn summary(&self, result: &Failover) -> String {
+        let open = result.topics.iter().filter(|topic| topic.failed_over_ms.is_none()).count();
+        let outcome = match (open, result.fenced) {
+            (0, 0) => "The standby is already fenced.".to_owned(),
+            (0, fenced) => format!("Fenced the standby of {}.", plural(fenced, "topic")),
+            _ => format!("Nothing was changed: add --execute to fence the standby of {}.", plural(open, "topic")),
+        };
+        format!("Records that reached the source after COMPLETE UNTIL may be missing.\n{outcome}\n")
+    }
+}
+
+fn table(result: &Failover, is_wide: bool, style: Style) -> Table {
+    let columns = ["TOPIC", "COMPLETE UNTIL", ">BEHIND", "GROUPS SYNCED", "FAILED OVER", "SOURCE CLUSTER"];
+    let count = if is_wide { columns.len() } else { 4 };
+    let mut table = Table::new(&columns[..count]);
+    for topic in &result.topics {
+        let time = |ms: Option<i64>| ms.map(|ms| style.time(ms));
+        let behind = topic.lag_records.map(|count| style.grouped(i64::try_from(count).unwrap_or(i64::MAX)));
+        let (complete, synced) = (time(topic.complete_until_ms), time(topic.groups_synced_ms));
+        let cells = [
+            Some(topic.topic.clone()),
+            complete,
+            behind,
+            synced,
+            time(topic.failed_over_ms),
+            topic.source_cluster.clone(),
+        ];
+        table.row(cells.into_iter().take(count).map(Option::unwrap_or_default));
+    }
+    table
+}
