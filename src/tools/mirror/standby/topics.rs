@@ -116,6 +116,8 @@ impl Follower<'_> {
                 self.report_failure(&name, &error);
             }
         }
+        // The notes would replace a fence that was set during the lease.
+        standby.lease.lock().await.take();
         if job.dry_run || !standby.may_write().await? {
             return Ok(());
         }

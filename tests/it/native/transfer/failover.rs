@@ -152,12 +152,17 @@ fn a_standby_that_falls_behind_the_cleaner_says_so_until_the_last_copy() {
 #[test]
 fn two_clusters_with_the_same_id_are_told_apart_by_their_topics() {
     let mut brokers = [(); 2].map(|()| Broker::with(&super::BROKER_CONFIG));
-    let meta = std::fs::read_to_string(brokers[0].data().join("meta.properties")).unwrap();
-    brokers[1].kill();
+    brokers.iter_mut().for_each(Broker::kill);
     std::fs::remove_dir_all(brokers[1].data()).unwrap();
-    std::fs::create_dir(brokers[1].data()).unwrap();
-    std::fs::write(brokers[1].data().join("meta.properties"), meta).unwrap();
-    brokers[1].restart();
+    assert!(
+        std::process::Command::new("cp")
+            .arg("-a")
+            .args(brokers.each_ref().map(Broker::data))
+            .status()
+            .unwrap()
+            .success()
+    );
+    brokers.iter_mut().for_each(Broker::restart);
     let (source, destination) = sites_of(brokers, tempfile::tempdir().unwrap());
     assert!(wait_until(|| destination.run("topics list", "").code == 0));
     source.done("topics create t");

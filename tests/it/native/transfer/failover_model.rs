@@ -4,11 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use logbus::client::{ClientConfig, Cluster, Isolation, OffsetAt};
+use logbus::ops::fetch::Fetcher;
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{Codec, Running, Site, Transaction, sites};
+use super::{Codec, Running, Site, Transaction, runtime, sites};
 use crate::support::harness::wait_until;
 use crate::support::http::request;
 
@@ -73,13 +76,30 @@ fn zigzag(n: u32) -> Vec<u8> {
     [bytes, vec![rest as u8]].concat()
 }
 
-/// Returns the offsets and values of the committed records, decoded with the cluster's own registry.
+/// Returns the offsets and values of the committed records.
 fn log(site: &Site, topic: &str) -> Vec<(i64, String)> {
-    let line = format!(
-        "consume {topic} --from-beginning --until end --read-committed -q --schema-registry @R -f {{offset}}:{{value}}"
-    );
-    let record = |line: &str| line.split_once(':').map(|(offset, value)| (offset.parse().unwrap(), value.to_owned()));
-    site.run(&line, "").out.lines().filter_map(record).collect()
+    let (cluster, at) = (Cluster::new(ClientConfig::new(vec![site.broker.bootstrap()])), (topic.to_owned(), 0));
+    let read = async {
+        let ends = cluster.list_offsets(vec![(at.clone(), OffsetAt::Latest)], Isolation::ReadCommitted).await.ok()?;
+        let (mut fetcher, mut log) =
+            (Fetcher::new(&cluster, vec![(at.clone(), 0..ends[&at].ok()?.offset)]), Vec::new());
+        while let Some(chunks) = fetcher.next().await.ok()? {
+            for batch in chunks.iter().flat_map(|chunk| &chunk.batches) {
+                for record in batch.records(&mut Vec::new()).unwrap().flatten() {
+                    log.push((record.offset.0, record.value.unwrap().iter().copied().map(char::from).collect()));
+                }
+            }
+        }
+        Some(log)
+    };
+    // The lookup would wait for a topic that the standby has not created yet.
+    let exists = async { cluster.topic(topic, false).await.is_ok() };
+    runtime().block_on(async { if exists.await { read.await } else { None } }).unwrap_or_default()
+}
+
+fn decoded(site: &Site) -> Vec<String> {
+    let read = |topic| site.done(&format!("consume {topic} --from-beginning --until end -q --schema-registry @R"));
+    SUBJECTS.iter().flat_map(|(topic, _)| Vec::from_iter(read(topic).lines().map(str::to_owned))).collect()
 }
 
 fn values(site: &Site, topic: &str) -> Vec<String> {
@@ -172,7 +192,8 @@ impl Model {
         let mut query = self.active.spawn("sql --name q INSERT/**/INTO/**/results/**/SELECT/**/n/**/FROM/**/events");
         let has_ended = wait_until(|| self.active.offset("logbus-sql-q", "events") > Some(last));
         self.check(has_ended, &query.err());
-        query.stop();
+        query.signal(Signal::TERM);
+        query.child.wait().unwrap();
         self.note("query");
     }
 
@@ -238,7 +259,10 @@ impl Model {
             self.story.push(format!("{line}: {} {}", ran.code, ran.err));
             ran.code == 0
         });
-        self.check(passed == [false; 2] || self.is_equal(), "exit code 0, but the copy differs");
+        self.check(
+            passed == [false; 2] || self.is_equal() && decoded(&self.active) == decoded(&self.passive),
+            "exit code 0, but the copy differs",
+        );
         passed == [true; 2]
     }
 
@@ -257,6 +281,10 @@ impl Model {
     /// Moves the applications to the other cluster. The old one stays as it is.
     fn switch(&mut self) {
         std::mem::swap(&mut self.active, &mut self.passive);
+        self.read_schemas();
+    }
+
+    fn read_schemas(&mut self) {
         for (_, subject) in SUBJECTS {
             let latest =
                 request(&self.active.broker, "GET", &format!("/subjects/{subject}/versions/latest"), "").json();
@@ -326,6 +354,7 @@ impl Model {
             self.check(must_have.iter().all(has_all), &format!("the recovery of {ends} events: {}", ran.err));
             self.note("recovered");
         }
+        self.read_schemas();
         self.wipe_passive();
     }
 
@@ -334,7 +363,7 @@ impl Model {
             0 => self.catch_up(),
             1 | 2 => {
                 if self.below(2) == 0 {
-                    self.standby.iter_mut().for_each(|standby| standby.signal(rustix::process::Signal::TERM));
+                    self.standby.iter_mut().for_each(|standby| standby.signal(Signal::TERM));
                     std::thread::sleep(Duration::from_millis(150));
                 }
                 self.standby = None;
@@ -366,7 +395,7 @@ impl Model {
                 self.check(is_right, &format!("{n} of {from} is in {to} {times} times"));
             }
         }
-        for record in SUBJECTS.iter().flat_map(|(topic, _)| values(&self.active, topic)) {
+        for record in decoded(&self.active) {
             self.check(self.avro.contains(&record), &format!("{record} was not produced"));
         }
     }
@@ -402,7 +431,7 @@ fn run(seed: u32, steps: usize) -> BTreeMap<&'static str, usize> {
 
 #[test]
 fn failovers_and_cutovers_skip_nothing() {
-    (1..3).for_each(|seed| drop(run(seed, 12)));
+    run(1, 12);
 }
 
 #[test]

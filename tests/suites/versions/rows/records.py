@@ -82,6 +82,12 @@ def copy_with_offsets(c: Check) -> None:
     c.equal(c.oracle.committed(group, copy), BILLING_OFFSETS)
 
 
+@row("failover", access=Access.WRITE)
+def failover(c: Check) -> None:
+    topic = c.new_topic()
+    c.matches(c.run(f"failover {topic}", exit=4).text, "Nothing was changed")
+
+
 @row("redrive", access=Access.WRITE)
 def redrive(c: Check) -> None:
     origin, dead_letters = c.new_topic(), c.new_topic()
