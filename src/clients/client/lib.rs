@@ -63,6 +63,8 @@ pub use logbus_grants::glob_matches;
 pub use metadata::is_internal_topic;
 pub use metadata::{Broker, Metadata, Partition, Topic, Topics};
 pub use offsets::{At, FoundOffset, Isolation, OffsetAt};
+#[doc(hidden)]
+pub use origin::DEFAULT_CLUSTER_ID;
 pub use peek::Peeked;
 pub use producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
 pub use properties::Properties;

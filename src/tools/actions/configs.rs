@@ -1,10 +1,12 @@
 //! Changes the configs of a topic, a broker, a group or another resource.
 
 pub mod impact;
+mod together;
 
 use std::collections::BTreeMap;
 
 use self::impact::{SECRET, min_isr_warning, old_and_new, removal_warning, value_line};
+pub(crate) use self::together::AlterConfigsTogether;
 use crate::command::set_and_unset;
 use crate::error::or_hint;
 use crate::undo::Step;
@@ -138,10 +140,7 @@ impl Action for AlterConfigs {
         if shown.values != now.values || previewed.before != current.before {
             return Some(format!("the configs of {} changed", self.resource));
         }
-        // The counts grow all the time. A loss that the user has not confirmed at all is what matters.
-        let is_confirmed = now.at_risk.iter().all(|risk| shown.at_risk.iter().any(|each| each.topic == risk.topic))
-            && (shown.may_remove_records() || !now.may_remove_records());
-        (!is_confirmed).then(|| "the change began to put more records at risk".to_owned())
+        new_risk(shown, now)
     }
 
     async fn run(&self, context: &Context, Plan { impact, before }: &Plan) -> Result<(Report, Impact)> {
@@ -167,6 +166,13 @@ impl Action for AlterConfigs {
         let mut reported = self.changes.iter().filter(|(name, _)| !is_logger && !name.starts_with("listener.name."));
         Ok(reported.all(|(name, change)| shows(now.get(name), change)))
     }
+}
+
+fn new_risk(shown: &Impact, now: &Impact) -> Option<String> {
+    // The counts grow all the time. A loss that the user has not confirmed at all is what matters.
+    let is_confirmed = now.at_risk.iter().all(|risk| shown.at_risk.iter().any(|each| each.topic == risk.topic))
+        && (shown.may_remove_records() || !now.may_remove_records());
+    (!is_confirmed).then(|| "the change began to put more records at risk".to_owned())
 }
 
 impl AlterConfigs {

@@ -252,6 +252,18 @@ impl GroupHistory {
         selected.filter_map(|(_, _, commits)| schedule(commits)).max_by_key(|found| (found.last_ms, -found.interval_ms))
     }
 
+    /// Returns the time of the last commit of a selected partition that has had only one since the last member left.
+    pub fn only_commit_ms(&self, is_selected: impl Fn(&str, i32) -> bool) -> Option<i64> {
+        let only = |commits: &[Commit]| match &commits[commits.partition_point(|c| Some(c.time_ms) <= self.left_ms)..] {
+            [only] => Some(only.time_ms),
+            _ => None,
+        };
+        let selected = |(topic, all): (&String, &BTreeMap<i32, Vec<Commit>>)| {
+            all.iter().filter(|(index, _)| is_selected(topic, **index)).filter_map(|(_, commits)| only(commits)).max()
+        };
+        self.commits.iter().filter_map(selected).max()
+    }
+
     /// Returns the last time at which a consumer was seen. A single commit may be an offset reset.
     pub fn last_consumer_ms(&self) -> Option<i64> {
         let commits = self.all_commits().filter(|all| all.len() > 1).filter_map(|all| Some(all.last()?.time_ms));

@@ -144,7 +144,7 @@ pub async fn check(cluster: &Cluster, id: i32) -> Result<(Verdict, Vec<Blocker>)
     }
     let visibility = cluster.visibility().await?.ignoring_groups();
     let mut unchecked: Vec<String> = visibility.gap().into_iter().collect();
-    let quorum = if visibility.cluster { quorum_if_any(cluster).await? } else { None };
+    let quorum = if visibility.cluster { quorum_without_fenced(cluster).await? } else { None };
     let has_quorum = quorum.is_some();
     let is_voter = quorum.iter().flat_map(|quorum| &quorum.voters).any(|voter| voter.id == id);
     // Without the quorum, the node may be a controller.
@@ -196,6 +196,18 @@ pub async fn quorum_if_any(cluster: &Cluster) -> Result<Option<Quorum>> {
         Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),
         quorum => quorum.map(Some),
     }
+}
+
+/// Like [`quorum_if_any`], but a voter whose broker is fenced does not count as following. Its last fetch stays recent
+/// for a few seconds after it has stopped.
+#[doc(hidden)]
+pub async fn quorum_without_fenced(cluster: &Cluster) -> Result<Option<Quorum>> {
+    let Some(mut quorum) = quorum_if_any(cluster).await? else { return Ok(None) };
+    let (brokers, leader) = (crate::cluster::listed_brokers(cluster).await?.nodes, quorum.leader_id);
+    for voter in quorum.voters.iter_mut().filter(|voter| voter.id != leader) {
+        voter.last_fetch = voter.last_fetch.filter(|_| !brokers.iter().any(|node| node.fenced && node.id == voter.id));
+    }
+    Ok(Some(quorum))
 }
 
 /// Returns the reasons why a restarted broker has not recovered yet. It has recovered when it is live, all its replicas

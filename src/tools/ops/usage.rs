@@ -14,6 +14,8 @@ use logbus_model::{TimestampMs, format};
 
 /// The longest wait for the next commit. It covers the default `auto.commit.interval.ms`.
 const MAX_WAIT_MS: i64 = 7_000;
+/// The time for which a single commit may be that of a running job with rare checkpoints.
+const RECENT_MS: i64 = 900_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Whether a consumer that is not a member commits for a group.
@@ -25,6 +27,8 @@ pub enum Committing {
     Yes,
     /// One has committed regularly, and its next commit is not overdue yet.
     Probably(CommitSchedule),
+    /// There are one or two recent commits, which may also be offset resets.
+    Possibly,
     /// The group's commits cannot be read, and it has never had members.
     Unknown,
 }
@@ -39,6 +43,10 @@ impl Committing {
                 "a consumer that uses assign() may still be running: group {group} commits about every {}, and has not \
                  missed a commit yet",
                 format::millis(schedule.interval_ms)
+            ),
+            Committing::Possibly => format!(
+                "group {group} has a recent commit without a member: unless that was a reset, a consumer that uses \
+                 assign() may still be running"
             ),
             Committing::Unknown => format!(
                 "a consumer that uses assign() may still be committing for group {group}: checking that needs the Read \
@@ -58,14 +66,15 @@ pub async fn committing(cluster: &Cluster, group: &str, partitions: &[At]) -> Co
     let Some(history) = commit_log::read(cluster, &[group]).await.remove(group) else {
         return if described.protocol_type.is_empty() { Committing::Unknown } else { Committing::No };
     };
-    let schedule = |history: &GroupHistory| {
-        let is_selected = |topic: &str, index| partitions.iter().any(|at| at.0 == topic && at.1 == index);
-        history.schedule_without_members(is_selected, TimestampMs::now().0)
+    let is_selected = |topic: &str, index| partitions.iter().any(|at| at.0 == topic && at.1 == index);
+    let schedule = |history: &GroupHistory| history.schedule_without_members(is_selected, TimestampMs::now().0);
+    let Some(first) = schedule(&history) else {
+        let is_recent = history.only_commit_ms(is_selected) > Some(TimestampMs::now().0 - RECENT_MS);
+        return if is_recent { Committing::Possibly } else { Committing::No };
     };
-    let Some(first) = schedule(&history) else { return Committing::No };
     let wait_ms = first.overdue_ms - TimestampMs::now().0;
     if first.interval_ms > MAX_WAIT_MS {
-        return if first.is_established { Committing::Probably(first) } else { Committing::No };
+        return if first.is_established { Committing::Probably(first) } else { Committing::Possibly };
     }
     let deadline = Instant::now() + Duration::from_millis(wait_ms.clamp(0, 2 * MAX_WAIT_MS).unsigned_abs());
     while Instant::now() < deadline {

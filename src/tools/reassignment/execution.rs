@@ -42,6 +42,8 @@ pub struct Execution {
     waiting: Option<(OpsError, Instant)>,
     /// The first reason to start nothing more. The running moves finish, so that their throttle can be removed.
     failure: Option<OpsError>,
+    /// The reason why a running move cannot copy.
+    stall: Option<String>,
     has_started: bool,
     bytes_left: u64,
 }
@@ -59,7 +61,7 @@ pub struct Update {
     pub throttle: Option<u64>,
     /// The time since the bytes left last fell.
     pub stalled_for: Duration,
-    /// The reason why no move can start.
+    /// The reason why no move can start, or a running one cannot copy.
     pub waiting: Option<String>,
 }
 
@@ -92,6 +94,7 @@ impl Execution {
             live: LiveTraffic::default(),
             waiting: None,
             failure: None,
+            stall: None,
             has_started: false,
             bytes_left: 0,
             job,
@@ -165,7 +168,7 @@ impl Execution {
                 bytes_left: self.bytes_left,
                 throttle: self.throttles.as_ref().map(|throttles| throttles.allowance),
                 stalled_for: lowest.1.elapsed(),
-                waiting: self.waiting.as_ref().map(|(reason, _)| reason.to_string()),
+                waiting: self.waiting.as_ref().map(|(reason, _)| reason.to_string()).or_else(|| self.stall.clone()),
             });
             pause = if has_changed { POLL_INTERVAL.0 } else { POLL_INTERVAL.1.min(pause * 2) };
             tokio::time::sleep(pause.max(started.elapsed().min(POLL_INTERVAL.1) * 4)).await;
@@ -203,6 +206,7 @@ impl Execution {
         }
         let snapshot = survey::placement(cluster, &metadata, self.job.disk_size).await;
         self.bytes_left = self.running.iter().chain(&self.pending).map(|m| bytes_left(&snapshot, m)).sum();
+        self.stall = self.running.iter().find_map(|m| stall(&snapshot, m));
         self.live.update(&snapshot);
         self.cancel_onto_full_disks(cluster, &snapshot).await?;
         let batch = self.choose(&snapshot);
@@ -345,6 +349,15 @@ fn obstacle(snapshot: &Snapshot, m: &Move) -> Option<OpsError> {
     let (message, hint) =
         (format!("{} cannot move: {reason}", name(&at(m))), "run the command again for a new plan".to_owned());
     Some(OpsError::Blocked { message, details: Vec::new(), hint })
+}
+
+fn stall(snapshot: &Snapshot, m: &Move) -> Option<String> {
+    let is_down = |id: &i32| snapshot.broker(*id).is_none_or(|broker| broker.status == Status::Down);
+    let reason = match m.adding().find(is_down) {
+        Some(id) => format!("waits for broker {id}, which is down"),
+        None => snapshot.partition(&m.topic, m.partition)?.leader.is_none().then(|| "has no leader".to_owned())?,
+    };
+    Some(format!("{} {reason}; `logbus partitions reassign cancel` gives up", name(&at(m))))
 }
 
 fn bytes_left(snapshot: &Snapshot, m: &Move) -> u64 {

@@ -95,7 +95,12 @@ fn a_drain_keeps_to_free_space_and_cordons_and_a_decommission_unregisters() {
     assert_eq!(per_broker(&cluster, "replicas"), [2, 0, 0]);
 
     cluster.run_ok("stop 3");
-    assert!(wait_until(|| cluster.try_tool("brokers decommission 3 --execute").code == 0));
+    let mut last = cluster.try_tool("brokers decommission 3 --execute");
+    assert!(wait_until(|| last.code == 0 || {
+        last = cluster.try_tool("brokers decommission 3 --execute");
+        false
+    }));
+    assert!(last.err.contains("node 3 is still a voter"), "{}", last.err);
     assert_eq!(per_broker(&cluster, "replicas"), [2, 0]);
 }
 

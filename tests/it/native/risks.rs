@@ -201,3 +201,28 @@ fn repeating_a_partial_undo_spares_later_changes() {
     assert_eq!(run(&broker, &format!("undo {first} --yes")).code, 1);
     assert_has(&done(&broker, "configs describe --topic t"), "700000");
 }
+
+#[test]
+fn a_single_recent_commit_without_a_member_draws_a_warning() {
+    let (broker, client) = broker_with_records(&[0, 0]);
+    assert!(wait_until(|| commit(&client, 1)));
+    assert_has(&done(&broker, "groups reset-offsets job --topic t --to-earliest"), "a recent commit without a member");
+}
+
+#[test]
+fn the_undo_of_a_manifest_is_judged_by_its_final_state() {
+    let (broker, _) = broker_with_records(&[20 * 24 * HOUR_MS]);
+    let apply = |topic: &str, brokers: &str| {
+        let file = broker.data().with_file_name("m.yaml");
+        let topics = format!("topics:\n  t: {{partitions: 2, replication_factor: 1, configs: {{{topic}}}}}\n");
+        std::fs::write(&file, format!("{topics}configs:\n  all_brokers: {{{brokers}}}\n")).unwrap();
+        done(&broker, &format!("apply -f {} --prune --yes", file.display()));
+    };
+    apply("", "log.retention.ms: 8640000000, min.insync.replicas: 1");
+    let undone = done(&broker, "undo last --yes");
+    assert!(!undone.contains("warning") && done(&broker, "configs describe --topic t").contains("-1"), "{undone}");
+
+    done(&broker, "configs unset --topic t retention.ms --yes");
+    apply("retention.ms: -1", "log.retention.ms: 8640000000, min.insync.replicas: 1");
+    assert_has(&done(&broker, "undo last"), "warning");
+}

@@ -140,7 +140,9 @@ impl Args {
             self.show(&Report::unchanged(format!("{subject} was already undone")), &mut outcome)?;
             return self.finish(entry, &outcome).map(|()| Exit::Done);
         } else if !entry.is_revertible() {
-            return Err(CliError::failed(format!("{subject} cannot be undone")));
+            return Err(
+                CliError::failed(format!("{subject} cannot be undone")).with_hint("`logbus undo` lists those that can")
+            );
         }
         self.show(&Report::unchanged(format!("{subject}:")), &mut Outcome::default())?;
         let reversal = block_on(undo::plan(context, entry))??;
@@ -158,7 +160,14 @@ impl Args {
         let (mut exit, has_changes) = (Exit::Done, dialogs.iter().any(|dialog| dialog.report.has_changes));
         for dialog in dialogs {
             let report = match dialog.confirm.filter(|_| self.yes) {
-                Some(confirm) => Report { undo: None, ..block_on(confirm(context.clone()))?? },
+                Some(confirm) => match block_on(confirm(context.clone()))? {
+                    Err(error) if outcome.changed => {
+                        CliError::from(error).print();
+                        exit = Exit::Partly;
+                        break;
+                    }
+                    report => Report { undo: None, ..report? },
+                },
                 None => dialog.report,
             };
             outcome.changed |= self.yes && report.has_changes;

@@ -25,5 +25,11 @@ pub(super) fn find(Acl { pattern, entry }: &Acl) -> impl Iterator<Item = String>
     let principal =
         entry.principal.split_once(':').filter(|(kind, _)| *kind != "User" && kind.eq_ignore_ascii_case("user"));
     let principal = principal.map(|(_, name)| format!("{} matches no user: write User:{name}", entry.principal));
-    [resource, host, principal].into_iter().flatten()
+    let user = entry.principal.strip_prefix("User:");
+    let name = match user.filter(|name| name.is_empty() || name.trim() != *name || name.contains(",User:")) {
+        Some("") => Some("User: has no name, and matches no user".to_owned()),
+        Some(name) => Some(format!("`{name}` is one user's exact name: pass each principal alone, without spaces")),
+        None => None,
+    };
+    [resource, host, principal, name].into_iter().flatten()
 }

@@ -53,7 +53,7 @@ pub struct ClusterIdentity {
     /// The advertised servers, if the bootstrap servers are not among them and may lead elsewhere tomorrow.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     advertised: BTreeSet<String>,
-    /// The IDs of a few topics, if those servers are local and so prove nothing either.
+    /// The IDs of a few topics, if those servers are local or the ID is a default, and so prove nothing either.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     sampled_topic_ids: BTreeMap<String, String>,
     /// The IDs of the topics that the change is about.
@@ -70,7 +70,8 @@ impl ClusterIdentity {
             advertised.clone().any(|a| config.bootstrap.iter().any(|b| logbus_client::is_same_address(&a, b)));
         let indirect = BTreeSet::from_iter(advertised.clone().filter(|_| !is_direct));
         let mut sampled_topic_ids = BTreeMap::new();
-        if indirect.iter().any(|address| is_loopback(address)) {
+        let has_default_id = metadata.cluster_id.as_deref() == Some(logbus_client::DEFAULT_CLUSTER_ID);
+        if has_default_id || indirect.iter().any(|address| is_loopback(address)) {
             let topics = cluster.metadata(Topics::All).await?.topics.into_values().filter(|topic| !topic.id.is_zero());
             sampled_topic_ids.extend(topics.take(SAMPLED_TOPICS).map(|topic| (topic.name, topic.id.to_string())));
         }

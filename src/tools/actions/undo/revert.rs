@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::step::{entity_of, resource_of};
 use super::{Entry, Step};
 use crate::acls::{AclChange, ChangeAcls};
-use crate::configs::AlterConfigs;
+use crate::configs::{AlterConfigs, AlterConfigsTogether};
 use crate::groups::{OffsetsSource, RestoreOffsets};
 use crate::partitions::{Goal, Reassign};
 use crate::quotas::{AlterQuotas, entity_text};
@@ -71,8 +71,8 @@ pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry) -> Result<Re
             Step::Irreversible { what } => reversal.leave(step, format!("{what}, which cannot be undone")),
         }
     }
-    // Broker defaults sort after topics. They go first, so that no topic inherits the default that is being reverted.
-    for ((resource_type, name), values) in configs.into_iter().rev() {
+    let mut reverted = Vec::new();
+    for ((resource_type, name), values) in configs {
         let Some(resource) = resource_of(resource_type, &name) else { continue };
         let changes = values.iter().map(|(name, ..)| (name.clone(), Change::Unset)).collect();
         let mut action = AlterConfigs { resource, changes, measures_impact: true };
@@ -82,9 +82,12 @@ pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry) -> Result<Re
         };
         let old = reversal.unless_changed(&action.resource.to_string(), values, is_current);
         action.changes = old.into_iter().map(|(name, old)| (name, old.map_or(Change::Unset, Change::Set))).collect();
-        if !action.changes.is_empty() {
-            reversal.add(action);
-        }
+        reverted.extend((!action.changes.is_empty()).then_some(action));
+    }
+    if reverted.len() > 1 {
+        reversal.add(AlterConfigsTogether(reverted));
+    } else {
+        reverted.into_iter().for_each(|action| reversal.add(action));
     }
     for (entity, values) in quotas {
         let changes = values.iter().map(|(name, ..)| (name.clone(), None)).collect();

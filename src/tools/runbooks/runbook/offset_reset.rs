@@ -135,7 +135,7 @@ impl OffsetReset {
                 summary += ", but the log does not reach back to that time";
             }
             let applied = run.apply(format!("reset {group}: {}", changes.effect()), preview).await?;
-            if applied.is_some() && committing == Committing::Unknown {
+            if applied.is_some() && matches!(committing, Committing::Unknown | Committing::Possibly) {
                 self.check_offsets_stay(run).await?;
             }
         }

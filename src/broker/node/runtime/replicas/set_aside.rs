@@ -48,6 +48,12 @@ impl Replicas {
         self.set_aside.entries.lock().values().cloned().collect()
     }
 
+    /// Returns the size of what is set aside in `log_dir` and is deleted above [`DiskUsage::ROUTINE_LIMIT`].
+    pub(crate) fn routine_set_aside_bytes(&self, log_dir: &Path) -> u64 {
+        let entries = self.set_aside.entries.lock();
+        entries.values().filter(|entry| entry.log_dir == log_dir && entry.is_routine()).map(|entry| entry.bytes()).sum()
+    }
+
     /// Changes the files of the entry in `path`, if it still exists.
     ///
     /// It takes no lock, because an operator's discard could not take it either. Every change only deletes, so the

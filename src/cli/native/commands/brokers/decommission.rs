@@ -70,14 +70,7 @@ impl Args {
         // A drain that is impossible must not leave the brokers cordoned.
         let (preview, _) = connect.act(carrying.action(goal.clone()), true)?;
         preview.blocked.or(preview.denied).map_or(Ok(()), Err)?;
-        for id in &state.to_cordon {
-            let changes = vec![(CORDON_CONFIG.to_owned(), Change::Set("*".to_owned()))];
-            let action = AlterConfigs { resource: Resource::broker(Some(*id)), changes, measures_impact: true };
-            let (report, _) = connect.act(action, false)?;
-            report.errors().next().cloned().map_or(Ok(()), Err)?;
-            let unset = SuggestedCommand::new("configs unset").option("--broker", id).arg(CORDON_CONFIG);
-            note!("cordoned broker {id}; to undo: {unset}");
-        }
+        self.common.cordon(&state)?;
         let mut actions = Actions::new(output, "move", "partition", false)?;
         let mut exit = carrying.move_replicas(connect, goal, &mut actions)?.exit;
         if exit == Exit::Done {
@@ -89,10 +82,24 @@ impl Args {
 }
 
 impl CommonArgs {
+    fn cordon(&self, state: &State) -> Result<(), CliError> {
+        for id in &state.to_cordon {
+            let changes = vec![(CORDON_CONFIG.to_owned(), Change::Set("*".to_owned()))];
+            let action = AlterConfigs { resource: Resource::broker(Some(*id)), changes, measures_impact: true };
+            let (report, _) = self.connect.act(action, false)?;
+            report.errors().next().cloned().map_or(Ok(()), Err)?;
+            let unset = SuggestedCommand::new("configs unset").option("--broker", id).arg(CORDON_CONFIG);
+            note!("cordoned broker {id}; to undo: {unset}");
+        }
+        Ok(())
+    }
+
     fn unregister(&self, brokers: &[i32], actions: &mut Actions<'_>) -> Result<Exit, CliError> {
         let state = self.connect.run(async |cluster| State::read(&cluster, brokers).await)?;
         // Unregistering none until all have stopped keeps the same command valid.
         if !state.running.is_empty() {
+            // A broker that was down at the start has no cordon yet.
+            self.cordon(&state)?;
             actions.mark_in_progress();
             actions.print(&format!("drained: no replica is left on {}", named(brokers)))?;
             let then = if state.quorum.is_some() { ", and run this command again to unregister" } else { "" };
@@ -108,6 +115,12 @@ impl CommonArgs {
         }
         let (report, ()) = self.connect.act(UnregisterBrokers(brokers.to_vec()), false)?;
         report.lines.iter().try_for_each(|line| actions.print(line))?;
+        for id in state.voters_among(brokers) {
+            note!(
+                "warning: node {id} is still a voter, so the controller quorum tolerates one failure less; replace it, or \
+                 run `logbus quorum remove {id}`"
+            );
+        }
         Ok(print_notes(&report))
     }
 }
@@ -140,7 +153,7 @@ impl State {
                 None => too_old.push(id),
             }
         }
-        let (live, quorum) = (metadata.brokers.into_keys().collect(), restart::quorum_if_any(cluster).await?);
+        let (live, quorum) = (metadata.brokers.into_keys().collect(), restart::quorum_without_fenced(cluster).await?);
         Ok(State { running, live, to_drain, to_cordon, too_old, quorum })
     }
 
@@ -150,9 +163,13 @@ impl State {
             .is_some_and(|quorum| restart::live_voters_without(quorum, &self.running) < quorum.majority())
     }
 
-    fn warn_about_quorum(&self) {
+    fn voters_among(&self, nodes: &[i32]) -> Vec<i32> {
         let voters = self.quorum.iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.id);
-        let voters = Vec::from_iter(voters.filter(|id| self.running.contains(id)));
+        voters.filter(|id| nodes.contains(id)).collect()
+    }
+
+    fn warn_about_quorum(&self) {
+        let voters = self.voters_among(&self.running);
         if !voters.is_empty() {
             let effect = if self.loses_quorum() { "leaves no active controller" } else { "weakens the quorum" };
             note!("warning: stopping {} {effect}, because the controller runs in the same process", named(&voters));

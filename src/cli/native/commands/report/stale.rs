@@ -24,7 +24,8 @@ any group are unknown, no topic is reported as stale.
 A group whose offsets keep moving is in use, even without members. The script comments out what may
 still be in use: compacted topics, emptied topics, and what a consumer has used within that time.
 Check before you delete: a cluster does not report consumers that commit nothing, commits that are
-more than an hour old, or the creation time of an empty topic.
+more than an hour old, the creation time of an empty topic, or when a record arrived. A topic that was
+just filled with old timestamps looks stale.
 
 Examples:
   logbus report stale --older-than 90d
@@ -61,6 +62,9 @@ impl Args {
             std::fs::write(path, script(&found, &self.connect.script_options()?))
                 .map_err(|e| CliError::file("write", path, &e))?;
             note!("wrote {}: review it before you run it", path.display());
+            if found.iter().any(|row| row.stale.kind == Kind::Topic && row.caveat().is_none()) {
+                note!("warning: a topic also looks stale if it is new and empty, or was filled with old timestamps");
+            }
         }
         let is_complete = partial.is_empty();
         if !found.is_empty() || !self.output.is_table() {
@@ -107,7 +111,7 @@ fn reason(row: &Row, style: Style) -> String {
 
 fn reason_text(why: &StaleReason, style: Style) -> String {
     match why {
-        StaleReason::Idle => "no recent records, no consumers".to_owned(),
+        StaleReason::Idle => "no recent timestamps, no consumers".to_owned(),
         StaleReason::NoRecords => "no records, no consumers".to_owned(),
         StaleReason::TopicsGone => "no members, its topics were deleted".to_owned(),
         StaleReason::LeftBehind { lag } => format!("no members, {} behind", plural(style.count(*lag), "record")),

@@ -14,7 +14,7 @@ use logbus_log::storage::{FormatError, FormatRequest, format_storage};
 use logbus_model::{TimestampMs, Uuid};
 
 /// The cluster ID of Kafka's image. Nodes without `CLUSTER_ID` rely on all having the same one.
-const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
+const DEFAULT_CLUSTER_ID: &str = logbus_client::DEFAULT_CLUSTER_ID;
 
 /// Formats the directories that are not formatted yet, and verifies that the others belong to this node.
 pub(in crate::commands::broker) fn format_if_new(config: &BrokerConfig, variables: &Variables) -> Result<(), CliError> {
