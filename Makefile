@@ -82,7 +82,7 @@ test-build: ## Build the tests and target/quick/logbus
 	MAKEFLAGS= MFLAGS= cargo test --profile quick --no-run
 
 # The parity cases need little CPU time. Chromium and Kafka need too much to start before the Rust tests have ended.
-test-suites: parity-stored commands-quick after-rust-test-console after-rust-versions-smoke
+test-suites: parity-stored commands-quick after-rust-sql-quick after-rust-test-console after-rust-versions-smoke
 
 test-rust: ## Run the quick tier's Rust tests
 	MAKEFLAGS= MFLAGS= cargo test --profile quick
@@ -105,6 +105,9 @@ parity-stored: ## Compare the Kafka-named tools with the stored output of Kafka'
 
 commands-quick: ## Run a few hundred generated command lines, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) tests/suites/commands/run --quick
+
+sql-quick: ## Compare a few hundred generated queries with SQLite and DuckDB, after `make setup test-build`
+	LOGBUS_BIN=$(QUICK) tests/suites/sql/run --quick
 
 versions-smoke: ## Run the main commands on Kafka 3.6, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) tests/suites/versions/run --smoke
