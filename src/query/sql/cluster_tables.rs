@@ -1,5 +1,7 @@
 //! The tables with cluster state, such as `groups()`.
 
+use std::collections::BTreeSet;
+
 use rusqlite::types::Value;
 
 use crate::execution::Execution;
@@ -12,6 +14,8 @@ use logbus_ops::configs::{self, Resource};
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 
 type Rows = Vec<Vec<Value>>;
+/// The kinds of things that ACLs leave out of a table, such as `topics`.
+type Hidden = BTreeSet<String>;
 
 /// Builds a row from values of different types.
 macro_rules! row {
@@ -56,9 +60,10 @@ impl ClusterTable {
     }
 
     /// Reads the state from the cluster.
-    pub fn read(self, execution: &Execution) -> Result<Rows> {
+    pub fn read(self, execution: &Execution) -> Result<(Rows, Hidden)> {
+        let mut hidden = self.silently_hidden(execution)?;
         let metadata = || Ok::<_, crate::SqlError>(execution.wait(execution.engine.cluster.metadata(Topics::All))??);
-        Ok(match self {
+        let rows = match self {
             ClusterTable::Brokers => metadata()?
                 .brokers
                 .into_values()
@@ -66,20 +71,22 @@ impl ClusterTable {
                 .collect(),
             ClusterTable::Topics => topics(metadata()?),
             ClusterTable::Partitions => partitions(execution, &metadata()?)?,
-            ClusterTable::Groups => groups(execution)?,
-            ClusterTable::Configs => configs(execution, &metadata()?)?,
-        })
+            ClusterTable::Groups => groups(execution, &mut hidden)?,
+            ClusterTable::Configs => configs(execution, &metadata()?, &mut hidden)?,
+        };
+        Ok((rows, hidden))
     }
-}
 
-/// Says once that rows are left out. Like `topics()`, every table has what the principal may describe.
-fn note_denied(execution: &Execution, what: &str) {
-    let note = format!("the result leaves out the {what} that this principal may not describe");
-    execution.update(|tally| {
-        if !tally.notes.contains(&note) {
-            tally.notes.push(note);
+    /// Returns what the brokers leave out without an error. That includes a group's offsets for a hidden topic.
+    fn silently_hidden(self, execution: &Execution) -> Result<Hidden> {
+        let mut hidden = Hidden::new();
+        if self != ClusterTable::Brokers {
+            let visibility = execution.wait(execution.engine.cluster.visibility())??;
+            hidden.extend((!visibility.all_topics).then(|| "topics".to_owned()));
+            hidden.extend((self == ClusterTable::Groups && !visibility.all_groups).then(|| "groups".to_owned()));
         }
-    });
+        Ok(hidden)
+    }
 }
 
 fn topics(metadata: Metadata) -> Rows {
@@ -121,7 +128,7 @@ fn partitions(execution: &Execution, metadata: &Metadata) -> Result<Rows> {
 }
 
 /// Lists each partition of each group. A group without partitions has one row.
-fn groups(execution: &Execution) -> Result<Rows> {
+fn groups(execution: &Execution, hidden: &mut Hidden) -> Result<Rows> {
     let cluster = &execution.engine.cluster;
     let (listed, failures) = execution.wait(groups::list(cluster, &[], &[]))??;
     for (broker, refusal) in failures {
@@ -131,7 +138,7 @@ fn groups(execution: &Execution) -> Result<Rows> {
     for (name, result) in execution.wait(groups::describe_listed(cluster, &listed))?? {
         match result {
             Ok(group) => described.push(group),
-            Err(error) if error.kind() == ErrorKind::Denied => note_denied(execution, "groups"),
+            Err(error) if error.kind() == ErrorKind::Denied => drop(hidden.insert("groups".to_owned())),
             Err(error) => execution.report_missing(&format!("group {name}"), &error.to_string())?,
         }
     }
@@ -172,7 +179,7 @@ fn group_row(group: &DescribedGroup, partition: Option<&PartitionLag>) -> Vec<Va
     ]
 }
 
-fn configs(execution: &Execution, metadata: &Metadata) -> Result<Rows> {
+fn configs(execution: &Execution, metadata: &Metadata, hidden: &mut Hidden) -> Result<Rows> {
     let topics: Vec<Resource> = metadata.topics.keys().map(|topic| Resource::topic(topic)).collect();
     let brokers = metadata.brokers.keys().map(|id| ("broker", vec![Resource::broker(Some(*id))]));
     let mut rows = Vec::new();
@@ -192,7 +199,7 @@ fn configs(execution: &Execution, metadata: &Metadata) -> Result<Rows> {
                     row![kind.to_owned(), configs.resource.name.clone(), entry.name, entry.value, source]
                 })),
                 Err(refusal) if refusal.kind() == ErrorKind::Denied => {
-                    note_denied(execution, &format!("{kind} configs"))
+                    hidden.insert(format!("{kind} configs"));
                 }
                 Err(refusal) => {
                     execution.report_missing(&format!("the configs of {}", configs.resource), refusal.text())?

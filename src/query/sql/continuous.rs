@@ -225,10 +225,10 @@ impl Pipeline<'_, '_> {
             self.poller.seek(&checkpoint);
             self.operator.restore(&checkpoint)?;
         }
-        let (mut fetcher, problem) = self.poller.poll()?;
+        let (mut reader, problem) = self.poller.poll()?;
         let mut pause = POLL_INTERVAL;
         loop {
-            let chunks = self.execution.wait(fetcher.next())??;
+            let chunks = self.execution.wait(reader.next())??;
             let is_last = chunks.is_none();
             let chunks = chunks.unwrap_or_default();
             self.poller.advance(&chunks);
@@ -238,7 +238,7 @@ impl Pipeline<'_, '_> {
                 return Ok(ControlFlow::Break(()));
             }
             if let Some(job) = &mut self.output.job {
-                job.commit_if_due(|| self.operator.checkpoint(self.poller.positions()), is_last)?;
+                job.commit_if_due(|| self.operator.checkpoint(&self.poller), is_last)?;
             }
             self.warn(problem.clone());
             if is_last {

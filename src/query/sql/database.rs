@@ -128,7 +128,10 @@ impl Database {
     }
 
     fn add_cluster_table(&self, name: &str, table: ClusterTable) -> Result<()> {
-        let (name, columns, rows) = (quote_name(name), table.columns(), table.read(&self.execution)?);
+        let (name, columns, (rows, hidden)) = (quote_name(name), table.columns(), table.read(&self.execution)?);
+        if !self.is_dry_run {
+            hidden.iter().for_each(|what| self.execution.report_hidden(what));
+        }
         let definitions: Vec<String> = columns.iter().map(|(name, kind)| kind.define(name)).collect();
         self.trusted(|connection| {
             connection.execute_batch(&format!("CREATE TEMP TABLE {name} ({})", definitions.join(", ")))?;

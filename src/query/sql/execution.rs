@@ -295,6 +295,19 @@ impl Execution {
         change(&mut self.tally.lock())
     }
 
+    /// Adds a warning, unless the statement already has it.
+    pub fn note(&self, warning: String) {
+        let notes = &mut self.tally.lock().notes;
+        if !notes.contains(&warning) {
+            notes.push(warning);
+        }
+    }
+
+    /// Marks the result as partial because of ACLs. That is no failure, since a retry would give the same rows.
+    pub fn report_hidden(&self, what: &str) {
+        self.tally.lock().missing.insert(format!("some {what}"), "this principal may not describe them all".to_owned());
+    }
+
     /// Marks the result as partial, or fails if that is not allowed.
     pub fn report_missing(&self, subject: &str, reason: &str) -> Result<()> {
         if !self.engine.allow_partial {

@@ -81,11 +81,12 @@ unsafe impl VTab for VirtualTable {
             let (column @ 0.., Some(comparison), is_usable) = constraint else { continue };
             let (column, literal) = (column as usize, info.rhs_value(index)?.map(Value::from));
             match literal {
-                Some(value) => scan.bounds.narrow(column, comparison, &[value]),
+                // Rows that fail an unusable constraint are still needed, as with the left table's in a LEFT JOIN's ON.
+                Some(value) if is_usable => scan.bounds.narrow(column, comparison, &[value]),
                 None if comparison == Comparison::Equal && !info.is_in_constraint(index)? => {
                     scan.join_columns.push(column)
                 }
-                None => {}
+                _ => {}
             }
             if is_usable && Bounds::applies_to(column) {
                 scan.conditions.push((column, comparison, info.set_in_constraint(index, true)?));

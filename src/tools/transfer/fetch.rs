@@ -42,7 +42,8 @@ pub struct Chunk {
     /// Whether the range was deleted before it could be fetched.
     pub was_deleted: bool,
     /// The end of the last batch, even if that is a marker or was aborted.
-    pub(crate) end: Option<Position>,
+    #[doc(hidden)]
+    pub end: Option<Position>,
 }
 
 /// A partition and its offsets that remain to be fetched.

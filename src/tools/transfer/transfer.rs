@@ -16,7 +16,7 @@ mod writer;
 pub use self::fingerprint::{Fingerprint, fingerprint};
 pub use self::offset_map::{OffsetMap, Translated};
 pub use self::position::{Position, TopicIdentity};
-pub(crate) use self::position::{describe_truncations, find_truncations};
+pub use self::position::{describe_truncations, find_truncations};
 pub use self::reader::SourceReader;
 pub use self::schemas::{IdConflict, SchemaTransfer};
 pub(crate) use self::schemas::{looks_framed, without_schema_ids};

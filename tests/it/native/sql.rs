@@ -1,6 +1,7 @@
-//! `logbus sql`. The comparison with DuckDB and the crash tests are in `tests/suites/sql`.
+//! `logbus sql`. The comparisons with SQLite and DuckDB and the crash tests are in `tests/suites/sql`.
 
 mod continuous;
+mod positions;
 
 use std::fmt::Write as _;
 use std::process::{Child, Stdio};
@@ -213,6 +214,46 @@ fn an_offline_partition_fails_the_query_or_marks_it_as_partial() {
     assert_eq!((partial.code, partial.out.as_str()), (4, "a\n"));
     assert!(partial.err.contains("partial; it lacks t-1"), "{}", partial.err);
     assert_eq!(site.rows("SELECT key FROM t WHERE partition = 0"), json!([["a"]]));
+}
+
+#[test]
+fn an_outer_join_keeps_the_rows_that_fail_a_condition_on_their_position() {
+    let (_broker, site) = shop();
+    for condition in ["p.timestamp > 1", "p.offset >= 1", "p.partition = 1"] {
+        let on = format!("ON o.key = p.key AND {condition}");
+        for tables in [
+            format!("\"shop.payments\" p LEFT JOIN orders o {on}"),
+            format!("orders o RIGHT JOIN \"shop.payments\" p {on}"),
+        ] {
+            let statement = format!("SELECT p.key, o.key FROM {tables} ORDER BY 1");
+            assert_eq!(site.rows(&statement), json!([["a", null], ["z", null]]), "{statement}");
+        }
+    }
+    let followed = "SELECT p.key FROM \"shop.payments\" p LEFT JOIN json_each('[1]') ON offset >= 1 LIMIT 1";
+    assert_eq!(site.run(&["sql", "--follow", "--from-beginning", followed, "-o", "name"], "").out, "a\n");
+    let limited = "EXPLAIN SELECT 1 FROM orders o LEFT JOIN \"shop.payments\" p ON p.key = o.key AND p.offset >= 1";
+    assert_eq!(site.rows(limited)[2], json!(["shop.payments", 0, 1, 2, "copy", "key"]));
+}
+
+#[test]
+fn cluster_tables_are_partial_if_acls_hide_a_topic_or_a_group() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let broker = Broker::with(&[authorizer, "allow.everyone.if.no.acl.found=true", "offsets.topic.num.partitions=1"]);
+    let site = Site(broker.bootstrap());
+    let codes = || {
+        ["brokers", "topics", "partitions", "configs", "groups"]
+            .map(|name| site.sql(&format!("SELECT 1 FROM {name}()")).code)
+    };
+    site.done("topics create shop", "");
+    site.done("topics create hr", "");
+    assert_eq!(codes(), [0; 5]);
+    site.done("acls add --group audit --allow User:other --operation read", "");
+    assert!(wait_until(|| codes() == [0, 0, 0, 0, 4]), "{:?}", codes());
+    site.done("acls add --topic hr --allow User:other --operation read", "");
+    assert!(wait_until(|| codes() == [0, 4, 4, 4, 4]), "{:?}", codes());
+    let ran = site.run(&["sql", "SELECT topic FROM topics() WHERE NOT internal", "-o", "name"], "");
+    assert!(ran.out == "shop\n" && ran.err.contains("partial; it lacks some topics"), "{}{}", ran.out, ran.err);
+    assert_eq!(site.sql("DESCRIBE topics()").code, 0);
 }
 
 #[test]

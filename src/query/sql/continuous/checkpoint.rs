@@ -6,25 +6,32 @@ use serde::{Deserialize, Serialize};
 
 use super::definition::Definition;
 use logbus_client::CommittedOffset;
+use logbus_transfer::transfer::Position;
 
 /// Number of partitions whose offsets carry the definition. With all of them, a commit could exceed the size of a
 /// batch; with one, a reset of its offset would lose the definition.
 const DEFINITION_COPIES: usize = 8;
 
+/// The change that stops a query whose target has another topic ID.
+pub const RECREATED_TARGET: &str = "wrote its results to a target that has since been deleted and created again";
+
 /// The state from which a query can resume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Checkpoint {
-    pub positions: BTreeMap<i32, Position>,
+    pub positions: BTreeMap<i32, Progress>,
     /// The time before which all windows are closed and written.
     pub closed_until: Option<i64>,
 }
 
+/// The progress in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
+pub struct Progress {
     /// The first offset whose result is not written yet.
     pub resume_at: i64,
     /// The offset after the last record that was read.
     pub read_to: i64,
+    /// The end of the records that were read in this log, which shows whether it was truncated.
+    pub read: Option<Position>,
 }
 
 /// The properties of a query that must not change while it keeps its name.
@@ -33,7 +40,17 @@ pub struct Identity {
     /// Empty in an offset that a copy or a restore has translated.
     pub topic_id: String,
     pub target: String,
+    /// `None` on a cluster without topic IDs, and in the offsets of release c217c047 and earlier ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_id: Option<String>,
     pub window_ms: Option<i64>,
+}
+
+impl Identity {
+    /// Returns whether a topic that has the target's name is known to be another one.
+    pub fn has_other_target(&self, id: Option<&String>) -> bool {
+        self.target_id.as_ref().zip(id).is_some_and(|(ours, other)| ours != other)
+    }
 }
 
 /// The metadata of a committed offset, as JSON.
@@ -41,6 +58,9 @@ pub struct Identity {
 struct Metadata {
     query: Identity,
     read_to: i64,
+    /// Release c217c047 and earlier ones stored none, and ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    read: Option<Position>,
     closed_until: Option<i64>,
     /// A [`Definition`]. Release 70414f0 stored none, and ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,10 +78,11 @@ pub fn stored_definition(offsets: &[(i32, CommittedOffset)]) -> Result<Definitio
 
 impl Checkpoint {
     pub fn to_offsets(&self, identity: &Identity, definition: &Definition) -> Vec<(i32, CommittedOffset)> {
-        let offset = |(index, (partition, position)): (usize, (&i32, &Position))| {
+        let offset = |(index, (partition, position)): (usize, (&i32, &Progress))| {
             let metadata = Metadata {
                 query: identity.clone(),
                 read_to: position.read_to,
+                read: position.read,
                 closed_until: self.closed_until,
                 definition: (index < DEFINITION_COPIES).then(|| serde_json::to_value(definition).unwrap_or_default()),
             };
@@ -76,15 +97,20 @@ impl Checkpoint {
     pub fn from_offsets(offsets: &[(i32, CommittedOffset)], identity: &Identity) -> Result<Checkpoint, &'static str> {
         let mut checkpoint = Checkpoint::default();
         for (partition, committed) in offsets.iter().filter(|(_, committed)| committed.offset >= 0) {
-            let mut position = Position { resume_at: committed.offset, read_to: committed.offset };
-            if let Ok(Metadata { query, read_to, closed_until, .. }) = serde_json::from_str(&committed.metadata) {
+            let mut position = Progress { resume_at: committed.offset, read_to: committed.offset, read: None };
+            if let Ok(Metadata { query, read_to, read, closed_until, .. }) = serde_json::from_str(&committed.metadata) {
+                // The IDs and epochs in a translated offset are those of the old topics.
+                let is_translated = query.topic_id.is_empty();
                 match query {
-                    _ if !query.topic_id.is_empty() && query.topic_id != identity.topic_id => {
+                    _ if !is_translated && query.topic_id != identity.topic_id => {
                         return Err("read an earlier topic of the same name");
                     }
                     _ if query.target != identity.target => return Err("wrote to another topic"),
+                    _ if !is_translated && query.has_other_target(identity.target_id.as_ref()) => {
+                        return Err(RECREATED_TARGET);
+                    }
                     _ if query.window_ms != identity.window_ms => return Err("had other windows"),
-                    _ => position.read_to = read_to,
+                    _ => (position.read_to, position.read) = (read_to, read.filter(|_| !is_translated)),
                 }
                 checkpoint.closed_until = checkpoint.closed_until.max(closed_until);
             }
@@ -108,8 +134,9 @@ mod tests {
 
     #[test]
     fn the_stored_form_is_stable_and_belongs_to_one_query() {
-        let identity = Identity { topic_id: "id".into(), target: "out".into(), window_ms: Some(10) };
-        let positions = (0..9).map(|partition| (partition, Position { resume_at: 3, read_to: 7 })).collect();
+        let identity = Identity { topic_id: "id".into(), target: "out".into(), target_id: None, window_ms: Some(10) };
+        let positions =
+            (0..9).map(|partition| (partition, Progress { resume_at: 3, read_to: 7, read: None })).collect();
         let checkpoint = Checkpoint { positions, closed_until: Some(20) };
         let offsets = stored(&[&[WITH_DEFINITION; 8][..], &[RELEASED]].concat());
         assert_eq!(checkpoint.to_offsets(&identity, &stored_definition(&offsets).unwrap()), offsets);
@@ -119,6 +146,23 @@ mod tests {
             Checkpoint::from_offsets(&offsets, &Identity { window_ms: None, ..identity }),
             Err("had other windows")
         );
+    }
+
+    #[test]
+    fn the_epoch_and_the_targets_id_count_unless_the_offset_was_translated() {
+        const STORED: &str = r#"{"query":{"topic_id":"id","target":"out","target_id":"a","window_ms":null},"read_to":7,"read":{"offset":7,"leader_epoch":2},"closed_until":null}"#;
+        let read = |metadata: &str, target_id: &str| {
+            let identity = Identity {
+                topic_id: "id".into(),
+                target: "out".into(),
+                target_id: Some(target_id.into()),
+                window_ms: None,
+            };
+            Checkpoint::from_offsets(&stored(&[metadata]), &identity).map(|checkpoint| checkpoint.positions[&0].read)
+        };
+        assert_eq!(read(STORED, "a"), Ok(Some(Position { offset: 7, leader_epoch: 2 })));
+        assert!(read(STORED, "b").is_err());
+        assert_eq!(read(&STORED.replace(r#":"id""#, r#":"""#), "b"), Ok(None));
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::tokens::{Kind, tokenize};
 use logbus_model::CollectRows as _;
 use logbus_model::base64_encode;
 
-/// Maximum size as JSON. The rest of a checkpoint takes less than 500 of the 4096 bytes that a broker allows by default.
+/// Maximum size as JSON. The rest of a checkpoint takes less than 540 of the 4096 bytes that a broker allows by default.
 const MAX_BYTES: usize = 3_550;
 /// Number of base64 digits in the hash of a name.
 const HASH_DIGITS: usize = 6;

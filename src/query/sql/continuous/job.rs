@@ -4,25 +4,28 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::FollowOptions;
-use super::checkpoint::{Checkpoint, Identity};
+use super::checkpoint::{Checkpoint, Identity, RECREATED_TARGET};
 use super::definition::Definition;
 use super::group::Group;
 use super::record::{OutputRecord, RecordMapper};
 use super::target::TargetEncoding;
 use crate::execution::Execution;
-use crate::snapshot::find_topic;
+use crate::snapshot::{find_topic, list_offsets};
 use crate::table::TopicTable;
 use crate::{Result, ResultColumn, SqlError, Value};
-use logbus_client::{Producer, ProducerConfig, ProducerRecord};
+use logbus_client::{Isolation, Metadata, OffsetAt, Producer, ProducerConfig, ProducerRecord, Topic};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 use logbus_records::Part;
 use logbus_schema::DataType;
+use logbus_transfer::transfer::TopicIdentity;
 
 /// Time between commits while the query catches up.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between commits without progress. They keep the offsets from expiring, and detect fencing.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// Time between checks that the target was not recreated.
+const TARGET_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum time to spend on aborting at the end.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of records that are passed to the producer at once.
@@ -58,6 +61,7 @@ pub struct Job<'a> {
     committed_rows: u64,
     committed: Checkpoint,
     committed_at: Instant,
+    target_checked_at: Instant,
 }
 
 /// Returns whether a new epoch can fix an error. If another instance caused it, getting that epoch fails.
@@ -82,11 +86,23 @@ pub fn is_recoverable(error: &OpsError) -> bool {
     )
 }
 
-/// Fails if the topic for the results does not exist.
-pub fn require_target(execution: &Execution, target: &str) -> Result<()> {
+/// Returns the topic for the results, which must exist.
+pub fn require_target(execution: &Execution, target: &str) -> Result<Topic> {
     let missing =
         || SqlError::invalid(format!("topic {target} does not exist"), format!("logbus topics create {target}"));
-    find_topic(execution, target)?.map(drop).ok_or_else(missing)
+    find_topic(execution, target)?.ok_or_else(missing)
+}
+
+/// Returns whether an available partition of a topic has records.
+fn has_records(execution: &Execution, topic: &Topic) -> Result<bool> {
+    let partitions = || topic.partitions.iter().map(|partition| partition.index);
+    let list = |at| list_offsets(execution, &topic.name, partitions(), at, Isolation::ReadUncommitted);
+    let (starts, ends) = (list(OffsetAt::Earliest)?, list(OffsetAt::Latest)?);
+    Ok(starts.into_values().zip(ends.into_values()).any(|range| matches!(range, (Ok(start), Ok(end)) if start < end)))
+}
+
+fn topic_id(topic: &Topic) -> Option<String> {
+    TopicIdentity::of(&Metadata::default(), topic).id
 }
 
 impl<'a> Job<'a> {
@@ -134,6 +150,7 @@ impl<'a> Job<'a> {
             identity: Identity {
                 topic_id: table.snapshot.topic_id.to_string(),
                 target: target.to_owned(),
+                target_id: topic_id(&require_target(execution, target)?),
                 window_ms: table.tumble().map(|tumble| tumble.size_ms),
             },
             mapper,
@@ -145,6 +162,7 @@ impl<'a> Job<'a> {
             committed_rows: 0,
             committed: Checkpoint::default(),
             committed_at: Instant::now(),
+            target_checked_at: Instant::now(),
         })
     }
 
@@ -180,7 +198,8 @@ impl<'a> Job<'a> {
     /// Ends any open transaction of this name, and returns the last committed checkpoint.
     pub fn restore(&mut self) -> Result<Checkpoint> {
         let (execution, topic) = (&*self.table.execution, &self.table.snapshot.topic);
-        require_target(execution, &self.identity.target)?;
+        let target = require_target(execution, &self.identity.target)?;
+        self.check_target(&target)?;
         if self.phase == Phase::New {
             // A statement that cannot resume must not fence the instance that is running.
             self.group.read_checkpoint(execution, topic, &self.identity, false)?;
@@ -196,9 +215,24 @@ impl<'a> Job<'a> {
             })?;
         }
         let (checkpoint, stored) = self.group.read_checkpoint(execution, topic, &self.identity, true)?;
+        if !self.has_restored && checkpoint.positions.is_empty() && has_records(execution, &target)? {
+            execution.note(format!(
+                "group {} has no offsets, so the query starts at the oldest record, but {} already has records; \
+                 if they are from an earlier run whose offsets have expired or were deleted, they are written again",
+                self.group.id, target.name
+            ));
+        }
         self.is_outdated = !self.has_restored && stored != self.stored;
         (self.committed, self.stored, self.has_restored, self.phase) = (checkpoint, stored, true, Phase::Ready);
         Ok(self.committed.clone())
+    }
+
+    /// Fails if the topic is not the one that has the earlier results.
+    fn check_target(&self, target: &Topic) -> Result<()> {
+        if self.identity.has_other_target(topic_id(target).as_ref()) {
+            return Err(self.group.changed(RECREATED_TARGET));
+        }
+        Ok(())
     }
 
     /// Adds a row to the transaction.
@@ -252,6 +286,12 @@ impl<'a> Job<'a> {
         let interval = if checkpoint == self.committed { KEEPALIVE_INTERVAL } else { COMMIT_INTERVAL };
         if self.uncommitted_rows == 0 && elapsed < interval && self.stored == self.definition {
             return Ok(());
+        }
+        if self.target_checked_at.elapsed() >= TARGET_INTERVAL {
+            // A broker that has just started may not know the topic yet.
+            find_topic(&self.table.execution, &self.identity.target)?
+                .map_or(Ok(()), |topic| self.check_target(&topic))?;
+            self.target_checked_at = Instant::now();
         }
         self.send()?;
         let (topic, offsets) = (&self.table.snapshot.topic, checkpoint.to_offsets(&self.identity, &self.definition));

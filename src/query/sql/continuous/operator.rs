@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use super::checkpoint::{Checkpoint, Position};
+use super::checkpoint::{Checkpoint, Progress};
+use super::poller::Poller;
 use super::windows::Windows;
 use crate::bounds::Bounds;
 use crate::columns::Source;
@@ -71,16 +72,17 @@ impl<'a> Operator<'a> {
         Ok(())
     }
 
-    /// Returns the checkpoint for the state after reading up to `positions`.
-    pub fn checkpoint(&self, positions: &BTreeMap<i32, i64>) -> Checkpoint {
+    /// Returns the checkpoint for the state after the records that `poller` has passed.
+    pub fn checkpoint(&self, poller: &Poller<'_>) -> Checkpoint {
         let windows = self.windows.as_ref().map(|(windows, _)| windows);
         let first_open = windows.map(Windows::first_open_offsets).unwrap_or_default();
         let position = |(partition, next): (&i32, &i64)| {
             let read_to = self.read_before.get(partition).map_or(*next, |before| *before.max(next));
-            (*partition, Position { resume_at: *first_open.get(partition).unwrap_or(next), read_to })
+            let resume_at = *first_open.get(partition).unwrap_or(next);
+            (*partition, Progress { resume_at, read_to, read: poller.read(*partition) })
         };
         let closed_until = windows.map(Windows::closed_until).filter(|until| *until > i64::MIN);
-        Checkpoint { positions: positions.iter().map(position).collect(), closed_until }
+        Checkpoint { positions: poller.positions().iter().map(position).collect(), closed_until }
     }
 
     /// Processes records, and emits the rows that are final. `active` are the partitions that can keep a window open.

@@ -5,17 +5,24 @@ use std::time::{Duration, Instant};
 
 use super::checkpoint::Checkpoint;
 use crate::bounds::Bounds;
-use crate::snapshot::{Offsets, list_offsets, require_topic, unavailable_reason};
+use crate::snapshot::{list_offsets, require_topic, unavailable_reason};
 use crate::table::TopicTable;
 use crate::{Result, SqlError};
-use logbus_client::{Isolation, OffsetAt};
-use logbus_model::CollectRows as _;
-use logbus_transfer::fetch::{Chunk, Fetcher};
+use logbus_client::{At, FoundOffset, Isolation, OffsetAt};
+use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_transfer::fetch::Chunk;
+use logbus_transfer::transfer::{Position, SourceReader, describe_truncations, find_truncations};
 
 /// Time between checks for new partitions.
 const METADATA_INTERVAL: Duration = Duration::from_secs(5);
 /// A longer time between two polls is no evidence that a partition was idle, since the broker may have been down.
 const MAX_POLL_GAP: Duration = Duration::from_secs(2);
+const TRUNCATION_HINT: &str = "the results may include records that no longer exist; check for an unclean leader \
+    election. A named query starts over with a new name, and one that has no windows \
+    can continue after a reset of its group to that offset";
+
+/// The high watermark of each partition with its leader epoch, or the reason why it is unknown.
+type HighWatermarks = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
 pub struct Poller<'a> {
     table: &'a TopicTable,
@@ -25,6 +32,8 @@ pub struct Poller<'a> {
     initial: BTreeMap<i32, i64>,
     /// The next offset to read in each partition.
     positions: BTreeMap<i32, i64>,
+    /// The end of the records that this run or an earlier one has read in each partition.
+    read: BTreeMap<i32, Position>,
     /// The time since which each partition has been at its high watermark.
     caught_up_since: BTreeMap<i32, Instant>,
     polled_at: Instant,
@@ -48,6 +57,7 @@ impl<'a> Poller<'a> {
             idle_timeout,
             positions: initial.clone(),
             initial,
+            read: BTreeMap::new(),
             caught_up_since: BTreeMap::new(),
             polled_at: Instant::now(),
             refreshed_at: None,
@@ -58,20 +68,29 @@ impl<'a> Poller<'a> {
         &self.positions
     }
 
+    pub fn read(&self, partition: i32) -> Option<Position> {
+        self.read.get(&partition).copied()
+    }
+
     pub fn seek(&mut self, checkpoint: &Checkpoint) {
         self.positions.clone_from(&self.initial);
         let committed =
             checkpoint.positions.iter().filter(|(partition, _)| self.bounds.has_partition((**partition).into()));
-        self.positions.extend(committed.map(|(partition, position)| (*partition, position.resume_at)));
+        self.read = committed.clone().filter_map(|(partition, progress)| Some((*partition, progress.read?))).to_map();
+        self.positions.extend(committed.map(|(partition, progress)| (*partition, progress.resume_at)));
         self.reset_idle_times();
     }
 
-    /// Returns a fetcher for the new committed records, and a description of an unavailable partition.
-    pub fn poll(&mut self) -> Result<(Fetcher, Option<String>)> {
+    /// Returns a reader for the new committed records, and a description of an unavailable partition.
+    pub fn poll(&mut self) -> Result<(SourceReader, Option<String>)> {
         self.refresh_partitions()?;
-        let topic = &self.table.snapshot.topic;
-        let (stable, high_watermarks) =
-            (self.end_offsets(Isolation::ReadCommitted)?, self.end_offsets(Isolation::ReadUncommitted)?);
+        let (execution, topic) = (&self.table.execution, &self.table.snapshot.topic);
+        let partitions = || self.positions.keys().copied();
+        let stable = list_offsets(execution, topic, partitions(), OffsetAt::Latest, Isolation::ReadCommitted)?;
+        let wanted: Vec<_> = partitions().map(|partition| ((topic.clone(), partition), OffsetAt::Latest)).collect();
+        let high_watermarks =
+            execution.wait(execution.engine.cluster.list_offsets(wanted, Isolation::ReadUncommitted))??;
+        self.check_logs(&high_watermarks)?;
         let now = Instant::now();
         if now - std::mem::replace(&mut self.polled_at, now) > MAX_POLL_GAP {
             self.caught_up_since.clear();
@@ -81,29 +100,49 @@ impl<'a> Poller<'a> {
             self.positions.iter().zip(stable.into_values()).zip(high_watermarks.into_values())
         {
             let since = self.caught_up_since.remove(partition);
-            match stable.and_then(|stable| Ok((stable, high_watermark?))) {
+            match stable.and_then(|stable| Ok((stable, high_watermark?.offset))) {
                 Err(code) => problem = Some(format!("waiting for {topic}-{partition}: {}", unavailable_reason(code))),
                 Ok((_, end)) if end < *position => {
                     return Err(SqlError::failed(
                         format!("{topic}-{partition} ends at offset {end}, but the query has read up to {position}"),
-                        "the partition was truncated; check for an unclean leader election, and use a new name to start over",
+                        TRUNCATION_HINT,
                     ));
                 }
                 Ok((_, end)) if end == *position => drop(self.caught_up_since.insert(*partition, since.unwrap_or(now))),
                 Ok((stable, _)) => ranges.push(((topic.clone(), *partition), *position..stable)),
             }
         }
-        Ok((Fetcher::new(&self.table.execution.engine.cluster, ranges), problem))
+        let read = ranges.iter().filter_map(|(at, _)| Some((at.clone(), self.read(at.1)?))).to_map();
+        Ok((SourceReader::new(&execution.engine.cluster, ranges, [], read, TRUNCATION_HINT), problem))
     }
 
-    fn end_offsets(&self, isolation: Isolation) -> Result<Offsets> {
-        list_offsets(
-            &self.table.execution,
-            &self.table.snapshot.topic,
-            self.positions.keys().copied(),
-            OffsetAt::Latest,
-            isolation,
-        )
+    /// Fails if a log has lost records that were read. Otherwise each position moves to the current leader epoch, so
+    /// that it is checked once for each election, and so that one without an epoch gets one.
+    fn check_logs(&mut self, high_watermarks: &HighWatermarks) -> Result<()> {
+        let (execution, mut changed) = (&self.table.execution, BTreeMap::new());
+        let available = || high_watermarks.iter().filter_map(|(at, end)| Some((at, end.as_ref().ok()?)));
+        for (at, end) in available() {
+            let Some(next) = self.positions.get(&at.1) else { continue };
+            let read = *self.read.entry(at.1).or_insert(Position::without_epoch(*next));
+            if end.leader_epoch >= 0 && end.leader_epoch != read.leader_epoch || end.offset < read.offset {
+                changed.insert(at.clone(), read);
+            }
+        }
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let truncations = execution.wait(find_truncations(&execution.engine.cluster, &changed))??;
+        if !truncations.is_empty() {
+            // In a recreated topic, every partition looks truncated.
+            self.refreshed_at = None;
+            self.refresh_partitions()?;
+            let message = format!("{} after the query had read further", describe_truncations(&truncations));
+            return Err(SqlError::failed(message, TRUNCATION_HINT));
+        }
+        for (at, end) in available() {
+            self.read.entry(at.1).and_modify(|read| read.leader_epoch = read.leader_epoch.max(end.leader_epoch));
+        }
+        Ok(())
     }
 
     fn refresh_partitions(&mut self) -> Result<()> {
@@ -127,6 +166,12 @@ impl<'a> Poller<'a> {
     /// Moves the positions past these records.
     pub fn advance(&mut self, chunks: &[Chunk]) {
         self.positions.extend(chunks.iter().map(|chunk| (chunk.at.1, chunk.offsets.end)));
+        for (partition, end) in chunks.iter().filter_map(|chunk| Some((chunk.at.1, chunk.end?))) {
+            // After a restart, the records of open windows are read again.
+            if self.read(partition).is_none_or(|read| read.offset < end.offset) {
+                self.read.insert(partition, end);
+            }
+        }
     }
 
     /// Returns the partitions that are not known to be idle.

@@ -79,10 +79,10 @@ impl Position {
 }
 
 /// Returns the partitions that have lost records below their positions, each with the first offset that is known to be lost.
-pub(crate) async fn find_truncations(
-    cluster: &Cluster,
-    positions: &BTreeMap<At, Position>,
-) -> Result<BTreeMap<At, i64>> {
+///
+/// # Errors
+/// Fails if a partition has no leader, or its leader does not respond.
+pub async fn find_truncations(cluster: &Cluster, positions: &BTreeMap<At, Position>) -> Result<BTreeMap<At, i64>> {
     let ends = fetch::found_offsets(cluster, &positions.keys().cloned().collect::<Vec<_>>(), OffsetAt::Latest).await?;
     let had_election = |(at, position): &(&At, &Position)| {
         position.leader_epoch >= 0 && ends.get(*at).is_some_and(|end| end.leader_epoch != position.leader_epoch)
@@ -101,7 +101,7 @@ pub(crate) async fn find_truncations(
 }
 
 /// Describes the result of [`find_truncations`], as in `orders-0 was truncated to offset 100`.
-pub(crate) fn describe_truncations(truncations: &BTreeMap<At, i64>) -> String {
+pub fn describe_truncations(truncations: &BTreeMap<At, i64>) -> String {
     let describe =
         |((topic, partition), end): (&At, &i64)| format!("{topic}-{partition} was truncated to offset {end}");
     let mut listed: Vec<String> = truncations.iter().take(MAX_LISTED).map(describe).collect();

@@ -64,14 +64,13 @@ def query_topic(c: Check) -> None:
 @row("sql")
 def query_cluster_state(c: Check) -> None:
     def query(statement: str) -> list[str]:
-        return c.run(f'sql "{statement}" -o csv --no-headers').out.split()
+        # The limited user gets the visible rows, as a partial result.
+        return c.run(f'sql "{statement}" -o csv --no-headers', exit=4 if c.limited else 0).out.split()
 
     lag = len(c.world.flights) - sum(BILLING_OFFSETS)
     c.equal(query("SELECT sum(lag) FROM groups() WHERE group_id = 'app-billing'"), [str(lag)])
     c.equal(query("SELECT count(*) FROM partitions() WHERE topic = 'app-flights'"), ["3"])
-    # For the limited user, a warning says that the brokers' configs are missing.
-    configs = c.run("""sql "SELECT value FROM configs() WHERE name = 'retention.ms'" -o csv""", warns=c.limited)
-    c.holds("-1" in configs.out.split(), "app-flights' retention.ms")
+    c.holds("-1" in query("SELECT value FROM configs() WHERE name = 'retention.ms'"), "app-flights' retention.ms")
 
 
 @row("copy", access=Access.WRITE)
