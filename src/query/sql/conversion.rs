@@ -4,6 +4,7 @@
 //! operand whose type depends on the records. A conversion is exact, or it warns or fails.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use foldhash::{HashMap, HashSet};
 use parking_lot::Mutex;
@@ -17,6 +18,12 @@ const MAX_QUOTED_CHARS: usize = 40;
 const MAX_DOUBLE_DIGITS: usize = 17;
 /// The digits of the milliseconds from 2001 to 2286. Other text may be a year, a date without dashes, or seconds.
 const MILLISECOND_DIGITS: usize = 13;
+/// The numbers that are the seconds of a time from 1973 to 2286. As milliseconds, they would end in April 1970.
+const SECONDS: Range<f64> = 1e8..1e10;
+/// The numbers that may be a date, as days since 1970 or as in 20261122.
+const DAYS: Range<f64> = 1e4..SECONDS.start;
+/// The milliseconds of 10000-01-02, which is after 9999-12-31 in every time zone. As microseconds, they are in 1978.
+const MAX_MILLISECONDS: f64 = 253_402_387_200_000.0;
 /// The last Julian day that SQLite's date functions accept.
 const MAX_JULIAN_DAY: f64 = 5_373_484.5;
 const NAME_FORMAT: &str = "if it is a binary number, name its format with --key-format or --value-format";
@@ -30,12 +37,20 @@ pub enum Conversion {
     NumberOrText,
     /// Like `NumberOrText`, and also reads `true` and `false`.
     Boolean,
+    /// To a number that is true unless it is 0. It reads `true` and `false`, and refuses other words.
+    Condition,
     /// To one of SQLite's numbers, with a warning if that loses digits.
     Arithmetic,
     /// Like `Arithmetic`, for an operation that needs the last digits of an integer.
     IntegerArithmetic,
     /// To milliseconds, with their fraction.
     Time,
+    /// Like `Time`, for a value whose unit nothing declares. It refuses a number whose size shows another unit.
+    UndeclaredTime,
+    /// Checks a number that is subtracted from a time, and may be a duration of any length.
+    TimeOrDuration,
+    /// Checks a number that is compared with a time in seconds.
+    Seconds,
     /// To whole milliseconds.
     Milliseconds,
     /// Like `Milliseconds`, with a warning for a date, whose differences are expected in days.
@@ -68,8 +83,8 @@ pub enum Conversion {
     Cast,
     /// Reads the names of NaN and the infinities, which a cast would turn into 0.
     CastToReal,
-    /// Checks the argument of a date function.
-    JulianDay,
+    /// Checks the argument of a date function, and spells a time so that SQLite can read it.
+    DateArgument,
 }
 
 /// The state of a statement's conversions.
@@ -82,15 +97,19 @@ pub struct ConversionState {
 
 impl Conversion {
     /// The conversions by their number in SQL.
-    pub const ALL: [Conversion; 23] = {
+    pub const ALL: [Conversion; 27] = {
         use Conversion::*;
         [
             Number,
             NumberOrText,
             Boolean,
+            Condition,
             Arithmetic,
             IntegerArithmetic,
             Time,
+            UndeclaredTime,
+            TimeOrDuration,
+            Seconds,
             Milliseconds,
             Difference,
             TimeOrText,
@@ -107,7 +126,7 @@ impl Conversion {
             TextInJoin,
             Cast,
             CastToReal,
-            JulianDay,
+            DateArgument,
         ]
     };
 
@@ -131,15 +150,51 @@ impl Conversion {
             (Cast | CastToReal, Value::Text(text)) if is_not_finite(text) => Ok(text.parse().ok().map(Value::Real)),
             (CastToReal, _) => Ok(None),
             (Milliseconds | Difference, Value::Real(ms)) => Ok(Some(Value::Integer(*ms as i64))),
-            (JulianDay, Value::Integer(day)) if *day as f64 > MAX_JULIAN_DAY => Err(site.fail(
+            (UndeclaredTime, _) => {
+                let time = Time.apply(value, label, execution)?;
+                // Text has passed the stricter check of its digits.
+                if !matches!(value, Value::Text(_)) {
+                    site.check_milliseconds()?;
+                }
+                Ok(time)
+            }
+            (TimeOrDuration, _) if size(value).is_some_and(|size| size >= MAX_MILLISECONDS) => {
+                site.check_milliseconds().map(|()| None)
+            }
+            (Seconds, _) if size(value).is_some_and(|size| size >= MAX_MILLISECONDS / 1000.0) => Err(site.fail(
+                "which is too large for a time in seconds, but is compared with one",
+                "compare it with ago('1h') or epoch_ms(…), which are in milliseconds",
+            )),
+            (DateArgument, _) if size(value).is_some_and(|size| size > MAX_JULIAN_DAY) => Err(site.fail(
                 "but a date function reads a number as a Julian day",
                 "write iso_time({}) for milliseconds, or add the modifier 'unixepoch' for seconds",
             )),
-            (JulianDay, _) | (_, Value::Integer(_) | Value::Real(_)) => Ok(None),
+            (DateArgument, Value::Text(text)) => Ok(time::for_sqlite(text).map(|time| Value::Text(time.into()))),
+            (DateArgument | TimeOrDuration | Seconds, _) | (_, Value::Integer(_) | Value::Real(_)) => Ok(None),
             (Group | TimeOrText | JoinedWithNumber | Cast, Value::Blob(_)) => Ok(None),
             (_, Value::Blob(_)) => site.of_other(),
             (_, Value::Exact(text) | Value::Text(text)) => site.of_text(text),
         }
+    }
+}
+
+/// Fails if the size of a number shows that it is not the milliseconds that `tumble` needs.
+pub fn check_event_time(value: &Value<'_>, column: &str, execution: &Execution) -> Result<()> {
+    let site = Site { conversion: Conversion::UndeclaredTime, value, label: &|| column.into(), execution };
+    site.check_unit(|_| {
+        "tumble needs milliseconds or ISO 8601; GROUP BY an expression of {} instead, \
+         or convert it to another topic with INSERT"
+    })
+}
+
+/// Returns the size of a number, or of one in text. The extremes of a 64-bit integer mean "never" in any unit.
+fn size(value: &Value<'_>) -> Option<f64> {
+    match value {
+        Value::Integer(i64::MIN | i64::MAX) | Value::Null | Value::Blob(_) => None,
+        Value::Integer(number) => Some(*number as f64),
+        Value::Real(number) => Some(*number).filter(|number| number.is_finite()),
+        Value::Exact(digits) => digits.parse().ok(),
+        Value::Text(text) => size(&number::parse(text)?),
     }
 }
 
@@ -166,6 +221,30 @@ struct Site<'a, 'l> {
 }
 
 impl Site<'_, '_> {
+    fn check_milliseconds(&self) -> Result<()> {
+        self.check_unit(|hint| hint)
+    }
+
+    /// Checks a number that is used as milliseconds. `hint` can replace the advice for an expression.
+    fn check_unit(&self, hint: fn(&'static str) -> &'static str) -> Result<()> {
+        match size(self.value) {
+            Some(size) if size.abs() >= MAX_MILLISECONDS => Err(self.fail(
+                "which is too large for a time in milliseconds",
+                hint("write {} / 1000 for microseconds, or {} / 1000000 for nanoseconds"),
+            )),
+            Some(size) if SECONDS.contains(&size) => Err(self.fail(
+                "which looks like seconds, but is used as a time in milliseconds",
+                hint("write {} * 1000 for seconds, or epoch_ms({}) if it is milliseconds"),
+            )),
+            Some(size) if DAYS.contains(&size) => {
+                let advice = hint("write {} * 86400000 for days, or epoch_ms({}) if it is milliseconds");
+                self.warn("which is read as milliseconds, and thus as a time in January 1970", advice);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn of_digits(&self) -> Option<Value<'static>> {
         let binary = match self.value {
             Value::Text(text) if text.contains(|c: char| c < ' ' && !c.is_whitespace()) => text.as_bytes(),
@@ -218,9 +297,9 @@ impl Site<'_, '_> {
         let Some(number) = number::parse(text) else {
             return match (self.conversion, text) {
                 (Group | TimeOrText | JoinedWithNumber | Cast, _) => Ok(None),
-                (Boolean, _) if text.eq_ignore_ascii_case("true") => Ok(Some(Value::Integer(1))),
-                (Boolean, _) if text.eq_ignore_ascii_case("false") => Ok(Some(Value::Integer(0))),
-                (Number | NumberOrText | Arithmetic | IntegerArithmetic, _) if is_not_finite(text) => {
+                (Boolean | Condition, _) if text.eq_ignore_ascii_case("true") => Ok(Some(Value::Integer(1))),
+                (Boolean | Condition, _) if text.eq_ignore_ascii_case("false") => Ok(Some(Value::Integer(0))),
+                (Number | NumberOrText | Condition | Arithmetic | IntegerArithmetic, _) if is_not_finite(text) => {
                     Ok(text.parse().ok().map(Value::Real))
                 }
                 _ => self.of_other(),
@@ -281,6 +360,10 @@ impl Site<'_, '_> {
                 "but is used as a time",
                 "write epoch_ms({}), which is NULL for other text; a time is ISO 8601, milliseconds or ago('1h')",
             )),
+            Condition => Err(self.fail(
+                "but is used as a condition",
+                "a condition is true, false or a number; write a comparison such as {} = 'yes', or {} IS NOT NULL",
+            )),
             NumberOrText | Boolean | JoinedWithText | TextInJoin if !is_time => {
                 self.warn("which equals no number", hint);
                 Ok(None)
@@ -332,7 +415,7 @@ impl Site<'_, '_> {
             number => format!("the number {}", shorten(&number::text(number).unwrap_or_default())),
         };
         match (self.label)() {
-            label if label.starts_with('\'') && value.ends_with(&*label) => {
+            label if label.starts_with('\'') && value.ends_with(&*label) || value == format!("the number {label}") => {
                 format!("the statement has {value}, {problem}")
             }
             label => format!("{label} has {value}, {problem}"),

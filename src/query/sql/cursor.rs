@@ -12,9 +12,10 @@ use bytes::Bytes;
 use self::content::{Contents, headers_json};
 use crate::bounds::Bounds;
 use crate::columns::{ColumnSet, Source};
+use crate::conversion::check_event_time;
 use crate::scan::{Scan, open_batch};
 use crate::table::{Input, TopicTable};
-use crate::{Result, Value};
+use crate::{ColumnType, Result, Value, time};
 use logbus_transfer::fetch::{Batch, Chunk, batch_error};
 use logbus_wire::batch::{BatchHeader, Record, RecordsIter};
 
@@ -154,13 +155,25 @@ impl<'a> Cursor<'a> {
         Ok(self.column(self.table.time_column)?.as_time())
     }
 
+    /// Like [`Cursor::event_time`], for a record that gets a window. It refuses a number in another unit.
+    fn checked_event_time(&mut self) -> Result<Option<i64>> {
+        let (table, value) = (self.table, self.column(self.table.time_column)?);
+        let column = &table.columns[table.time_column];
+        let is_basic_date =
+            matches!(&value, Value::Text(text) if text.len() == "20261122".len() && time::parse_any(text).is_some());
+        if column.kind != ColumnType::Timestamp && !is_basic_date {
+            check_event_time(&value, &column.name, &table.execution)?;
+        }
+        Ok(value.as_time())
+    }
+
     /// Returns a column of the current record.
     pub fn column(&mut self, index: usize) -> Result<Value<'_>> {
         let Some(column) = self.table.columns.get(index) else { return Ok(Value::Null) };
         if let (Source::WindowStart | Source::WindowEnd, Some(tumble)) = (&column.source, self.table.tumble()) {
             let shift = if column.source == Source::WindowEnd { tumble.size_ms } else { 0 };
             return Ok(self
-                .event_time()?
+                .checked_event_time()?
                 .map_or(Value::Null, |time| Value::Integer(tumble.window_start(time).saturating_add(shift))));
         }
         let Some((partition, record)) = self.batch.as_ref().and_then(|batch| Some((batch.partition, batch.record()?)))

@@ -62,6 +62,23 @@ pub fn parse_any(text: &str) -> Option<Timestamp> {
     text.parse().ok().or_else(|| jiff::tz::Offset::UTC.to_timestamp(text.parse().ok()?).ok())
 }
 
+/// Returns another spelling of a time, if SQLite's date functions may not read this one, as with the offset `+0200`.
+pub fn for_sqlite(text: &str) -> Option<String> {
+    let is_plain = match text.as_bytes().get("2026-11-22".len()..)? {
+        [] => true,
+        [b'T' | b' ', _, _, b':', rest @ ..] => {
+            rest.iter().all(|byte| matches!(byte, b'0'..=b'9' | b':' | b'.' | b'Z'))
+        }
+        _ => false,
+    };
+    if is_plain { None } else { parse(text).map(|time| time.to_string()) }
+}
+
+/// Returns whether text starts as a date in ISO 8601 does, as `2026-11` does. Such text sorts correctly among times.
+pub fn is_prefix(text: &str) -> bool {
+    text.bytes().zip(*b"0000-00-00").all(|(byte, form)| if form == b'-' { byte == form } else { byte.is_ascii_digit() })
+}
+
 /// Returns the milliseconds since the Unix epoch, with a fraction if the time has one.
 pub fn milliseconds(time: Timestamp) -> Value<'static> {
     match time.subsec_nanosecond() % 1_000_000 {

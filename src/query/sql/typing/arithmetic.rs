@@ -1,13 +1,17 @@
 //! Types the arithmetic operators, and follows the units of times through them.
 
+use sqlite3_parser::ast::Expr;
 use sqlite3_parser::ast::Operator::{self, Add, Divide, Multiply, Subtract};
 
 use super::comparison::has_mixed_units;
-use super::operand::{Form, Operand, Typing, Unit};
+use super::operand::{Doubt, Form, Operand, Typing, Unit};
 use super::{Plain, Typer};
 use crate::conversion::Conversion;
 use crate::value_type::Kind;
 use crate::{Result, SqlError, Value};
+
+/// The smallest number that is taken for a time and not for a duration: three years.
+const MIN_TIME_MS: i64 = 100_000_000_000;
 
 impl<'a> Typer<'a> {
     pub(super) fn arithmetic(
@@ -44,8 +48,40 @@ impl<'a> Typer<'a> {
             (Divide, ..) if is_time(left) && is_thousand(right) => Some(Unit::Seconds),
             _ => None,
         };
-        let sql = format!("{} {} {}", number(left)?, Plain(&operator), number(right)?);
-        Ok(Operand::new(sql, Typing { unit, ..Typing::certain(if gives_time { Kind::Time } else { Kind::Number }) }))
+        let may_be_duration = operator == Subtract && !is_duration(right);
+        let inherited = left.typing.doubt.max(right.typing.doubt);
+        let doubt = inherited.max(may_be_duration.then_some(Doubt::Duration)).filter(|_| gives_time);
+        let checked = |side: &Operand<'a>, other: &Operand<'a>, check| {
+            let is_difference = operator == Subtract && side.kind() == Kind::Number && is_time(other);
+            if is_difference && inherited != Some(Doubt::Duration) {
+                number(&self.checked(side, check)?)
+            } else {
+                number(side)
+            }
+        };
+        let sql = format!(
+            "{} {} {}",
+            checked(left, right, Conversion::UndeclaredTime)?,
+            Plain(&operator),
+            checked(right, left, Conversion::TimeOrDuration)?
+        );
+        let kind = if gives_time { Kind::Time } else { Kind::Number };
+        Ok(Operand::new(sql, Typing { unit, doubt, ..Typing::certain(kind) }))
+    }
+}
+
+/// Returns whether an operand is a constant that is too small to be a time.
+fn is_duration(operand: &Operand<'_>) -> bool {
+    !matches!(operand.form, Form::Literal(Value::Integer(MIN_TIME_MS..))) && operand.written.is_some_and(is_constant)
+}
+
+fn is_constant(expr: &Expr<'_>) -> bool {
+    match expr {
+        Expr::Literal(_) => true,
+        Expr::Unary(_, inner) => is_constant(inner),
+        Expr::Binary(left, _, right) => is_constant(left) && is_constant(right),
+        Expr::Parenthesized(items) => items.iter().all(is_constant),
+        _ => false,
     }
 }
 

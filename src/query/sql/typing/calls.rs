@@ -2,7 +2,7 @@
 
 use sqlite3_parser::ast::{Distinctness, Expr, FunctionCallOrder, FunctionTail, Over, Window};
 
-use super::comparison::{Test, has_mixed_units, ordering, to_numbers};
+use super::comparison::{Test, has_mixed_units, ordering, to_numbers, to_time};
 use super::operand::{Form, Operand, Typing, Unit};
 use super::{Typer, optional, unquote};
 use crate::conversion::Conversion;
@@ -91,6 +91,9 @@ impl<'a> Typer<'a> {
         {
             arguments = arguments.iter().map(Operand::in_milliseconds).collect();
         }
+        if signature(&lowercase) == Signature::Extreme {
+            arguments = self.with_checked_units(&arguments)?;
+        }
         let mut sql: Vec<String> = arguments.iter().map(|argument| argument.sql.clone()).collect();
         let print =
             |sql: &[String]| format!("{name}({} {}{order}){tail}", optional(distinctness.as_ref()), sql.join(", "));
@@ -111,7 +114,8 @@ impl<'a> Typer<'a> {
                     && matches!(first.kind(), Kind::Time | Kind::Instant | Kind::IsoText);
                 let keeps_unit = signature == Signature::Average || matches!(&*lowercase, "round" | "floor" | "ceil");
                 let unit = first.typing.unit.filter(|_| keeps_unit);
-                Typing { unit, ..Typing::certain(if is_time { Kind::Time } else { Kind::Number }) }
+                let doubt = first.typing.doubt.filter(|_| is_time);
+                Typing { unit, doubt, ..Typing::certain(if is_time { Kind::Time } else { Kind::Number }) }
             }
             (Signature::Extreme, [_, ..]) => {
                 let (mut typing, mut arguments) = (any_of(&|_| true), arguments.clone());
@@ -132,7 +136,13 @@ impl<'a> Typer<'a> {
                 typing
             }
             (Signature::Choice, _) => any_of(&|_| true),
-            (Signature::Conditional, _) => any_of(&|index| index % 2 == 1 || index + 1 == arguments.len()),
+            (Signature::Conditional, _) => {
+                let is_result = |index| index % 2 == 1 || index + 1 == arguments.len();
+                for (index, condition) in arguments.iter().enumerate().filter(|(index, _)| !is_result(*index)) {
+                    sql[index] = self.truth(condition)?;
+                }
+                any_of(&is_result)
+            }
             (Signature::First, _) => any_of(&|index| index % 2 == 0),
             (Signature::NullIf, [first, second]) => {
                 // nullif(amount, 'n/a') removes text that a later conversion would refuse.
@@ -149,8 +159,8 @@ impl<'a> Typer<'a> {
                 let has_unit = arguments.iter().skip(index + 1).filter_map(Operand::text).any(is_unit);
                 match arguments.get(index).filter(|_| !has_unit) {
                     Some(time) if time.kind() == Kind::Time => sql[index] = format!("iso_time({})", time.sql),
-                    Some(time) if !time.kind().is_text() => sql[index] = self.convert(time, Conversion::JulianDay)?,
-                    _ => {}
+                    Some(time) => sql[index] = self.convert(time, Conversion::DateArgument)?,
+                    None => {}
                 }
                 let unit = match (&*lowercase, arguments.first().and_then(Operand::text)) {
                     ("unixepoch", _) | ("strftime", Some("%s")) => Some(Unit::Seconds),
@@ -193,6 +203,17 @@ impl<'a> Typer<'a> {
         Ok(Operand::new(print(&sql), typing))
     }
 
+    /// Returns the arguments of `min` or `max`, with a check of the numbers that are compared with a time.
+    fn with_checked_units(&self, arguments: &[Operand<'a>]) -> Result<Vec<Operand<'a>>> {
+        let all: Vec<_> = arguments.iter().collect();
+        let has_time = arguments.iter().any(|argument| matches!(argument.kind(), Kind::Time | Kind::Instant));
+        let check = |argument: &Operand<'a>| match argument.kind() {
+            Kind::Number | Kind::Any if has_time => self.checked(argument, to_time(argument, &all)),
+            _ => Ok(argument.clone()),
+        };
+        arguments.iter().map(check).collect()
+    }
+
     /// Returns the `ORDER BY` inside the parentheses of a call, and the `FILTER` and `OVER` after them.
     pub(super) fn call_suffixes(
         &mut self,
@@ -203,7 +224,7 @@ impl<'a> Typer<'a> {
             Some(FunctionCallOrder::SortList(terms)) => self.order_by(terms, &[], false)?,
             _ => String::new(),
         };
-        let filter = self.clause("FILTER (WHERE", tail.and_then(|tail| tail.filter_clause))?;
+        let filter = self.condition_clause("FILTER (WHERE", tail.and_then(|tail| tail.filter_clause))?;
         let over = match tail.and_then(|tail| tail.over_clause) {
             Some(Over::Window(window)) => format!(" OVER {}", self.window(window)?),
             Some(Over::Name(name)) => format!(" OVER {name}"),

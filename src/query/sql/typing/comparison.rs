@@ -1,10 +1,10 @@
 //! Chooses the type in which values are compared, sorted and grouped.
 
 use super::Typer;
-use super::operand::{Form, Operand, Origin, Typing};
+use super::operand::{Doubt, Form, Operand, Origin, Typing, Unit};
 use crate::conversion::Conversion;
 use crate::value_type::Kind;
-use crate::{Result, SqlError};
+use crate::{Result, SqlError, Value, time};
 
 /// What a comparison needs to know.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,6 +70,16 @@ pub fn has_mixed_units(operands: &[&Operand<'_>]) -> bool {
     })
 }
 
+/// Returns the conversion of one of several operands that are used as times.
+pub fn to_time(operand: &Operand<'_>, all: &[&Operand<'_>]) -> Conversion {
+    let is_declared = operand.kind() == Kind::Time && operand.typing.doubt.is_none();
+    if is_declared || all.iter().any(|other| other.typing.doubt == Some(Doubt::Duration)) {
+        Conversion::Time
+    } else {
+        Conversion::UndeclaredTime
+    }
+}
+
 /// Returns the conversion to a number that the arguments of `min` or `max` need, if one is a number and another is not.
 pub fn to_numbers(operands: &[&Operand<'_>]) -> Option<(Conversion, Kind)> {
     match domain(operands, Test::Order) {
@@ -109,6 +119,9 @@ impl<'a> Typer<'a> {
         let domain = domain(operands, test);
         let unchanged = || Ok(operands.iter().map(|operand| operand.sql.clone()).collect());
         let is_text = matches!(domain, Domain::Text | Domain::TimeOrText | Domain::Any);
+        if is_text && !operands.iter().any(|operand| operand.typing.is_collated) {
+            self.check_date_literals(operands, test)?;
+        }
         // No number equals text that spells none.
         let is_word = |operand: &&Operand<'_>| operand.text().is_some() && operand.kind() == Kind::Text;
         let has_one_other = operands.iter().filter(|operand| !is_word(operand)).count() <= 1;
@@ -124,11 +137,14 @@ impl<'a> Typer<'a> {
             let [(left, _), (right, _)] = self.joinable([left, right], false)?;
             return Ok(vec![left, right]);
         }
+        let prepared = self.with_comparable_times(operands, domain)?;
+        let operands = &prepared.iter().collect::<Vec<_>>()[..];
         let has_digits = operands.iter().any(|operand| operand.text().is_some() && operand.kind() == Kind::Digits);
         let may_be_binary =
             |operand: &Operand<'_>| has_digits && test == Test::Equality && matches!(operand.form, Form::Column(_));
         let is_ready = |operand: &Operand<'_>| match domain {
-            Domain::Number | Domain::Boolean | Domain::Time => operand.typing.is_number(),
+            Domain::Number | Domain::Boolean => operand.typing.is_number(),
+            Domain::Time => operand.typing.is_number() && to_time(operand, operands) == Conversion::Time,
             Domain::Text | Domain::Any => operand.typing.is_text() && !may_be_binary(operand),
             Domain::TimeOrText => operand.text().is_some() && operand.kind() != Kind::IsoText,
         };
@@ -145,9 +161,59 @@ impl<'a> Typer<'a> {
             _ => equality_conversion(domain),
         };
         let convert = |operand: &&Operand<'a>| {
+            let conversion = if domain == Domain::Time { to_time(operand, operands) } else { conversion };
             if is_ready(operand) { Ok(operand.sql.clone()) } else { self.convert(operand, conversion) }
         };
         operands.iter().map(convert).collect()
+    }
+
+    /// Reports a literal such as `'01/02/2021'`, which would be compared with times by its characters.
+    fn check_date_literals(&self, operands: &[&Operand<'a>], test: Test) -> Result<()> {
+        const HINT: &str = "write a date as '2026-11-22', or add COLLATE BINARY to compare characters";
+        let Some(times) = operands.iter().find(|one| one.kind().is_time_text() && one.text().is_none()) else {
+            return Ok(());
+        };
+        for literal in operands.iter().filter(|operand| operand.kind() != Kind::IsoText) {
+            let Some(text) = literal.text() else { continue };
+            let looks_like_date = text.starts_with(|c: char| c.is_ascii_digit());
+            let has_only_times = times.kind() != Kind::SomeTimes;
+            let problem =
+                || format!("{} is not a time in ISO 8601, but is compared with {}", literal.label(), times.label());
+            if test == Test::Order && !time::is_prefix(text) && (looks_like_date || has_only_times) {
+                return Err(SqlError::invalid(problem(), HINT));
+            }
+            if test == Test::Equality && looks_like_date && has_only_times {
+                self.execution.note(format!("{}; {HINT}", problem()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the check of numbers that meet a time in seconds, and the digits of times that meet a more precise one.
+    fn with_comparable_times(&self, operands: &[&Operand<'a>], domain: Domain) -> Result<Vec<Operand<'a>>> {
+        let has_seconds = operands.iter().any(|operand| operand.typing.unit == Some(Unit::Seconds));
+        let is_below_millisecond = |text| matches!(time::parse(text).map(time::milliseconds), Some(Value::Real(_)));
+        let has_precise_literal = operands.iter().filter_map(|operand| operand.text()).any(is_below_millisecond);
+        let has_time_field = operands.iter().any(|one| one.kind().is_time_text() && !one.typing.is_certain);
+        let prepare = |operand: &&Operand<'a>| {
+            if has_seconds && operand.typing.unit.is_none() {
+                return self.checked(operand, Conversion::Seconds);
+            }
+            if domain == Domain::Time && (has_precise_literal || has_time_field) {
+                if let Some(precise) = self.with_all_digits(operand) {
+                    return Ok(precise);
+                }
+                if has_precise_literal && operand.kind() == Kind::Time && !operand.typing.is_certain {
+                    self.execution.note(format!(
+                        "{} has whole milliseconds, but is compared with a more precise time; \
+                         select its field with value ->> 'name' for all digits",
+                        operand.label()
+                    ));
+                }
+            }
+            Ok((*operand).clone())
+        };
+        operands.iter().map(prepare).collect()
     }
 
     fn sort_keys(&self, operands: &[&Operand<'a>], domain: Domain) -> Result<Vec<String>> {
@@ -175,8 +241,10 @@ impl<'a> Typer<'a> {
         let mut side = |this: &Operand<'a>, other: &Operand<'a>| {
             let is_numeric = matches!(domain, Domain::Number | Domain::Boolean | Domain::Time);
             let has_affinity = |operand: &Operand<'_>| domain == Domain::Number && operand.typing.has_numeric_affinity;
+            let conversion = if domain == Domain::Time { to_time(this, &columns) } else { equality_conversion(domain) };
             let at_origin = match this.kind() {
                 Kind::Null => None,
+                _ if conversion == Conversion::UndeclaredTime && this.typing.is_number() => Some(conversion),
                 kind if kind.is_text() && has_affinity(other) => Some(Conversion::TextInJoin),
                 _ if if is_numeric { this.typing.is_number() } else { this.typing.is_text() } => None,
                 _ if has_affinity(this) && other.kind().is_text() => Some(Conversion::JoinedWithText),
@@ -184,9 +252,9 @@ impl<'a> Typer<'a> {
                 kind if !this.typing.origins.is_empty()
                     && if is_numeric { kind.is_numeric() || kind == Kind::Decimal } else { kind.is_text() } =>
                 {
-                    Some(equality_conversion(domain))
+                    Some(conversion)
                 }
-                _ => return Ok((self.convert(this, equality_conversion(domain))?, false)),
+                _ => return Ok((self.convert(this, conversion)?, false)),
             };
             if let Some(conversion) = at_origin {
                 self.convert_at(&this.typing.origins, conversion);
@@ -226,6 +294,9 @@ impl<'a> Typer<'a> {
             Some(Conversion::SortedTime) if needs_number => Some(self.convert(operand, Conversion::TimeOrText)?),
             Some(conversion @ (Conversion::Number | Conversion::Uniform)) if !needs_number => {
                 Some(operand.sort_key(conversion, &operand.label()))
+            }
+            Some(Conversion::Time) if !needs_number => {
+                Some(self.convert(self.with_all_digits(operand).as_ref().unwrap_or(operand), Conversion::Time)?)
             }
             Some(conversion) => Some(self.convert(operand, conversion)?),
         })

@@ -2,7 +2,7 @@
 
 use sqlite3_parser::ast::{Expr, Literal, Operator, Type, UnaryOperator};
 
-use super::comparison::Test;
+use super::comparison::{Test, to_time};
 use super::operand::{Form, Operand, Typing};
 use super::{MAX_SQL_BYTES, Plain, Typer, optional, too_complex, unquote};
 use crate::conversion::Conversion;
@@ -31,6 +31,18 @@ impl<'a> Typer<'a> {
     /// Returns an optional expression after its keyword.
     pub(super) fn clause(&mut self, keyword: &str, expr: Option<&'a Expr<'a>>) -> Result<String> {
         expr.map_or(Ok(String::new()), |expr| Ok(format!(" {keyword} {}", self.sql(expr)?)))
+    }
+
+    /// Like [`Typer::clause`], for a condition.
+    pub(super) fn condition_clause(&mut self, keyword: &str, expr: Option<&'a Expr<'a>>) -> Result<String> {
+        let Some(expr) = expr else { return Ok(String::new()) };
+        let operand = self.expression(expr)?;
+        Ok(format!(" {keyword} {}", self.truth(&operand)?))
+    }
+
+    /// Returns the SQL of an operand that is used as a condition. SQLite would take the text `true` for false.
+    pub(super) fn truth(&self, operand: &Operand<'a>) -> Result<String> {
+        if operand.typing.is_number() { Ok(operand.sql.clone()) } else { self.convert(operand, Conversion::Condition) }
     }
 
     fn operand(&mut self, expr: &'a Expr<'a>) -> Result<Operand<'a>> {
@@ -125,7 +137,7 @@ impl<'a> Typer<'a> {
         }
         let inner = self.expression(inner)?;
         Ok(match operator {
-            UnaryOperator::Not => condition(format!("NOT {}", inner.sql)),
+            UnaryOperator::Not => condition(format!("NOT {}", self.truth(&inner)?)),
             UnaryOperator::Positive => Operand::new(format!("+ {}", inner.sql), inner.typing.computed()),
             UnaryOperator::Negative | UnaryOperator::BitwiseNot => {
                 let sql = format!("{} {}", Plain(&operator), self.number(&inner, Conversion::IntegerArithmetic)?);
@@ -137,10 +149,11 @@ impl<'a> Typer<'a> {
     fn binary(&mut self, left: &Operand<'a>, operator: Operator, right: &Operand<'a>) -> Result<Operand<'a>> {
         use Operator::*;
         let join = |left: &str, right: &str| format!("{left} {} {right}", Plain(&operator));
-        let is_keyword = ["NULL", "true", "false"].iter().any(|word| right.sql.eq_ignore_ascii_case(word));
+        let is = |word| right.sql.trim_matches(['(', ')']).eq_ignore_ascii_case(word);
         Ok(match operator {
-            And | Or => condition(join(&left.sql, &right.sql)),
-            Is | IsNot if is_keyword => condition(join(&left.sql, &right.sql)),
+            And | Or => condition(join(&self.truth(left)?, &self.truth(right)?)),
+            Is | IsNot if is("NULL") => condition(join(&left.sql, &right.sql)),
+            Is | IsNot if is("true") || is("false") => condition(join(&self.truth(left)?, &right.sql)),
             Equals | NotEquals | Is | IsNot | Less | LessEquals | Greater | GreaterEquals => {
                 let test =
                     if matches!(operator, Equals | NotEquals | Is | IsNot) { Test::Equality } else { Test::Order };
@@ -185,7 +198,7 @@ impl<'a> Typer<'a> {
         let tests = tests.map(|test| self.expression(test)).collect::<Result<Vec<_>>>()?;
         let mut tests = match base {
             Some(_) => self.compare_rows(&tests, Test::Equality)?,
-            None => tests.into_iter().map(|test| test.sql).collect(),
+            None => tests.iter().map(|test| self.truth(test)).collect::<Result<_>>()?,
         };
         let mut sql = format!("CASE {}", base.map(|_| tests.remove(0)).unwrap_or_default());
         let keywords = tests.iter().map(|test| format!("WHEN {test} THEN")).chain(["ELSE".to_owned()]);
@@ -229,13 +242,14 @@ impl<'a> Typer<'a> {
         })
     }
 
-    /// Returns the operand of a cast to a time, in milliseconds. Digits in another unit are refused.
+    /// Returns the operand of a cast to a time, in milliseconds. A number in another unit is refused.
     fn time(&self, operand: &Operand<'a>) -> Result<Operand<'a>> {
         let operand = operand.in_milliseconds();
-        if operand.typing.is_number() || operand.kind().is_time_text() {
-            return Ok(operand);
+        match to_time(&operand, &[&operand]) {
+            _ if operand.kind().is_time_text() => Ok(operand),
+            Conversion::Time if operand.typing.is_number() => Ok(operand),
+            conversion => self.checked(&operand, conversion),
         }
-        Ok(Operand { sql: self.convert(&operand, Conversion::Time)?, form: Form::Other, ..operand })
     }
 
     /// Like [`Typer::comparable`], and compares rows and subqueries by column.

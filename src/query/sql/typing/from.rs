@@ -35,7 +35,7 @@ impl<'a> Typer<'a> {
                 matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
             let merged = match &join.constraint {
                 Some(JoinConstraint::On(condition)) => {
-                    sql += &self.clause("ON", Some(condition))?;
+                    sql += &self.condition_clause("ON", Some(condition))?;
                     continue;
                 }
                 Some(using @ JoinConstraint::Using(names)) => {

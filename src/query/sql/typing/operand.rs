@@ -5,10 +5,12 @@ use std::fmt::Write as _;
 use sqlite3_parser::ast::Expr;
 
 use super::Typer;
+use crate::columns::Source;
 use crate::conversion::Conversion;
 use crate::functions::typed::{CONVERT, SORT_KEY};
+use crate::tokens::quote_name;
 use crate::value_type::{Kind, ValueType};
-use crate::{Result, Value, time};
+use crate::{ColumnType, Result, Value, time};
 
 /// Maximum number of characters of an expression in a message.
 const MAX_LABEL_CHARS: usize = 80;
@@ -29,6 +31,15 @@ pub enum Unit {
     JulianDays,
 }
 
+/// The reason why a value of [`Kind::Time`] may not be a time in milliseconds. A later one includes the earlier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    /// Some values are plain numbers, as in `coalesce(created, timestamp)`.
+    Unit,
+    /// It is a time minus a number, which is a duration if that number is a time too.
+    Duration,
+}
+
 /// What is known about the values of an expression.
 #[derive(Clone, Debug)]
 pub struct Typing<'a> {
@@ -44,6 +55,7 @@ pub struct Typing<'a> {
     /// Whether it has a `COLLATE`, which a function around it would hide.
     pub is_collated: bool,
     pub unit: Option<Unit>,
+    pub doubt: Option<Doubt>,
 }
 
 impl<'a> Typing<'a> {
@@ -56,6 +68,7 @@ impl<'a> Typing<'a> {
             has_numeric_affinity: false,
             is_collated: false,
             unit: None,
+            doubt: None,
         }
     }
 
@@ -75,7 +88,9 @@ impl<'a> Typing<'a> {
         let (ours, theirs) = (self.kind, other.kind);
         let is_alike = ours == Kind::Null || theirs == Kind::Null || ours.is_numeric() == theirs.is_numeric();
         let kind = ours.or(theirs);
+        let has_plain_numbers = kind == Kind::Time && [ours, theirs].contains(&Kind::Number);
         Typing {
+            doubt: self.doubt.max(other.doubt).max(has_plain_numbers.then_some(Doubt::Unit)),
             // Two sources may spell the same time differently.
             is_certain: self.is_certain && other.is_certain && is_alike && !kind.is_time_text(),
             unit: self.unit.or(other.unit).filter(|_| kind != Kind::Time),
@@ -201,6 +216,29 @@ impl<'a> Typer<'a> {
         };
         let converted = conversion.apply(value, &|| operand.label().into(), self.execution)?;
         Ok(converted.map_or_else(|| operand.sql.clone(), |value| Operand::literal(value, Kind::Any).sql))
+    }
+
+    /// Returns an operand that first passes a conversion which leaves its numbers unchanged.
+    pub(super) fn checked(&self, operand: &Operand<'a>, check: Conversion) -> Result<Operand<'a>> {
+        let sql = self.convert(operand, check)?;
+        let form = if sql == operand.sql { operand.form.clone() } else { Form::Other };
+        Ok(Operand { sql, form, ..operand.clone() })
+    }
+
+    /// Returns a TIMESTAMP field with the digits below a millisecond, which only the record's value has. It is `None`
+    /// for another operand, and if the value is not in scope.
+    pub(super) fn with_all_digits(&self, operand: &Operand<'a>) -> Option<Operand<'a>> {
+        let &[Origin::Column { table: id, column }] = &operand.typing.origins[..] else { return None };
+        let (table, column) = (&self.tables[id], &self.tables[id].columns[column]);
+        let (Source::Field(field), ColumnType::Timestamp) = (&column.source, column.kind) else { return None };
+        let from = self.scopes.last()?.tables.iter().find(|from| match operand.form {
+            Form::Column(other) => from.id == other,
+            _ => operand.sql == format!("{}.{}", quote_name(&from.name), quote_name(&column.name)),
+        })?;
+        let visible = table.columns.iter().filter(|column| !column.is_hidden()).count();
+        let is_whole_record = from.relation.sampled == [id] && from.relation.columns.len() == visible;
+        let sql = format!("coalesce({}.value ->> {}, {})", quote_name(&from.name), quote_text(field), operand.sql);
+        is_whole_record.then(|| Operand { written: operand.written, ..Operand::new(sql, operand.typing.computed()) })
     }
 
     /// Returns the SQL of an operand of arithmetic.

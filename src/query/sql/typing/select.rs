@@ -146,8 +146,8 @@ impl<'a> Typer<'a> {
         }
         self.scope().aliases = aliases;
         let (filter, groups) =
-            (self.clause("WHERE", *filter)?, self.group_by("GROUP BY", *groups, core.known_outputs())?);
-        let having = self.clause("HAVING", *having)?;
+            (self.condition_clause("WHERE", *filter)?, self.group_by("GROUP BY", *groups, core.known_outputs())?);
+        let having = self.condition_clause("HAVING", *having)?;
         core.sql =
             format!("SELECT{} {}{from}{filter}{groups}{having}", optional(distinctness.as_ref()), printed.join(", "));
         for (index, window) in windows.unwrap_or_default().iter().enumerate() {

@@ -208,6 +208,101 @@ fn a_time_in_another_unit_is_converted_or_refused() {
 }
 
 #[test]
+fn a_number_whose_size_shows_another_unit_is_no_time() {
+    let sandbox = Sandbox::new();
+    let record = r#"{"s":1577836800,"ms":1577836800000,"us":1577836800000000,"days":18262,"none":-1,"never":9223372036854775807,"last":253402300799999}"#;
+    sandbox.load("t", "", &[record]);
+    let count = |condition: &str| format!("SELECT count(*) FROM t WHERE {condition}");
+    for condition in [
+        "ms < ago('1h') AND s * 1000 = epoch_ms('2020-01-01') AND us / 1000 = epoch_ms('2020-01-01')",
+        "none < timestamp AND never > timestamp AND last > timestamp AND epoch_ms(s) < '1971-01-01'",
+        "timestamp - ms > 2592000000 AND ago('0s') - ms > 86400000 AND max(timestamp - ms, 604800000) > 604800000",
+        "s < unixepoch() AND timestamp - 2592000000 > ms AND timestamp - 1577836800000 > 604800000",
+    ] {
+        sandbox.expect_rows(&[(&count(condition), "1")]);
+    }
+    for (field, message) in [("s", "looks like seconds"), ("us", "too large for a time in milliseconds")] {
+        for condition in [
+            "@ > ago('1h')",
+            "@ + 0 BETWEEN epoch_ms('2026-01-01') AND timestamp",
+            "@ > ago('1h') - 60 * 1000",
+            "coalesce(@, timestamp) > ago('1h')",
+            "min(@, timestamp) > 0",
+            "@ - timestamp > 0",
+            "CAST(@ AS TIMESTAMP) > '2026-01-01'",
+            "timestamp IN (SELECT @ FROM t)",
+            "EXISTS (SELECT 1 FROM t b WHERE b.@ = t.timestamp)",
+            "EXISTS (SELECT window_start FROM tumble('t', '1m', time => '@') GROUP BY 1 HAVING window_start > 0)",
+        ] {
+            sandbox.expect_messages(1, &[(&count(&condition.replace('@', field)), message)]);
+        }
+    }
+    sandbox.expect_messages(
+        1,
+        &[
+            (&count("timestamp > 1700000000"), "the statement has the number 1700000000, which looks like seconds"),
+            (&count("timestamp - us > 0"), "us / 1000"),
+            (&count("ms > unixepoch() - 3600"), "too large for a time in seconds"),
+        ],
+    );
+    sandbox.expect_messages(0, &[(&count("days > ago('1h')"), "days * 86400000")]);
+}
+
+#[test]
+fn text_in_a_condition_is_read_as_true_or_false_or_refused() {
+    let sandbox = Sandbox::new();
+    sandbox.load("t", "", &[r#"{"ok":"true","word":"yes"}"#, r#"{"ok":"FALSE"}"#, r#"{"ok":"1"}"#, "{}"]);
+    sandbox.expect_rows(&[
+        ("SELECT offset FROM t WHERE ok", "0|2"),
+        ("SELECT offset FROM t WHERE NOT ok", "1"),
+        ("SELECT sum(ok IS TRUE), sum(ok IS NOT FALSE), sum(ok AND 1), sum(0 OR ok) FROM t", "2,3,2,2"),
+        ("SELECT count(*) FILTER (WHERE ok), sum(iif(ok, 1, 0)), sum(CASE WHEN ok THEN 1 END) FROM t", "2,2,2"),
+        ("SELECT count(*) FROM t a JOIN t b ON b.ok", "8"),
+        ("SELECT ok FROM t GROUP BY ok HAVING ok", "1|true"),
+    ]);
+    sandbox
+        .expect_messages(1, &[("SELECT 1 FROM t WHERE word", "word has the text 'yes', but is used as a condition")]);
+}
+
+#[test]
+fn date_functions_read_every_time_and_a_date_in_another_format_is_refused() {
+    let sandbox = Sandbox::new();
+    sandbox.load("t", "", &[r#"{"at":"2020-01-01T00:00:00+0200","day":"2020-06-01","ms":"1577836800000"}"#]);
+    sandbox.expect_rows(&[
+        ("SELECT date(at), unixepoch(at), time('2020-01-01 10:00:00 UTC') FROM t", "2019-12-31,1577829600,10:00:00"),
+        ("SELECT day > '2020-05', day > '', day COLLATE BINARY > '01/02/2021' FROM t", "1,1,1"),
+    ]);
+    sandbox.expect_messages(
+        1,
+        &[
+            ("SELECT 1 FROM t WHERE day > '01/02/2021'", "'01/02/2021' is not a time in ISO 8601"),
+            ("SELECT 1 FROM t WHERE day BETWEEN '2020-01-01' AND '2020/02/01'", "is not a time in ISO 8601"),
+            ("SELECT date(ms) FROM t", "iso_time(ms)"),
+        ],
+    );
+    sandbox.expect_messages(0, &[("SELECT 1 FROM t WHERE day = '06/01/2020'", "is not a time in ISO 8601")]);
+}
+
+#[test]
+fn microseconds_count_in_sorts_and_against_a_time_that_has_them() {
+    let sandbox = Sandbox::new();
+    let schema = r#"{"type":"record","name":"A","fields":[{"name":"at","type":{"type":"long","logicalType":"timestamp-micros"}}]}"#;
+    sandbox.register("t-value", schema);
+    let lines = [3, 1, 2].map(|micros| format!(r#"{{"at":"2020-01-01T00:00:00.47100{micros}Z"}}"#));
+    sandbox.load("t", "--schema-registry @R", &lines.each_ref().map(String::as_str));
+    sandbox.expect_rows(&[
+        ("SELECT offset FROM t ORDER BY at", "1|2|0"),
+        ("SELECT offset FROM (SELECT * FROM t ORDER BY at LIMIT 1)", "1"),
+        ("SELECT rank() OVER (ORDER BY at DESC) FROM t ORDER BY offset", "1|3|2"),
+        ("SELECT offset FROM t WHERE at = '2020-01-01T00:00:00.471002Z'", "2"),
+        ("SELECT offset FROM t WHERE at > '2020-01-01T00:00:00.471001Z' AND at = value ->> 'at'", "0|2"),
+        ("SELECT count(*) FROM t WHERE at = '2020-01-01T00:00:00.471Z'", "3"),
+    ]);
+    let derived = "SELECT 1 FROM (SELECT at FROM t) WHERE at = '2020-01-01T00:00:00.471002Z'";
+    sandbox.expect_messages(0, &[(derived, "at has whole milliseconds")]);
+}
+
+#[test]
 fn decimals_are_compared_by_value_and_nan_is_kept() {
     let sandbox = Sandbox::new();
     let decimal = |scale| format!(r#"{{"type":"bytes","logicalType":"decimal","precision":9,"scale":{scale}}}"#);
