@@ -47,7 +47,7 @@ pub enum Conversion {
     Time,
     /// Like `Time`, for a value whose unit nothing declares. It refuses a number whose size shows another unit.
     UndeclaredTime,
-    /// Checks a number that is subtracted from a time, and may be a duration of any length.
+    /// Checks a number of milliseconds that may be small, as a duration is. It refuses only one that is too large.
     TimeOrDuration,
     /// Checks a number that is compared with a time in seconds.
     Seconds,

@@ -94,6 +94,12 @@ impl<'a> Typer<'a> {
         if signature(&lowercase) == Signature::Extreme {
             arguments = self.with_checked_units(&arguments)?;
         }
+        if let ("epoch_ms" | "iso_time", [time]) = (&*lowercase, &mut arguments[..])
+            && time.kind() != Kind::Time
+            && !time.kind().is_time_text()
+        {
+            *time = self.checked(time, Conversion::TimeOrDuration)?;
+        }
         let mut sql: Vec<String> = arguments.iter().map(|argument| argument.sql.clone()).collect();
         let print =
             |sql: &[String]| format!("{name}({} {}{order}){tail}", optional(distinctness.as_ref()), sql.join(", "));

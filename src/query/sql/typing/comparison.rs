@@ -189,13 +189,17 @@ impl<'a> Typer<'a> {
         Ok(())
     }
 
-    /// Adds the check of numbers that meet a time in seconds, and the digits of times that meet a more precise one.
+    /// Adds the checks of numbers that meet seconds or a duration, and the digits of times that meet a more precise one.
     fn with_comparable_times(&self, operands: &[&Operand<'a>], domain: Domain) -> Result<Vec<Operand<'a>>> {
         let has_seconds = operands.iter().any(|operand| operand.typing.unit == Some(Unit::Seconds));
         let is_below_millisecond = |text| matches!(time::parse(text).map(time::milliseconds), Some(Value::Real(_)));
         let has_precise_literal = operands.iter().filter_map(|operand| operand.text()).any(is_below_millisecond);
         let has_time_field = operands.iter().any(|one| one.kind().is_time_text() && !one.typing.is_certain);
+        let may_be_duration = operands.iter().any(|operand| operand.typing.doubt == Some(Doubt::Duration));
         let prepare = |operand: &&Operand<'a>| {
+            if may_be_duration && operand.kind() != Kind::Time {
+                return self.checked(operand, Conversion::TimeOrDuration);
+            }
             if has_seconds && operand.typing.unit.is_none() {
                 return self.checked(operand, Conversion::Seconds);
             }

@@ -242,6 +242,9 @@ fn a_number_whose_size_shows_another_unit_is_no_time() {
         &[
             (&count("timestamp > 1700000000"), "the statement has the number 1700000000, which looks like seconds"),
             (&count("timestamp - us > 0"), "us / 1000"),
+            (&count("us > timestamp - days"), "us / 1000"),
+            (&count("epoch_ms(us) > ago('1h')"), "us / 1000"),
+            ("SELECT iso_time(us) FROM t", "us / 1000"),
             (&count("ms > unixepoch() - 3600"), "too large for a time in seconds"),
         ],
     );
