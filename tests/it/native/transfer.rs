@@ -1,5 +1,6 @@
 //! `copy` and `backup` between two clusters that change under them.
 
+mod backup_model;
 mod model;
 mod preflight;
 mod progress;
