@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use object_store::path::Path;
 use object_store::{GetOptions, GetResult, MultipartUpload, ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 
 use crate::buffers::BUFFERS;
-use crate::diagnosis::{diagnose, is_unexplained_404};
+use crate::diagnosis::{diagnose, is_unexplained_404, may_require_checksum};
 use crate::error::Failure;
 use crate::url::check_key;
 use crate::{BucketOptions, BucketUrl, Condition, Object, Version, settings};
@@ -21,6 +22,11 @@ type Result<T> = std::result::Result<T, Failure>;
 #[derive(Clone)]
 pub(crate) struct Cloud {
     store: Arc<dyn ObjectStore>,
+    /// The client for a bucket with Object Lock, which requires a checksum with each upload. It is not the default,
+    /// because not every compatible store accepts the header.
+    with_checksums: Option<Arc<dyn ObjectStore>>,
+    /// Whether the store has rejected a write without a checksum, and accepted it with one.
+    requires_checksums: Arc<AtomicBool>,
     /// The URL's path with a slash at its end, or empty.
     prefix: Arc<str>,
     timeout: Duration,
@@ -29,7 +35,17 @@ pub(crate) struct Cloud {
 impl Cloud {
     pub(crate) fn open(url: &BucketUrl, options: &BucketOptions) -> Result<Cloud> {
         let prefix = if url.path.is_empty() { String::new() } else { format!("{}/", url.path) };
-        Ok(Cloud { store: settings::build(url, options)?, prefix: prefix.into(), timeout: options.request_timeout })
+        Ok(Cloud {
+            store: settings::build(url, options)?,
+            with_checksums: settings::build_with_checksums(url, options)?,
+            requires_checksums: Arc::default(),
+            prefix: prefix.into(),
+            timeout: options.request_timeout,
+        })
+    }
+
+    fn writer(&self) -> &Arc<dyn ObjectStore> {
+        self.with_checksums.as_ref().filter(|_| self.requires_checksums.load(Ordering::Relaxed)).unwrap_or(&self.store)
     }
 
     fn path(&self, key: &str) -> Result<Path> {
@@ -92,12 +108,20 @@ impl Cloud {
             Condition::Absent => PutMode::Create,
             Condition::Unchanged(version) => PutMode::Update(version.0),
         };
-        let written = self.request(self.store.put_opts(&self.path(key)?, bytes.into(), mode.into())).await?;
-        Ok(Version(written.into()))
+        let path = self.path(key)?;
+        let write = async {
+            let first = self.writer().put_opts(&path, bytes.clone().into(), mode.clone().into()).await;
+            let is_rejected = first.as_ref().is_err_and(may_require_checksum);
+            let Some(store) = self.with_checksums.as_ref().filter(|_| is_rejected) else { return first };
+            let written = store.put_opts(&path, bytes.into(), mode.into()).await?;
+            self.requires_checksums.store(true, Ordering::Relaxed);
+            Ok(written)
+        };
+        Ok(Version(self.request(write.boxed()).await?.into()))
     }
 
     pub(crate) async fn start_multipart(&self, key: &str) -> Result<Box<dyn MultipartUpload>> {
-        self.request(self.store.put_multipart_opts(&self.path(key)?, Default::default())).await
+        self.request(self.writer().put_multipart_opts(&self.path(key)?, Default::default())).await
     }
 
     pub(crate) async fn delete(&self, key: &str) -> Result<()> {
@@ -141,7 +165,7 @@ async fn read_body(response: GetResult) -> Result<(Bytes, Version)> {
         bytes.extend_from_slice(&chunk);
     }
     if bytes.len() as u64 != expected {
-        return Err(Failure::unavailable(format!("the store sent {} bytes instead of {expected}", bytes.len())));
+        return Err(Failure::outage(format!("the store sent {} bytes instead of {expected}", bytes.len())));
     }
     Ok((BUFFERS.share(bytes), Version(version)))
 }

@@ -20,12 +20,18 @@ pub(crate) fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item
 fn response(error: &object_store::Error) -> Option<(u16, &str)> {
     let failed = causes(error).find_map(|cause| cause.downcast_ref::<RetryError>())?;
     let code = failed.body().and_then(|body| body.split_once("<Code>")?.1.split_once("</Code>"));
-    let code = code.map(|(code, _)| code).filter(|code| code.len() < 64 && code.chars().all(char::is_alphanumeric));
+    let is_code = |code: &&str| code.len() < 64 && code.chars().all(|c| c.is_alphanumeric() || c == '.');
+    let code = code.map(|(code, _)| code).filter(is_code);
     Some((failed.status()?.as_u16(), code.unwrap_or_default()))
 }
 
 pub(crate) fn is_unexplained_404(error: &object_store::Error) -> bool {
     matches!(error, object_store::Error::NotFound { .. }) && response(error).is_none_or(|(_, code)| code.is_empty())
+}
+
+/// Returns whether this is how S3 or MinIO rejects an upload without a checksum to a bucket with Object Lock.
+pub(crate) fn may_require_checksum(error: &object_store::Error) -> bool {
+    matches!(response(error), Some((400, "InvalidRequest" | "MissingContentMD5")))
 }
 
 pub(crate) fn diagnose(error: &object_store::Error) -> Failure {
@@ -71,5 +77,8 @@ fn of_response(status: u16, code: &str) -> Failure {
         (400, _) if code != "RequestTimeout" => (Invalid, "the store rejected the request"),
         _ => (Unavailable, "the store failed"),
     };
-    Failure::new(kind, format!("{cause} (HTTP {})", format!("{status} {code}").trim_end()))
+    let cause = format!("{cause} (HTTP {})", format!("{status} {code}").trim_end());
+    // S3 can report the failure of a multipart upload in a response with status 200.
+    let is_passing = matches!(status, 200 | 408 | 429 | 500..) || matches!(code, "SlowDown" | "RequestTimeout");
+    if kind == Unavailable && is_passing { Failure::outage(cause) } else { Failure::new(kind, cause) }
 }

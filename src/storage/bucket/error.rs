@@ -26,16 +26,27 @@ pub enum BucketErrorKind {
 pub struct BucketError {
     kind: BucketErrorKind,
     message: String,
+    is_outage: bool,
 }
 
 impl BucketError {
     pub(crate) fn invalid_url(problem: &str) -> BucketError {
-        BucketError { kind: BucketErrorKind::Invalid, message: format!("invalid bucket URL: {problem}") }
+        BucketError {
+            kind: BucketErrorKind::Invalid,
+            message: format!("invalid bucket URL: {problem}"),
+            is_outage: false,
+        }
     }
 
     /// Returns the class of the failure.
     pub const fn kind(&self) -> BucketErrorKind {
         self.kind
+    }
+
+    /// Returns whether the store was unreachable, too slow, throttling or failing, so that waiting can help. A missing
+    /// bucket or an untrusted certificate is no outage.
+    pub const fn is_outage(&self) -> bool {
+        self.is_outage
     }
 }
 
@@ -45,11 +56,16 @@ impl BucketError {
 pub(crate) struct Failure {
     pub(crate) kind: BucketErrorKind,
     pub(crate) cause: String,
+    is_outage: bool,
 }
 
 impl Failure {
     pub(crate) fn new(kind: BucketErrorKind, cause: impl Into<String>) -> Failure {
-        Failure { kind, cause: cause.into() }
+        Failure { kind, cause: cause.into(), is_outage: kind == BucketErrorKind::TimedOut }
+    }
+
+    pub(crate) fn outage(cause: impl Into<String>) -> Failure {
+        Failure { is_outage: true, ..Failure::unavailable(cause) }
     }
 
     pub(crate) fn invalid(cause: impl Into<String>) -> Failure {
@@ -83,6 +99,7 @@ impl Failure {
 
     pub(crate) fn about(self, action: &str, url: &dyn Display) -> BucketError {
         let message = format!("cannot {action} {url}: {}", self.cause);
-        BucketError { kind: self.kind, message: logbus_model::visible_line(&message).into_owned() }
+        let message = logbus_model::visible_line(&message).into_owned();
+        BucketError { kind: self.kind, message, is_outage: self.is_outage }
     }
 }

@@ -40,11 +40,14 @@ pub struct BucketOptions {
     pub settings: Vec<(String, String)>,
     /// The deadline of one request, including its retries and its body.
     pub request_timeout: Duration,
+    /// Whether an outage is retried until that deadline. Otherwise a request fails after a few attempts, which suits a
+    /// caller that reports the failure and tries again by itself.
+    pub retries_until_deadline: bool,
 }
 
 impl Default for BucketOptions {
     fn default() -> BucketOptions {
-        BucketOptions { settings: Vec::new(), request_timeout: Duration::from_secs(60) }
+        BucketOptions { settings: Vec::new(), request_timeout: Duration::from_secs(60), retries_until_deadline: false }
     }
 }
 
@@ -54,6 +57,7 @@ impl fmt::Debug for BucketOptions {
         f.debug_struct("BucketOptions")
             .field("settings", &keys)
             .field("request_timeout", &self.request_timeout)
+            .field("retries_until_deadline", &self.retries_until_deadline)
             .finish()
     }
 }
@@ -165,6 +169,7 @@ impl Bucket {
             Err(conflict) if conflict.kind() == BucketErrorKind::AlreadyExists => {
                 match self.get_versioned(key, bytes.len() as u64).await {
                     Ok((found, version)) if found == bytes => Ok(version),
+                    Err(error) if error.is_outage() => Err(error),
                     _ => Err(conflict),
                 }
             }

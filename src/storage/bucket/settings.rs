@@ -43,10 +43,7 @@ pub(crate) fn build(url: &BucketUrl, options: &BucketOptions) -> Result<Arc<dyn 
     }
     let is_disabled = variable("AWS_EC2_METADATA_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let ca_bundle = ca_bundle.or_else(|| variable("AWS_CA_BUNDLE").filter(|_| url.scheme == Scheme::S3));
-    let backoff =
-        BackoffConfig { init_backoff: Duration::from_millis(100), max_backoff: Duration::from_secs(2), base: 3. };
-    // The retries end before the deadline, so that an error reports its cause and not a timeout.
-    let retry = RetryConfig { backoff, max_retries: 5, retry_timeout: options.request_timeout / 4 };
+    let retry = retry_config(options);
     let setup = Setup { bucket: &url.bucket, settings, transport: Transport::new(ca_bundle, !is_disabled), retry };
     match url.scheme {
         Scheme::S3 => setup.s3(options.request_timeout / 2),
@@ -54,6 +51,30 @@ pub(crate) fn build(url: &BucketUrl, options: &BucketOptions) -> Result<Arc<dyn 
         Scheme::Azure => setup.azure(),
         Scheme::File => Err(Failure::invalid("a directory is not in a cloud")),
     }
+}
+
+/// Like [`build`], for a client that sends a checksum with each upload. Only S3 has one.
+pub(crate) fn build_with_checksums(url: &BucketUrl, options: &BucketOptions) -> Result<Option<Arc<dyn ObjectStore>>> {
+    let mut options = options.clone();
+    options.settings.push(("checksum_algorithm".to_owned(), "sha256".to_owned()));
+    (url.scheme == Scheme::S3).then(|| build(url, &options)).transpose()
+}
+
+/// Ends the retries before the deadline, so that an error reports its cause and not a timeout.
+fn retry_config(options: &BucketOptions) -> RetryConfig {
+    const MIN_BACKOFF: Duration = Duration::from_millis(100);
+    const MAX_BACKOFF: Duration = Duration::from_secs(2);
+    /// A retry repeats the first attempt's signature, which S3 and Azure accept for 15 minutes.
+    const MAX_RETRY_TIME: Duration = Duration::from_secs(14 * 60);
+    let timeout = options.request_timeout;
+    let backoff = |max_backoff| BackoffConfig { init_backoff: MIN_BACKOFF, max_backoff, base: 3. };
+    if !options.retries_until_deadline {
+        return RetryConfig { backoff: backoff(MAX_BACKOFF), max_retries: 5, retry_timeout: timeout / 4 };
+    }
+    let max_backoff = (timeout / 10).clamp(MIN_BACKOFF, MAX_BACKOFF);
+    // This leaves time for the last pause and the last attempt.
+    let retry_timeout = timeout.saturating_sub(2 * max_backoff).min(MAX_RETRY_TIME);
+    RetryConfig { backoff: backoff(max_backoff), max_retries: usize::MAX, retry_timeout }
 }
 
 struct Setup<'a> {

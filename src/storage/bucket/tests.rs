@@ -19,7 +19,7 @@ fn directory(root: &Path) -> Bucket {
 
 fn open(url: &str, settings: &[(&str, &str)], request_timeout: Duration) -> Result<Bucket, BucketError> {
     let settings = settings.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
-    Bucket::open(&url.parse()?, &BucketOptions { settings, request_timeout })
+    Bucket::open(&url.parse()?, &BucketOptions { settings, request_timeout, ..BucketOptions::default() })
 }
 
 fn cloud(scheme: &str, endpoint: &str, timeout_ms: u64) -> Bucket {
@@ -203,6 +203,7 @@ async fn a_rejected_request_names_its_likely_cause() {
     for (status, code, kind, text) in [
         (403, "SignatureDoesNotMatch", Denied, "the secret key is wrong (HTTP 403 SignatureDoesNotMatch)"),
         (403, "AccessDenied", Denied, "access is denied"),
+        (400, "KMS.DisabledException", Invalid, "(HTTP 400 KMS.DisabledException)"),
         (404, "NoSuchBucket", Unavailable, "the bucket does not exist"),
         (404, "ContainerNotFound", Unavailable, "the bucket does not exist"),
         (404, "", Unavailable, "the endpoint is not an object store"),

@@ -97,14 +97,14 @@ impl HttpService for Transport {
         let mut request = reqwest::Request::new(head.method, url);
         *request.headers_mut() = head.headers;
         *request.body_mut() = Some(reqwest::Body::wrap(body));
-        let response = client.execute(request).await.map_err(|error| http_error(&peer, error))?;
+        let response = client.execute(request).await.map_err(|error| http_error(&peer, is_metadata, error))?;
         let response: http::Response<reqwest::Body> = response.into();
-        Ok(response.map(|body| HttpResponseBody::new(body.map_err(move |error| http_error(&peer, error)))))
+        Ok(response.map(|body| HttpResponseBody::new(body.map_err(move |error| http_error(&peer, is_metadata, error)))))
     }
 }
 
 /// Describes a failed exchange. The kind decides whether `object_store` retries.
-fn http_error(peer: &str, error: reqwest::Error) -> HttpError {
+fn http_error(peer: &str, is_metadata: bool, error: reqwest::Error) -> HttpError {
     let error = error.without_url();
     let why = if error.is_timeout() { "connection timed out".to_owned() } else { innermost(&error).to_lowercase() };
     let (kind, cause) = match causes(&error).find_map(|cause| cause.downcast_ref::<rustls::Error>()) {
@@ -116,5 +116,7 @@ fn http_error(peer: &str, error: reqwest::Error) -> HttpError {
         // Every request is safe to repeat: `Bucket::replace` recognizes its own earlier attempt.
         _ => (HttpErrorKind::Request, format!("the connection to {peer} failed: {why}")),
     };
-    HttpError::new(kind, Failure::unavailable(cause))
+    // Outside a cloud, an unreachable metadata service only means that there are no credentials.
+    let is_outage = kind != HttpErrorKind::Unknown && !is_metadata;
+    HttpError::new(kind, if is_outage { Failure::outage(cause) } else { Failure::unavailable(cause) })
 }
