@@ -4,13 +4,16 @@
 //! A backup is a sequence of checksummed frames (`frame`) and a `manifest` that describes them. [`create`] takes a
 //! `snapshot` of the cluster's metadata, then passes fetched batches to the `writer` thread. [`Backup`] reads and
 //! verifies them, and `restore` produces them again. A `place` is a directory or a bucket, and every change to one,
-//! also by `prune`, goes through a `session`.
+//! also by `prune`, goes through a `session`. Verdicts are per topic: `progress` knows which topics are unfinished or
+//! stale, and `damage` which ones a damaged file affects.
 
 mod create;
+mod damage;
 mod frame;
 mod manifest;
 mod pace;
 mod place;
+mod progress;
 mod prune;
 mod reader;
 mod restore;
@@ -24,7 +27,8 @@ use std::io;
 
 pub use create::{CreateOptions, CreateReport, Destination, TopicReport, create, create_at};
 pub use manifest::{Manifest, Partition, Run, Topic};
-pub use place::Location;
+pub use place::{Location, store_outage};
+pub use progress::TopicStatus;
 pub use prune::{PruneOptions, PruneReport, PrunedTopic, prune};
 pub use reader::Backup;
 pub use restore::{Restore, RestoreOptions, RestoreReport, RestoredTopic};
@@ -34,6 +38,19 @@ use logbus_ops::OpsError;
 
 /// Receives the amount of work that is done, and the total. The total is 0 if it is unknown.
 pub type OnProgress<'a> = &'a mut dyn FnMut(u64, u64);
+
+/// Maximum number of topics or problems that a message lists.
+const MAX_LISTED: usize = 20;
+
+/// Formats names as in `topic a` or `topics a, b`.
+fn name_topics(names: &[impl AsRef<str>]) -> String {
+    let listed = names.iter().take(MAX_LISTED).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
+    match names.len() {
+        1 => format!("topic {listed}"),
+        ..=MAX_LISTED => format!("topics {listed}"),
+        count => format!("topics {listed} and {} more", count - MAX_LISTED),
+    }
+}
 
 fn io_error(action: &str, name: impl std::fmt::Display, error: &io::Error) -> OpsError {
     if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref()) {

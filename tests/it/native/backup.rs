@@ -1,5 +1,8 @@
 //! `logbus backup`, and the translation of group offsets by `restore` and `copy`.
 
+mod store;
+mod topics;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;

@@ -181,14 +181,15 @@ def a_store_that_hangs_or_loses_responses_leaves_a_resumable_backup(bed: Bed) ->
     with FaultProxy(bed.store.port) as proxy:
         through = bed.store.environment(proxy)
         with proxy.failing(Failure.REFUSE):
-            bed.fails(bed.create("flaky"), f"cannot connect to {bed.store.endpoint(proxy)}", through)
+            error = bed.run(f"{bed.create('flaky')} --bucket-timeout 5s", 3, through).stderr
+            expect(f"cannot connect to {bed.store.endpoint(proxy)}" in error, error)
         with bed.running(f"{bed.create('flaky')} {SLOWLY} --bucket-timeout 5s", through) as process:
             bed.wait_for_checkpoint("flaky")
             with proxy.failing(Failure.LOSE_RESPONSES):
                 wait_until("a response is lost", lambda: proxy.affected[Failure.LOSE_RESPONSES])
             with proxy.failing(Failure.HANG):
                 error = process.communicate(timeout=TIMEOUT_S)[1]
-        expect(process.returncode == 1 and "did not finish within 5s" in error, error)
+        expect(process.returncode == 3 and "did not finish within 5s" in error, error)
     bed.run(bed.create("flaky"))
     bed.expect_restores("flaky", bed.values)
 

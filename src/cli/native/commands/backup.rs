@@ -16,8 +16,9 @@ use clap::Subcommand;
 
 use crate::error::{CliError, Exit};
 use crate::progress::PercentBar;
+use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::TopicSelection;
-use logbus_transfer::backup::{Backup, BackupError, Location};
+use logbus_transfer::backup::{Backup, BackupError, Location, store_outage};
 
 /// The `backup` subcommands.
 #[derive(Debug, Subcommand)]
@@ -104,10 +105,18 @@ struct Source {
 }
 
 impl Source {
-    /// Opens the backup. To read a pipe more than once, pass a directory for a temporary copy.
-    fn open(&self, spool: Option<&Path>) -> Result<Backup, CliError> {
-        if let Some(location) = self.bucket.url(&self.path)? {
-            return Ok(Backup::open_at(&location)?);
+    /// Opens a stream, or a directory or a bucket with `open_at`. To read a pipe more than once, pass a directory for a
+    /// temporary copy.
+    fn open(
+        &self,
+        open_at: fn(&Location) -> Result<Backup, OpsError>,
+        spool: Option<&Path>,
+    ) -> Result<Backup, CliError> {
+        let is_directory = self.path != Path::new("-") && self.path.is_dir();
+        if let Some(location) =
+            self.bucket.url(&self.path)?.or_else(|| is_directory.then(|| Location::directory(&self.path)))
+        {
+            return open_at(&location).map_err(failure);
         }
         let bar = PercentBar::new("reading");
         let on_progress = &mut |done, total| bar.show(done, total);
@@ -122,10 +131,18 @@ impl Source {
     }
 }
 
+/// Converts the error of an operation that may use a bucket.
+fn failure(error: OpsError) -> CliError {
+    let Some(message) = store_outage(&error) else { return error.into() };
+    CliError::failed(message)
+        .with_hint("check the endpoint and the network, or raise --bucket-timeout; then run the command again")
+        .with_exit(Exit::Unreachable)
+}
+
 impl From<BackupError> for CliError {
     fn from(error: BackupError) -> CliError {
         match error {
-            BackupError::Ops(error) => error.into(),
+            BackupError::Ops(error) => failure(error),
             BackupError::Registry(error) => error.into(),
         }
     }

@@ -12,6 +12,7 @@ use super::frame::Records;
 use super::manifest::{Manifest, Run};
 use super::pace::Pace;
 use super::place::Location;
+use super::progress::tombstone_warning;
 use super::session::Session;
 use super::snapshot::Snapshot;
 use super::writer::{Output, Writer};
@@ -19,8 +20,8 @@ use super::{BackupError, OnProgress};
 use crate::bounded::Omission;
 use crate::fetch::Chunk;
 use crate::transfer::SourceReader;
-use logbus_client::{Cluster, LocalBoxFuture, Topics};
-use logbus_model::TimestampMs;
+use logbus_client::{At, Cluster, LocalBoxFuture, Topics};
+use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_ops::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
@@ -55,7 +56,7 @@ pub struct CreateOptions {
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct CreateReport {
-    /// Whether the run reached the end of every partition.
+    /// Whether the run reached the end of every partition that it selected.
     pub complete: bool,
     /// Whether the run added to an existing backup.
     pub incremental: bool,
@@ -165,11 +166,14 @@ async fn run(
     let names = options.topics.select_in_cluster(&metadata)?;
     let (output, mut manifest) = open(target, metadata.cluster_id, stop)?;
     let run = Run { started_ms: TimestampMs::now().0, all_topics: options.topics.is_everything(), ..Run::default() };
-    let mut snapshot = Snapshot::take(cluster, options, &names, &mut manifest).await?;
+    manifest.store_progress();
+    let mut snapshot = Snapshot::take(cluster, options, &names, run.started_ms, &mut manifest).await?;
     if options.schemas && options.registry.is_none() && metadata.topics.contains_key(SCHEMAS_TOPIC) {
         snapshot.warnings.push("schemas are not included: pass --schema-registry URL, or --no-schemas".to_owned());
     }
     manifest.runs.push(run);
+    let remaining = remaining_offsets(&names, &snapshot);
+    remaining.iter().filter(|(_, offsets)| **offsets == 0).for_each(|(name, _)| finish_topic(&mut manifest, name));
 
     // A checkpoint rewrites the manifest, whose size grows with the number of partitions.
     let checkpoint_interval = match &output {
@@ -184,17 +188,38 @@ async fn run(
         manifest,
         snapshot,
         topics: names.into_iter().map(|name| (name, TopicReport::default())).collect(),
+        remaining,
         checkpoint_due: None,
     };
     let reached_end = transfer.run(cluster, Pace::new(options.bytes_per_second), stop, on_progress).await;
     let Transfer { writer, mut manifest, snapshot, topics, .. } = transfer;
     if let Some(run) = manifest.runs.last_mut().filter(|_| matches!(reached_end, Ok(true))) {
-        run.finished_ms = (!snapshot.lacks_partitions).then(|| TimestampMs::now().0);
+        run.finished_ms = snapshot.unreachable.is_empty().then(|| TimestampMs::now().0);
     }
     // Save the progress even if the cluster has failed.
     writer.finish(&manifest).await?;
     reached_end?;
     Ok(report(&manifest, snapshot, topics, started.elapsed()))
+}
+
+/// Returns the number of offsets to fetch for each topic that the run can finish.
+fn remaining_offsets(names: &[String], snapshot: &Snapshot) -> BTreeMap<String, u64> {
+    let reachable = names.iter().filter(|name| !snapshot.unreachable.contains(*name));
+    let mut remaining: BTreeMap<String, u64> = reachable.map(|name| (name.clone(), 0)).to_map();
+    for ((topic, _), offsets) in &snapshot.ranges {
+        if let Some(sum) = remaining.get_mut(topic) {
+            *sum += offsets.end.abs_diff(offsets.start);
+        }
+    }
+    remaining
+}
+
+/// Records that the current run has reached the end of a topic, which then stays complete if the run is killed.
+fn finish_topic(manifest: &mut Manifest, name: &str) {
+    let progress = manifest.topics.get_mut(name).and_then(|topic| topic.progress.as_mut());
+    if let (Some(progress), Some(run)) = (progress, manifest.runs.last()) {
+        progress.finish(run.started_ms);
+    }
 }
 
 fn open(target: Target, cluster_id: Option<String>, stop: &AtomicBool) -> Result<(Output, Manifest)> {
@@ -217,6 +242,8 @@ struct Transfer {
     manifest: Manifest,
     snapshot: Snapshot,
     topics: BTreeMap<String, TopicReport>,
+    /// See [`remaining_offsets`].
+    remaining: BTreeMap<String, u64>,
     checkpoint_interval: Duration,
     /// The time of the next checkpoint, if there is progress to save.
     checkpoint_due: Option<Instant>,
@@ -254,6 +281,7 @@ impl Transfer {
                 }
                 done += chunk.offsets.end.abs_diff(chunk.offsets.start);
                 pace.add(chunk.batches.iter().map(|batch| batch.bytes.len()).sum());
+                self.check_tombstones(&chunk.at);
                 self.account_for(&chunk);
                 if !chunk.batches.is_empty() {
                     self.writer.append(Records { at: chunk.at, batches: chunk.batches }).await;
@@ -264,6 +292,18 @@ impl Transfer {
             }
         }
         Ok(true)
+    }
+
+    /// Marks a topic whose next records were fetched too late. A restore would bring back the saved value of a key
+    /// whose tombstone the cleaner has removed.
+    fn check_tombstones(&mut self, at: &At) {
+        let is_late = self.snapshot.tombstone_deadlines.get(&at.0).is_some_and(|&ms| TimestampMs::now().0 > ms);
+        if is_late
+            && self.manifest.partition_mut(at).is_some_and(|partition| partition.records > 0)
+            && let Some(progress) = self.manifest.topics.get_mut(&at.0).and_then(|topic| topic.progress.as_mut())
+        {
+            progress.may_lack_tombstones = true;
+        }
     }
 
     fn account_for(&mut self, chunk: &Chunk) {
@@ -289,6 +329,12 @@ impl Transfer {
             run.records += records;
             run.bytes += bytes;
         }
+        if let Some(remaining) = self.remaining.get_mut(&chunk.at.0) {
+            *remaining = remaining.saturating_sub(chunk.offsets.end.abs_diff(chunk.offsets.start));
+            if *remaining == 0 {
+                finish_topic(&mut self.manifest, &chunk.at.0);
+            }
+        }
     }
 }
 
@@ -298,7 +344,13 @@ fn report(
     added: BTreeMap<String, TopicReport>,
     took: Duration,
 ) -> CreateReport {
-    let Snapshot { warnings, mut omissions, deleted, .. } = snapshot;
+    let Snapshot { mut warnings, mut omissions, deleted, late, .. } = snapshot;
+    let is_marked =
+        |name: &str| manifest.topics.get(name).and_then(|t| t.progress).is_some_and(|p| p.may_lack_tombstones);
+    let names = added.keys().map(String::as_str);
+    warnings
+        .extend(tombstone_warning(&names.filter(|name| late.contains(*name) || is_marked(name)).collect::<Vec<_>>()));
+    warnings.extend(manifest.unfinished(&|name| !added.contains_key(name)));
     omissions.extend(Omission::deleted(&deleted).iter().map(Omission::to_string));
     let mut topics = Vec::new();
     for (name, added) in added {
@@ -312,7 +364,7 @@ fn report(
         });
     }
     CreateReport {
-        complete: manifest.is_complete(),
+        complete: manifest.has_last_run_finished(),
         incremental: manifest.runs.len() > 1,
         topics,
         acls: manifest.acl_count(),

@@ -6,6 +6,7 @@ use bytes::{Buf as _, Bytes};
 use crc_fast::{CrcAlgorithm, Digest};
 
 use super::manifest::{DataFile, FORMAT, unsupported_format};
+use super::place::store_outage;
 use super::{damaged, io_error};
 use crate::fetch::Batch;
 use logbus_client::At;
@@ -18,6 +19,10 @@ const FILE_HEADER_BYTES: usize = MAGIC.len() + 2;
 const FRAME_HEADER_BYTES: usize = 8;
 /// Maximum size of a body. It limits the memory that a damaged length can claim.
 const MAX_BODY_BYTES: usize = 512 << 20;
+
+/// The start of a frame of records, up to the end of the longest topic name.
+const MAX_PREFIX_BYTES: usize = FRAME_HEADER_BYTES + 3 + 249;
+const SEARCH_BYTES: usize = 64 << 10;
 
 const RECORDS: u8 = 1;
 const MANIFEST: u8 = 2;
@@ -97,50 +102,87 @@ fn write_frame(out: &mut dyn Write, body: &[&[u8]]) -> io::Result<(usize, u32)> 
 pub(super) struct FrameReader<'a> {
     name: String,
     input: Box<dyn Read + 'a>,
+    /// Bytes that were taken from the input and put back. The last entry is read first.
+    unread: Vec<Bytes>,
+    /// The position of the next byte.
+    pub(super) position: u64,
+    /// Whether a read has failed, after which the position of the input is unknown.
+    has_failed: bool,
     /// The size and checksum of the record frames so far.
     pub(super) seen: DataFile,
 }
 
 impl<'a> FrameReader<'a> {
-    /// Reads the header. Returns `None` if the input does not start like a backup.
-    pub(super) fn open(name: String, input: Box<dyn Read + 'a>) -> Result<Option<FrameReader<'a>>> {
-        let mut reader = FrameReader { name, input, seen: DataFile::empty() };
-        let header = reader.read_up_to(FILE_HEADER_BYTES)?;
-        let Some(&[high, low]) = header.strip_prefix(MAGIC) else { return Ok(None) };
+    pub(super) fn new(name: String, input: Box<dyn Read + 'a>) -> FrameReader<'a> {
+        FrameReader { name, input, unread: Vec::new(), position: 0, has_failed: false, seen: DataFile::empty() }
+    }
+
+    /// Reads the header. Returns `false` if the input does not start like a backup.
+    pub(super) fn read_header(&mut self) -> Result<bool> {
+        let header = self.read_up_to(FILE_HEADER_BYTES)?;
+        let Some(&[high, low]) = header.strip_prefix(MAGIC) else { return Ok(false) };
         match u16::from_be_bytes([high, low]) {
-            FORMAT => Ok(Some(reader)),
-            other => Err(unsupported_format(&reader.name, other.into())),
+            FORMAT => Ok(true),
+            other => Err(unsupported_format(&self.name, other.into())),
         }
     }
 
-    /// Returns the next frame, or `None` at the end of the input.
+    /// Returns the next frame, or `None` at the end of the input. Of a bad frame, only the first byte is consumed,
+    /// because its length may be wrong.
     pub(super) fn next(&mut self) -> Result<Option<Frame>> {
-        let mut header = self.read_up_to(FRAME_HEADER_BYTES)?;
-        match header.len() {
-            0 => return Ok(None),
-            FRAME_HEADER_BYTES => {}
-            _ => return Err(self.bad_frame("is truncated")),
+        let (start, header) = (self.position, self.read_up_to(FRAME_HEADER_BYTES)?);
+        if header.is_empty() {
+            return Ok(None);
         }
-        let (length, crc) = (header.get_u32() as usize, header.get_u32());
-        if !(1..=MAX_BODY_BYTES).contains(&length) {
-            return Err(self.bad_frame("has an invalid length"));
-        }
-        let mut body = self.read_up_to(length)?;
+        let (mut fields, mut body) = (&header[..], Bytes::new());
+        let frame = match (fields.try_get_u32().map(|length| length as usize), fields.try_get_u32()) {
+            (Ok(length @ 1..=MAX_BODY_BYTES), Ok(crc)) => {
+                body = self.read_up_to(length)?;
+                self.decode(body.clone(), length, crc)
+            }
+            (Ok(_), Ok(_)) => Err("has an invalid length"),
+            _ => Err("is truncated"),
+        };
+        frame.map(Some).map_err(|problem| {
+            self.put_back(&[&header[1..], &body]);
+            self.damaged(&format!("the frame at byte {start} {problem}"))
+        })
+    }
+
+    fn decode(&mut self, mut body: Bytes, length: usize, crc: u32) -> Result<Frame, &'static str> {
         if body.len() < length {
-            return Err(self.bad_frame("is truncated"));
+            return Err("is truncated");
         }
         if crc32c(&[&body]) != crc {
-            return Err(self.bad_frame("does not match its checksum"));
+            return Err("does not match its checksum");
         }
         match body.get_u8() {
-            MANIFEST => Ok(Some(Frame::Manifest(body))),
+            MANIFEST => Ok(Frame::Manifest(body)),
             RECORDS => {
-                let records = decode_records(body).ok_or_else(|| self.bad_frame("is malformed"))?;
+                let records = decode_records(body).ok_or("is malformed")?;
                 self.seen.add_frame(length, crc);
-                Ok(Some(Frame::Records(records)))
+                Ok(Frame::Records(records))
             }
-            _ => Err(self.bad_frame("has an unknown type")),
+            _ => Err("has an unknown type"),
         }
+    }
+
+    /// Advances to the next bytes that start like a frame of one of the topics. Returns `false` if none can be read.
+    pub(super) fn find_frame(&mut self, is_topic: &dyn Fn(&str) -> bool) -> Result<bool> {
+        while !self.has_failed {
+            let window = match self.read_up_to(SEARCH_BYTES + MAX_PREFIX_BYTES) {
+                Ok(window) => window,
+                Err(error) if store_outage(&error).is_some() => return Err(error),
+                Err(_) => break,
+            };
+            let searched = window.len().min(SEARCH_BYTES);
+            let found = (0..searched).find(|&at| topic_of_frame(&window[at..]).is_some_and(is_topic));
+            self.put_back(&[&window[found.unwrap_or(searched)..]]);
+            if found.is_some() || window.is_empty() {
+                return Ok(found.is_some());
+            }
+        }
+        Ok(false)
     }
 
     pub(super) fn is_at_end(&mut self) -> Result<bool> {
@@ -151,17 +193,35 @@ impl<'a> FrameReader<'a> {
         damaged(&self.name, problem)
     }
 
-    fn bad_frame(&self, problem: &str) -> OpsError {
-        self.damaged(&format!("the frame at byte {} {problem}", self.seen.bytes))
+    fn put_back(&mut self, parts: &[&[u8]]) {
+        let bytes = parts.concat();
+        self.position -= bytes.len() as u64;
+        if !bytes.is_empty() {
+            self.unread.push(bytes.into());
+        }
     }
 
     fn read_up_to(&mut self, length: usize) -> Result<Bytes> {
         // The length is not verified yet, so a large buffer grows only as bytes arrive.
         let mut bytes = Vec::with_capacity(length.min(2 << 20));
-        let read = (&mut self.input).take(length as u64).read_to_end(&mut bytes);
+        while bytes.len() < length
+            && let Some(mut next) = self.unread.pop()
+        {
+            bytes.extend_from_slice(&next.split_to(next.len().min(length - bytes.len())));
+            self.unread.extend((!next.is_empty()).then_some(next));
+        }
+        let read = (&mut self.input).take((length - bytes.len()) as u64).read_to_end(&mut bytes);
+        self.has_failed |= read.is_err();
         read.map_err(|e| io_error("read", &self.name, &e))?;
+        self.position += bytes.len() as u64;
         Ok(bytes.into())
     }
+}
+
+/// Returns the topic name, if the bytes start like a frame of records.
+fn topic_of_frame(bytes: &[u8]) -> Option<&str> {
+    let [RECORDS, 0, length, name @ ..] = bytes.get(FRAME_HEADER_BYTES..)? else { return None };
+    std::str::from_utf8(name.get(..usize::from(*length))?).ok()
 }
 
 fn decode_records(mut body: Bytes) -> Option<Records> {

@@ -7,6 +7,7 @@ use serde_json::value::RawValue;
 
 use super::damaged;
 use super::frame::crc32c;
+use super::progress::Progress;
 use crate::fetch::Batch;
 use crate::transfer::Position;
 use crate::transfer::preflight::{Configs, SourceConfigs};
@@ -73,6 +74,9 @@ pub struct Topic {
     /// The brokers' values of the other configs that decide which records the topic accepts and keeps.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) inherited_configs: Configs,
+    /// Missing if an older release has saved the manifest. See [`Manifest::progress`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) progress: Option<Progress>,
 }
 
 /// The part of a partition that is in the backup.
@@ -175,8 +179,12 @@ struct Version {
 }
 
 impl Manifest {
-    /// Returns whether the last run reached the end of every partition.
+    /// Returns whether the last run has finished, and every topic was saved to its end by the last run that selected it.
     pub fn is_complete(&self) -> bool {
+        self.has_last_run_finished() && self.unfinished(&|_| true).is_empty()
+    }
+
+    pub(super) fn has_last_run_finished(&self) -> bool {
         self.runs.last().is_some_and(|run| run.finished_ms.is_some())
     }
 

@@ -19,7 +19,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::damaged;
-use super::manifest::Manifest;
+use super::manifest::{FileEntry, Manifest};
+pub use bucket::store_outage;
 pub(super) use bucket::{BucketPlace, bucket_error};
 use logbus_bucket::{Bucket, BucketOptions, BucketUrl, Version};
 use logbus_ops::{OpsError, Result};
@@ -82,7 +83,7 @@ impl Location {
         if let Some(directory) = url.local_path() {
             return Ok(Some(Location::directory(&directory)));
         }
-        let options = BucketOptions { request_timeout, ..BucketOptions::default() };
+        let options = BucketOptions { request_timeout, retries_until_deadline: true, ..BucketOptions::default() };
         let bucket = Bucket::open(&url, &options).map_err(|error| bucket_error(&error))?;
         Ok(Some(Location(Arc::new(BucketPlace::new(bucket, lease::TIMEOUT)?))))
     }
@@ -96,23 +97,39 @@ pub(super) struct Stored {
     pub(super) listing: Listing,
 }
 
-/// Reads the manifest, and checks that its data files exist and are long enough.
-pub(super) fn inspect(place: &dyn Place) -> Result<Option<Stored>> {
+/// Reads the manifest and lists the files.
+pub(super) fn read(place: &dyn Place) -> Result<Option<Stored>> {
     let Some((json, version)) = place.read_manifest()? else { return Ok(None) };
-    let (manifest, listing) = (Manifest::decode(&place.name_of(MANIFEST), &json)?, place.list()?);
-    for (name, file) in manifest.named_files() {
-        let problem = match listing.get(&name) {
-            Some(&found) if found >= file.bytes => continue,
-            Some(found) => format!("the file has only {found} of {} bytes", file.bytes),
-            None => "the file is missing".to_owned(),
-        };
-        return Err(unless_pruned(place, &name, damaged(place.name_of(&name), problem)));
+    Ok(Some(Stored { manifest: Manifest::decode(&place.name_of(MANIFEST), &json)?, version, listing: place.list()? }))
+}
+
+/// Like [`read`], and checks that the data files exist and are long enough.
+pub(super) fn inspect(place: &dyn Place) -> Result<Option<Stored>> {
+    let Some(stored) = read(place)? else { return Ok(None) };
+    for (name, file) in stored.manifest.named_files() {
+        let Some(error) = size_error(place, &stored.listing, &name, file) else { continue };
+        let hint = "put the file back, or start a new backup; `logbus backup verify` names the affected topics, and \
+                    the others can still be restored";
+        return Err(unless_pruned(place, &name, OpsError::blocked(error.to_string(), hint)));
     }
-    Ok(Some(Stored { manifest, version, listing }))
+    Ok(Some(stored))
+}
+
+/// Returns the error for a data file that is missing or too short.
+pub(super) fn size_error(place: &dyn Place, listing: &Listing, name: &str, file: &FileEntry) -> Option<OpsError> {
+    let problem = match listing.get(name) {
+        Some(&found) if found >= file.bytes => return None,
+        Some(found) => format!("the file has only {found} of {} bytes", file.bytes),
+        None => "the file is missing".to_owned(),
+    };
+    Some(damaged(place.name_of(name), problem))
 }
 
 /// Returns `error`, unless the file could not be read because it has left the manifest since. Readers take no lock.
 pub(super) fn unless_pruned(place: &dyn Place, file: &str, error: OpsError) -> OpsError {
+    if store_outage(&error).is_some() {
+        return error;
+    }
     let current = place.read_manifest().ok().flatten().and_then(|(json, _)| Manifest::decode(MANIFEST, &json).ok());
     if current.is_none_or(|manifest| manifest.named_files().any(|(name, _)| name == file)) {
         return error;

@@ -47,6 +47,9 @@ pub struct PruneReport {
     pub deleted_files: usize,
     /// Number of data files that also have other records.
     pub rewritten_files: usize,
+    /// Things that the operator should know.
+    #[doc(hidden)]
+    pub warnings: Vec<String>,
 }
 
 /// The plan or the result of [`prune`] for one topic.
@@ -101,7 +104,7 @@ pub fn prune(
     };
     let names: Vec<&str> = manifest.topics.keys().map(String::as_str).collect();
     let selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
-    let cutoff = |name: String| (Cutoff::of(&manifest, &manifest.topics[&name], options), name);
+    let cutoff = |name: String| (Cutoff::of(&manifest, &name, options), name);
     let cutoffs: BTreeMap<String, Cutoff> = selected.into_iter().map(cutoff).map(|(c, name)| (name, c)).to_map();
     let steps = plan(&*location.0, &manifest, Expiry::new(&cutoffs), stop, on_progress)?;
     let report = report(&manifest, cutoffs, &steps, options.execute);
@@ -206,11 +209,19 @@ fn report(manifest: &Manifest, cutoffs: BTreeMap<String, Cutoff>, steps: &[Step]
         let (records, bytes) = totals.entry(topic).or_default();
         (*records, *bytes) = (*records + expired.records, *bytes + expired.bytes);
     }
+    let is_selected = |name: &str| cutoffs.contains_key(name);
+    let warnings = [manifest.unfinished(&is_selected), manifest.warnings(&is_selected)].concat();
     let topics = cutoffs.into_iter().map(|(topic, Cutoff { before_ms, kept_by })| {
         let (records, bytes) = totals.get(topic.as_str()).copied().unwrap_or_default();
         let remaining_records = manifest.topics[&topic].records() - records;
         PrunedTopic { topic, records, bytes, remaining_records, before_ms, kept_by }
     });
     let rewritten_files = steps.iter().filter(|step| step.has_other_batches).count();
-    PruneReport { executed, topics: topics.collect(), deleted_files: steps.len() - rewritten_files, rewritten_files }
+    PruneReport {
+        executed,
+        topics: topics.collect(),
+        deleted_files: steps.len() - rewritten_files,
+        rewritten_files,
+        warnings,
+    }
 }

@@ -5,9 +5,10 @@ use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use super::damage::RecordReader;
 use super::frame::{Frame, FrameReader, Records};
 use super::manifest::{DataFile, FileEntry, Manifest};
-use super::place::{self, Location, Place};
+use super::place::{self, Listing, Location, Place, Stored};
 use super::{OnProgress, damaged, io_error};
 use logbus_ops::{OpsError, Result};
 
@@ -21,7 +22,8 @@ pub struct Backup {
 
 #[derive(Debug)]
 enum Storage {
-    Place(Location),
+    /// A place, with the sizes that its files had when it was opened.
+    Place(Location, Listing),
     /// A stream in a regular file, which starts at this position.
     File(File, u64),
     /// A stream that was read from a pipe and not kept.
@@ -48,9 +50,23 @@ impl Backup {
     /// See [`Backup::open`].
     #[doc(hidden)]
     pub fn open_at(location: &Location) -> Result<Backup> {
+        Backup::of(location, place::inspect(&*location.0)?)
+    }
+
+    /// Like [`Backup::open_at`], but accepts data files that are missing or too short. Verifying or restoring the
+    /// backup reports them, with the topics that they affect.
+    ///
+    /// # Errors
+    /// Fails if the place has no intact manifest.
+    #[doc(hidden)]
+    pub fn open_unchecked(location: &Location) -> Result<Backup> {
+        Backup::of(location, place::read(&*location.0)?)
+    }
+
+    fn of(location: &Location, stored: Option<Stored>) -> Result<Backup> {
         let name = location.0.to_string();
-        let stored = place::inspect(&*location.0)?.ok_or_else(|| not_a_backup(&name, "it has no manifest.json"))?;
-        Ok(Backup { name, manifest: stored.manifest, storage: Storage::Place(location.clone()) })
+        let Stored { manifest, listing, .. } = stored.ok_or_else(|| not_a_backup(&name, "it has no manifest.json"))?;
+        Ok(Backup { name, manifest, storage: Storage::Place(location.clone(), listing) })
     }
 
     /// Reads and verifies a whole stream. A pipe cannot be read twice, so to restore from one, pass a `spool`
@@ -92,61 +108,40 @@ impl Backup {
     /// Verifies all checksums.
     ///
     /// # Errors
-    /// Names the first damaged file and the position in it.
+    /// Names the first damaged file, the position in it, and the topics that are affected.
     pub fn verify(&self, on_progress: OnProgress<'_>) -> Result<()> {
         // A stream is verified when it is opened.
-        if matches!(self.storage, Storage::Place(_)) {
-            let mut reader = self.records();
-            while reader.next(on_progress)?.is_some() {}
+        if !matches!(self.storage, Storage::Place(..)) {
+            return Ok(());
         }
-        Ok(())
+        let mut reader = RecordReader::skipping_damage(self);
+        while reader.next(on_progress)?.is_some() {}
+        reader.finish().error(self).map_or(Ok(()), Err)
     }
 
-    pub(super) fn records(&self) -> RecordReader<'_> {
-        let total_bytes = self.manifest.files.iter().map(|file| file.bytes).sum();
-        let files = self.manifest.named_files().collect::<Vec<_>>().into_iter();
-        RecordReader { backup: self, files, current: None, finished_bytes: 0, total_bytes }
-    }
-
-    fn open_data(&self, name: &str, entry: &FileEntry) -> Result<DataReader<'_>> {
+    pub(super) fn open_data(&self, name: &str, entry: &FileEntry) -> Result<DataReader<'_>> {
         match &self.storage {
-            Storage::Place(location) => DataReader::open(&*location.0, name, entry),
+            Storage::Place(location, listing) => {
+                // A bucket would fail the whole range in which a short object ends.
+                let available = listing.get(name).map_or(0, |&size| size.min(entry.bytes));
+                DataReader::open_part(&*location.0, name, entry, available)
+            }
             Storage::File(file, start) => {
                 let mut file: &File = file;
                 file.seek(SeekFrom::Start(*start)).map_err(|e| io_error("read", &self.name, &e))?;
-                let frames = read_header(self.name.clone(), Box::new(file.take(entry.bytes)))?;
-                Ok(DataReader { frames, expected: entry.content(), origin: None })
+                let frames = FrameReader::new(self.name.clone(), Box::new(file.take(entry.bytes)));
+                Ok(DataReader { frames, expected: entry.content(), has_gaps: false, origin: None })
             }
             Storage::Consumed => Err(OpsError::Invalid(format!("{} cannot be read twice", self.name))),
         }
     }
-}
 
-/// Iterates over the records of all data files, in the order in which they were written.
-pub(super) struct RecordReader<'a> {
-    backup: &'a Backup,
-    /// The files that follow the current one.
-    files: std::vec::IntoIter<(String, &'a FileEntry)>,
-    current: Option<DataReader<'a>>,
-    finished_bytes: u64,
-    total_bytes: u64,
-}
-
-impl RecordReader<'_> {
-    /// Returns the next records. The backup is known to be intact only once this has returned `None`.
-    pub(super) fn next(&mut self, on_progress: OnProgress<'_>) -> Result<Option<Records>> {
-        loop {
-            if let Some(reader) = &mut self.current {
-                if let Some(records) = reader.next()? {
-                    on_progress(self.finished_bytes + reader.position(), self.total_bytes);
-                    return Ok(Some(records));
-                }
-                self.finished_bytes += reader.position();
-                self.current = None;
-            }
-            let Some((name, entry)) = self.files.next() else { return Ok(None) };
-            self.current = Some(self.backup.open_data(&name, entry)?);
-        }
+    /// Returns the error for a data file that was missing or too short when the backup was opened.
+    pub(super) fn size_error(&self, name: &str) -> Option<OpsError> {
+        let Storage::Place(location, listing) = &self.storage else { return None };
+        let (_, entry) = self.manifest.named_files().find(|(each, _)| each == name)?;
+        let error = place::size_error(&*location.0, listing, name, entry)?;
+        Some(place::unless_pruned(&*location.0, name, error))
     }
 }
 
@@ -154,36 +149,63 @@ impl RecordReader<'_> {
 pub(super) struct DataReader<'a> {
     frames: FrameReader<'a>,
     expected: DataFile,
+    has_gaps: bool,
     /// The place and the name of the file, unless it is a stream.
     origin: Option<(&'a dyn Place, String)>,
 }
 
 impl<'a> DataReader<'a> {
     pub(super) fn open(place: &'a dyn Place, name: &str, entry: &FileEntry) -> Result<DataReader<'a>> {
-        let input = place.open(name, entry.bytes).map_err(|e| io_error("read", place.name_of(name), &e));
-        let frames = input.and_then(|input| read_header(place.name_of(name), input));
-        let frames = frames.map_err(|error| place::unless_pruned(place, name, error))?;
-        Ok(DataReader { frames, expected: entry.content(), origin: Some((place, name.to_owned())) })
+        DataReader::open_part(place, name, entry, entry.bytes)
+    }
+
+    fn open_part(place: &'a dyn Place, name: &str, entry: &FileEntry, bytes: u64) -> Result<DataReader<'a>> {
+        let input = place.open(name, bytes).map_err(|e| io_error("read", place.name_of(name), &e));
+        let input = input.map_err(|error| place::unless_pruned(place, name, error))?;
+        let frames = FrameReader::new(place.name_of(name), input);
+        Ok(DataReader { frames, expected: entry.content(), has_gaps: false, origin: Some((place, name.to_owned())) })
     }
 
     /// Returns the next records. The file is known to be intact only once this has returned `None`.
     pub(super) fn next(&mut self) -> Result<Option<Records>> {
-        match (self.frames.next(), &self.origin) {
-            (Ok(Some(Frame::Records(records))), _) => Ok(Some(records)),
-            (Ok(_), _) => check_against_manifest(&self.frames, &[self.expected]).map(|()| None),
-            (Err(error), Some((place, name))) => Err(place::unless_pruned(*place, name, error)),
-            (Err(error), None) => Err(error),
+        self.read_records().map_err(|error| match &self.origin {
+            Some((place, name)) => place::unless_pruned(*place, name, error),
+            None => error,
+        })
+    }
+
+    fn read_records(&mut self) -> Result<Option<Records>> {
+        if self.position() == 0 && !self.frames.read_header()? {
+            return Err(self.frames.damaged("the file header is invalid"));
         }
+        match self.frames.next()? {
+            Some(Frame::Records(records)) => Ok(Some(records)),
+            // The file's checksum covers all frames, so it cannot match after some were skipped.
+            None if self.has_gaps && self.position() == self.size() => Ok(None),
+            _ => check_against_manifest(&self.frames, &[self.expected]).map(|()| None),
+        }
+    }
+
+    /// After an error, advances to the next frame of one of the topics. Returns `false` if there is none.
+    pub(super) fn skip_damage(&mut self, is_topic: &dyn Fn(&str) -> bool) -> Result<bool> {
+        self.has_gaps = true;
+        self.frames.find_frame(is_topic)
+    }
+
+    /// Returns whether the whole file has valid frames, but not those that the manifest describes.
+    pub(super) fn is_another_file(&self) -> bool {
+        self.frames.seen.bytes == self.size() && self.frames.seen != self.expected
     }
 
     /// Returns the number of bytes that have been read.
     pub(super) const fn position(&self) -> u64 {
-        self.frames.seen.bytes
+        self.frames.position
     }
-}
 
-fn read_header<'a>(name: String, input: Box<dyn Read + 'a>) -> Result<FrameReader<'a>> {
-    FrameReader::open(name.clone(), input)?.ok_or_else(|| damaged(name, "the file header is invalid"))
+    /// Returns the size that the file should have.
+    pub(super) const fn size(&self) -> u64 {
+        self.expected.bytes
+    }
 }
 
 fn check_against_manifest(frames: &FrameReader<'_>, expected: &[DataFile]) -> Result<()> {
@@ -191,8 +213,10 @@ fn check_against_manifest(frames: &FrameReader<'_>, expected: &[DataFile]) -> Re
 }
 
 fn verify_stream(name: &str, input: Box<dyn Read + '_>, size: u64, on_progress: OnProgress<'_>) -> Result<Manifest> {
-    let mut frames = FrameReader::open(name.to_owned(), input)?
-        .ok_or_else(|| not_a_backup(name, "it is empty or does not start with the header of a backup stream"))?;
+    let mut frames = FrameReader::new(name.to_owned(), input);
+    if !frames.read_header()? {
+        return Err(not_a_backup(name, "it is empty or does not start with the header of a backup stream"));
+    }
     loop {
         match frames.next()? {
             Some(Frame::Records(_)) => on_progress(frames.seen.bytes, size),

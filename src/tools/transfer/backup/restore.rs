@@ -13,27 +13,25 @@ mod load;
 mod survey;
 mod target;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 
 use serde::Serialize;
 
 use self::target::TargetTopic;
+use super::damage::{Damage, RecordReader};
 use super::manifest::Manifest;
 use super::pace::Pace;
-use super::{Backup, BackupError, OnProgress};
+use super::{Backup, BackupError, MAX_LISTED, OnProgress};
 use crate::fetch::batch_error;
 use logbus_client::{Cluster, LocalBoxFuture};
-use logbus_model::plural;
+use logbus_model::{CollectRows as _, plural};
 use logbus_ops::acls::Acl;
 use logbus_ops::groups::translated::{GroupTranslation, PositionKind, TranslatedOffset};
 use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, rename_all};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
 use logbus_registry::backup::Import;
-
-/// Maximum number of problems that an error lists.
-const MAX_LISTED: usize = 20;
 
 /// Options for a restore.
 #[derive(Default)]
@@ -56,7 +54,7 @@ pub struct RestoreOptions {
     pub schemas: bool,
     /// The Schema Registry to restore them to.
     pub registry: Option<RegistryClient>,
-    /// Whether to accept a backup whose last run did not finish.
+    /// Whether to accept topics whose backup did not finish.
     pub allow_incomplete: bool,
     /// Maximum bytes per second.
     pub bytes_per_second: Option<u64>,
@@ -110,6 +108,8 @@ pub struct Restore<'a> {
     /// The target topics, by their names in the backup.
     topics: BTreeMap<String, TargetTopic>,
     schemas: Option<(&'a RegistryClient, Import<'a>)>,
+    /// It affects none of the topics.
+    damage: Damage,
     report: RestoreReport,
 }
 
@@ -117,7 +117,7 @@ impl<'a> Restore<'a> {
     /// Verifies the backup and works out what to restore. Progress is counted in bytes.
     ///
     /// # Errors
-    /// Fails if the backup is damaged, or if the cluster or the registry has data that conflicts with it.
+    /// Fails if a selected topic is unfinished or damaged, or if the cluster or the registry has data that conflicts with it.
     pub async fn plan(
         cluster: &'a Cluster,
         backup: &'a Backup,
@@ -138,19 +138,16 @@ impl<'a> Restore<'a> {
     {
         Box::pin(async move {
             let manifest = backup.manifest();
-            if !manifest.is_complete() && !options.allow_incomplete {
-                let hint =
-                    "run `logbus backup create` again to finish it, or add --allow-incomplete to restore what it has";
-                return Err(OpsError::blocked("the last run of the backup did not finish", hint).into());
-            }
             let names: Vec<&str> = manifest.topics.keys().map(String::as_str).collect();
             let mut selected = options.topics.select(&names, "the backup", "`logbus backup list` shows its topics")?;
             let mut report = RestoreReport::default();
             report.warnings.extend(guard_remote_log_metadata(&mut selected, options));
+            report.warnings.extend(check_progress(manifest, &selected, options)?);
             let pairs = rename_all(selected, &options.renames)?;
             let mut topics = target::inspect(cluster, manifest, &pairs, options).await?;
             let schemas = plan_schemas(manifest, options).await?;
-            survey_records(backup, &mut topics, on_progress)?;
+            let damage = survey_records(backup, &mut topics, on_progress)?;
+            report.warnings.extend(damage.warning());
 
             for (from, topic) in &mut topics {
                 topic.check_existing_records(cluster, options).await?;
@@ -167,7 +164,7 @@ impl<'a> Restore<'a> {
             }
             report.schema_versions =
                 schemas.as_ref().map_or(0, |(_, import)| import.versions_by_subject().values().sum());
-            Ok(Restore { cluster, backup, options, topics, schemas, report })
+            Ok(Restore { cluster, backup, options, topics, schemas, damage, report })
         })
     }
 
@@ -193,7 +190,7 @@ impl<'a> Restore<'a> {
         'a: 'f,
     {
         Box::pin(async move {
-            let Restore { cluster, backup, options, topics, schemas, mut report } = self;
+            let Restore { cluster, backup, options, topics, schemas, damage, mut report } = self;
             report.executed = true;
             // Schemas come first, so that a consumer can decode every record that it sees.
             if let Some((registry, import)) = &schemas {
@@ -201,7 +198,8 @@ impl<'a> Restore<'a> {
             }
             target::create(cluster, &topics).await?;
             let pace = Pace::new(options.bytes_per_second);
-            let written = load::load(cluster, backup, &topics, pace, stop, on_progress).await?;
+            let reader = RecordReader::new(backup, &damage.gaps);
+            let written = load::load(cluster, reader, &topics, pace, stop, on_progress).await?;
             for topic in &mut report.topics {
                 let written = written.get(&topic.from).copied().unwrap_or(0);
                 report.interrupted |= written < topic.records;
@@ -220,6 +218,23 @@ impl<'a> Restore<'a> {
             access::create(cluster, &report.acls).await?;
             Ok(report)
         })
+    }
+}
+
+/// Refuses unfinished topics unless they are allowed, and returns the warnings about the selected ones.
+fn check_progress(manifest: &Manifest, selected: &[String], options: &RestoreOptions) -> Result<Vec<String>> {
+    let selected: BTreeSet<&str> = selected.iter().map(String::as_str).to_set();
+    let is_selected = |name: &str| selected.contains(name);
+    let unfinished = manifest.unfinished(&is_selected);
+    match unfinished.split_first() {
+        Some((message, details)) if !options.allow_incomplete => Err(OpsError::Blocked {
+            message: message.clone(),
+            details: details.to_vec(),
+            hint: "run `logbus backup create` again for these topics, leave them out with --exclude, or add \
+                   --allow-incomplete to restore what the backup has"
+                .to_owned(),
+        }),
+        _ => Ok([unfinished, manifest.warnings(&is_selected)].concat()),
     }
 }
 
@@ -264,13 +279,14 @@ async fn plan_schemas<'a>(
     }))
 }
 
-/// Reads the whole backup, which verifies it, and passes each batch to the survey of its partition.
+/// Reads the whole backup, which verifies it, and passes each batch to the survey of its partition. Returns the
+/// damage to other topics.
 fn survey_records(
     backup: &Backup,
     topics: &mut BTreeMap<String, TargetTopic>,
     on_progress: OnProgress<'_>,
-) -> Result<()> {
-    let (mut reader, mut scratch) = (backup.records(), Vec::new());
+) -> Result<Damage> {
+    let (mut reader, mut scratch) = (RecordReader::skipping_damage(backup), Vec::new());
     while let Some(records) = reader.next(on_progress)? {
         let (name, index) = &records.at;
         let partition = topics.get_mut(name).and_then(|topic| topic.partitions.get_mut(usize::try_from(*index).ok()?));
@@ -280,7 +296,11 @@ fn survey_records(
             surveyed.map_err(|source| batch_error(&records.at, batch.header.base_offset.0, source))?;
         }
     }
-    Ok(())
+    let damage = reader.finish();
+    match damage.error(backup) {
+        Some(error) if damage.topics.iter().any(|name| topics.contains_key(name)) => Err(error),
+        _ => Ok(damage),
+    }
 }
 
 fn translate_offsets(

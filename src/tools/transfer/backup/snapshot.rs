@@ -9,11 +9,12 @@ use std::ops::Range;
 use super::BackupError;
 use super::create::CreateOptions;
 use super::manifest::{Manifest, Partition, StoredOffset};
+use super::progress::Progress;
 use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::transfer::preflight::{self, SourceConfigs};
 use crate::transfer::{Position, describe_truncations, find_truncations};
 use logbus_client::{At, Cluster, Isolation};
-use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::acls::{self, Filter};
 use logbus_ops::cluster::Side;
 use logbus_ops::groups::translated::{PositionKind, SourceOffsets};
@@ -31,8 +32,12 @@ pub(super) struct Snapshot {
     pub(super) positions: BTreeMap<At, Position>,
     /// Partitions that the backup has not read from before.
     pub(super) new_partitions: BTreeSet<At>,
-    /// Whether the end offset of some partition is unknown, so that the run cannot be complete.
-    pub(super) lacks_partitions: bool,
+    /// The topics with a partition whose end offset is unknown, so that the run cannot finish them.
+    pub(super) unreachable: BTreeSet<String>,
+    /// For each compacted topic, the time after which the cleaner may have removed a tombstone that is not saved yet.
+    pub(super) tombstone_deadlines: BTreeMap<String, i64>,
+    /// The topics that were past that time when the run began.
+    pub(super) late: BTreeSet<String>,
     /// The number of offsets in each partition that were deleted between their backup's end and this run.
     pub(super) deleted: BTreeMap<At, u64>,
     pub(super) warnings: Vec<String>,
@@ -41,11 +46,12 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Updates `manifest` with the current state of the topics in `names`.
+    /// Updates `manifest` with the current state of the topics in `names`, for the run that began at `started_ms`.
     pub(super) async fn take(
         cluster: &Cluster,
         options: &CreateOptions,
         names: &[String],
+        started_ms: i64,
         manifest: &mut Manifest,
     ) -> Result<Snapshot, BackupError> {
         let mut snapshot = Snapshot::default();
@@ -53,7 +59,7 @@ impl Snapshot {
         for (name, described) in topics::describe(cluster, Some(names), PARTITIONS_PER_REQUEST).await? {
             let topic = described.map_err(|refusal| refusal.about(format!("cannot describe topic {name}")))?;
             partitions.extend(topic.partitions.iter().map(|partition| (name.clone(), partition.partition)));
-            snapshot.add_topic(&topic, manifest)?;
+            snapshot.add_topic(&topic, started_ms, manifest)?;
         }
         if options.groups {
             snapshot.add_groups(SourceOffsets::read(cluster, &|_| true).await?, names, manifest);
@@ -80,12 +86,12 @@ impl Snapshot {
         Ok(snapshot)
     }
 
-    fn add_topic(&mut self, topic: &DescribedTopic, manifest: &mut Manifest) -> Result<()> {
+    fn add_topic(&mut self, topic: &DescribedTopic, started_ms: i64, manifest: &mut Manifest) -> Result<()> {
         let (name, id) = (&topic.name, (!topic.id.is_zero()).then(|| topic.id.to_string()));
-        if manifest.topics.contains_key(name) {
-            self.warnings.extend(tombstone_warning(topic, manifest));
-        }
         let stored = manifest.topics.entry(name.clone()).or_default();
+        let progress = Progress::begin(stored.progress, started_ms);
+        self.add_tombstone_deadline(topic, &progress, started_ms);
+        stored.progress = Some(progress);
         if (stored.id.is_some() && stored.id != id) || stored.partitions.len() > topic.partitions.len() {
             return Err(diverged(name, format!("topic {name} was deleted and recreated after the last backup")));
         }
@@ -101,6 +107,18 @@ impl Snapshot {
             SourceConfigs { overrides: stored.configs, inherited: stored.inherited_configs } = SourceConfigs::of(topic);
         }
         Ok(())
+    }
+
+    fn add_tombstone_deadline(&mut self, topic: &DescribedTopic, progress: &Progress, started_ms: i64) {
+        let configs = preflight::effective(topic);
+        let kept_ms = preflight::limit(&configs, "delete.retention.ms");
+        let Some(kept_ms) = kept_ms.filter(|_| preflight::has_policy(&configs, "compact")) else { return };
+        if started_ms.saturating_sub(progress.behind_since_ms()) > kept_ms {
+            self.late.insert(topic.name.clone());
+        }
+        // A missed deadline marks the topic for good, which a mere lower bound does not justify.
+        let since_ms = if progress.is_estimate { started_ms } else { progress.behind_since_ms() };
+        self.tombstone_deadlines.insert(topic.name.clone(), since_ms.saturating_add(kept_ms));
     }
 
     fn add_groups(&mut self, offsets: SourceOffsets, names: &[String], manifest: &mut Manifest) {
@@ -129,7 +147,7 @@ impl Snapshot {
             Extents::take(Leaders::All(cluster), partitions, Isolation::ReadCommitted, TRANSACTION_WAIT).await?;
         let unknown =
             Omission::unreachable(extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into()))));
-        self.lacks_partitions = !unknown.is_empty();
+        self.unreachable = extents.iter().filter(|(_, found)| found.is_err()).map(|(at, _)| at.0.clone()).to_set();
         self.omissions.extend(unknown.iter().map(Omission::to_string));
         for (at, Extent { start, end, .. }) in extents.known() {
             let Some(stored) = manifest.partition_mut(at) else { continue };
@@ -167,17 +185,4 @@ impl Snapshot {
 fn diverged(topic: &str, message: String) -> OpsError {
     let hint = format!("keep this backup and start a new one in another directory, or add --exclude {topic}");
     OpsError::blocked(message, hint)
-}
-
-/// Warns if the cleaner may have removed tombstones since the last run. A restore would bring their keys back.
-fn tombstone_warning(topic: &DescribedTopic, manifest: &Manifest) -> Option<String> {
-    let last_run = manifest.runs.iter().rfind(|run| run.finished_ms.is_some()).or(manifest.runs.first())?;
-    preflight::may_have_removed_tombstones(&preflight::effective(topic), TimestampMs::now().0 - last_run.started_ms)
-        .then(|| {
-            format!(
-                "the last backup is older than delete.retention.ms of {}, so a restore may bring back deleted keys; a \
-             backup in a new directory avoids that",
-                topic.name
-            )
-        })
 }

@@ -6,6 +6,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
+use super::damage::RecordReader;
 use super::frame::Records;
 use super::manifest::numbered_name;
 use super::session::Session;
@@ -57,7 +58,7 @@ fn add_run(path: &Path, offsets: &[i64], finished_ms: Option<i64>) {
 
 fn read(path: &Path) -> Result<Vec<i64>> {
     let backup = Backup::open(path, None, &mut |_, _| {})?;
-    let (mut reader, mut offsets) = (backup.records(), Vec::new());
+    let (mut reader, mut offsets) = (RecordReader::new(&backup, &[]), Vec::new());
     while let Some(records) = reader.next(&mut |_, _| {})? {
         offsets.extend(records.batches.iter().map(|batch| batch.header.base_offset.0));
     }

@@ -17,6 +17,7 @@ use serde_json::Value;
 use super::{Site, sites};
 use crate::support::harness::{CommandResult, wait_for_exit, wait_until};
 
+const STEPS: u64 = 20;
 const DAY_MS: i64 = 86_400_000;
 const TOMBSTONE_RETENTION_MS: i64 = 300;
 /// The name, the number of partitions, and `retention.ms` unless the topic is compacted. The last one is created later.
@@ -76,7 +77,7 @@ struct Saved {
     exited_ms: i64,
 }
 
-struct Model<'a> {
+struct Model {
     source: Site,
     destination: Site,
     random: TestRng,
@@ -86,11 +87,11 @@ struct Model<'a> {
     last_timestamp: i64,
     runs: usize,
     restores: usize,
-    counts: &'a mut Counts,
+    counts: Counts,
     history: Vec<String>,
 }
 
-impl Drop for Model<'_> {
+impl Drop for Model {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("{}", self.history.join("\n  "));
@@ -116,7 +117,7 @@ fn table(records: &[Record]) -> BTreeMap<&str, &str> {
     latest.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
 }
 
-impl Model<'_> {
+impl Model {
     fn below(&mut self, limit: usize) -> usize {
         self.random.next_u32() as usize % limit
     }
@@ -234,6 +235,7 @@ impl Model<'_> {
             assert!(!is_late || ran.err.contains(DELETED_KEYS), "no warning about deleted keys: {ran:?}");
         }
         self.record_run(&names, true);
+        self.check_list();
         self.count(match options.split(' ').nth(1) {
             Some("--topic") => "run with --topic",
             Some(_) => "run with --exclude",
@@ -261,6 +263,7 @@ impl Model<'_> {
         if code != Some(0) {
             self.count("killed run");
         }
+        self.check_verdicts();
     }
 
     fn prune(&mut self) {
@@ -354,24 +357,32 @@ impl Model<'_> {
         }
     }
 
-    /// Checks `list` and `verify`, and returns whether they call the backup complete.
-    fn check_verdicts(&mut self) -> bool {
-        let (listed, verified) = (self.run("backup list b -o json"), self.run("backup verify b"));
-        let (summary, names) = (data(&listed), self.saved_names());
-        let is_complete = summary["complete"] == true;
-        assert_eq!((listed.code, verified.code), (0, if is_complete { 0 } else { 5 }), "{listed:?} {verified:?}");
-        assert!(is_complete || names.iter().any(|name| !self.saved(name).has_finished), "{verified:?}");
+    /// Checks the counts and the verdict of `list`. Returns its output, and the topics that it shows to lack records.
+    fn check_list(&mut self) -> (CommandResult, Vec<String>) {
+        let listed = self.run("backup list b -o json");
+        let (summary, mut lacking) = (data(&listed), Vec::new());
         for row in summary["topics"].as_array().unwrap() {
             let name = row["topic"].as_str().unwrap();
             let [records, pruned] = ["records", "pruned_records"].map(|field| row[field].as_u64().unwrap() as usize);
             let (topic, produced) = (&self.topics[name], self.saved(name).ends.iter().sum::<usize>());
             assert!(pruned <= topic.expired.iter().sum(), "pruning removed records that {name} kept: {row}");
             if topic.retention_ms.is_some() && records + pruned != produced {
+                let is_complete = summary["complete"] == true || row["complete"] == true;
                 assert!(!is_complete, "a complete backup has {} of {produced} records of {name}", records + pruned);
-                assert!(verified.err.contains(name), "the unfinished topic {name} is not named: {verified:?}");
+                lacking.push(name.to_owned());
             }
         }
+        (listed, lacking)
+    }
+
+    /// Checks `list` and `verify`, and returns whether they call the backup complete.
+    fn check_verdicts(&mut self) -> bool {
+        let ((listed, lacking), verified) = (self.check_list(), self.run("backup verify b"));
+        let (is_complete, names) = (data(&listed)["complete"] == true, self.saved_names());
+        assert_eq!((listed.code, verified.code), (0, if is_complete { 0 } else { 5 }), "{listed:?} {verified:?}");
+        assert!(is_complete || names.iter().any(|name| !self.saved(name).has_finished), "{verified:?}");
         for ran in [listed, verified] {
+            assert!(lacking.iter().all(|name| ran.err.contains(name)), "{lacking:?} are not all named: {ran:?}");
             self.check_stale_topics_are_named(&names, &ran);
         }
         self.count(if is_complete { "complete verdict" } else { "incomplete verdict" });
@@ -467,24 +478,32 @@ impl Model<'_> {
     }
 }
 
-fn play(seed: u64, steps: usize, counts: &mut Counts) {
+/// Gives each step its own random numbers, so that the instant of a kill does not change the later steps.
+fn random(seed: u64, step: u64) -> TestRng {
+    TestRng::from_seed(RngAlgorithm::ChaCha, &[seed.to_le_bytes(), step.to_le_bytes()].concat().repeat(2))
+}
+
+fn play(seed: u64) -> Counts {
     // Only `backup prune` may remove expired records.
     let config: &[&str] = &["log.initial.task.delay.ms=3600000"];
     let (source, destination) = sites([config, config]);
     let mut model = Model {
         source,
         destination,
-        random: TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_le_bytes().repeat(4)),
+        random: random(seed, 0),
         topics: BTreeMap::new(),
         damaged: None,
         last_timestamp: 0,
         runs: 0,
         restores: 0,
-        counts,
+        counts: Counts::new(),
         history: vec![format!("history of BACKUP_SEEDS={seed}:")],
     };
     (1..TOPICS.len()).for_each(|_| model.create_topic());
-    (0..steps).for_each(|_| model.step());
+    for step in 1..=STEPS {
+        model.random = random(seed, step);
+        model.step();
+    }
     if model.runs == 0 {
         model.back_up();
     }
@@ -493,12 +512,19 @@ fn play(seed: u64, steps: usize, counts: &mut Counts) {
         assert!(!is_complete, "a complete backup was refused");
         model.restore("", &names, true);
     }
+    std::mem::take(&mut model.counts)
 }
 
 fn play_all(seeds: Range<u64>) {
-    const STEPS: usize = 20;
     let mut counts = Counts::new();
-    seeds.clone().for_each(|seed| play(seed, STEPS, &mut counts));
+    for together in seeds.clone().collect::<Vec<_>>().chunks(3) {
+        let threads: Vec<_> = together.iter().map(|&seed| std::thread::spawn(move || play(seed))).collect();
+        // All histories end, and so stop their brokers, before a failure is reported.
+        let results: Vec<_> = threads.into_iter().map(|thread| thread.join()).collect();
+        for (effect, count) in results.into_iter().flat_map(|result| result.expect("a history failed")) {
+            *counts.entry(effect).or_default() += count;
+        }
+    }
     eprintln!("seeds {seeds:?}: {counts:?}");
     // One history, which is repeated to debug it, need not have everything.
     if seeds.count() > 1 {

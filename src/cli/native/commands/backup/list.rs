@@ -3,13 +3,13 @@
 use serde::Serialize;
 
 use super::{Source, count_if_included};
-use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::style::Style;
 use crate::table::Table;
+use crate::{display, note};
 use logbus_model::plural;
-use logbus_transfer::backup::{Manifest, Run};
+use logbus_transfer::backup::{Backup, Manifest, Run, TopicStatus};
 
 /// Show the contents of a backup
 #[derive(Debug, clap::Args)]
@@ -48,11 +48,13 @@ struct TopicSummary<'a> {
     missed_offsets: i64,
     pruned_records: i64,
     groups: Vec<&'a str>,
+    #[serde(flatten)]
+    status: TopicStatus,
 }
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let backup = self.source.open(None)?;
+        let backup = self.source.open(Backup::open_at, None)?;
         let summary = Summary::of(backup.manifest());
         if self.runs {
             let names = || summary.runs.iter().map(|run| display::rfc3339(run.started_ms)).collect();
@@ -63,6 +65,8 @@ impl Args {
         if self.output.is_table() && !self.output.is_arranged() {
             print_out(&summary.footer())?;
         }
+        note::warn(&backup.manifest().unfinished(&|_| true));
+        note::warn(&backup.manifest().warnings(&|_| true));
         Ok(Exit::Done)
     }
 }
@@ -78,6 +82,7 @@ impl Summary<'_> {
             missed_offsets: topic.missed_offsets(),
             pruned_records: topic.pruned_records(),
             groups: topic.groups().collect(),
+            status: manifest.status(name, topic),
         });
         Summary {
             cluster_id: manifest.cluster_id.as_deref(),
@@ -101,6 +106,8 @@ impl Summary<'_> {
             ">SIZE",
             "NEWEST RECORD",
             ">GROUPS",
+            "STATE",
+            "COMPLETE AS OF",
             ">MISSED OFFSETS",
             ">PRUNED RECORDS",
         ];
@@ -114,6 +121,8 @@ impl Summary<'_> {
                 style.size(topic.bytes),
                 display::or_empty(topic.max_timestamp_ms, |ms| style.time(ms)),
                 topic.groups.len().to_string(),
+                state(topic.status).to_owned(),
+                display::or_empty(topic.status.complete_as_of_ms, |ms| style.time(ms)),
                 style.grouped(topic.missed_offsets),
                 style.grouped(topic.pruned_records),
             ];
@@ -130,6 +139,9 @@ impl Summary<'_> {
     }
 
     fn footer(&self) -> String {
+        // A backup is only as recent as its oldest topic.
+        let oldest_ms = self.topics.iter().filter_map(|topic| topic.status.complete_as_of_ms).min();
+        let as_of_ms = oldest_ms.filter(|_| self.complete).or(self.runs.last().map(|run| run.started_ms));
         format!(
             "{}, {} and {}\n{} backup of cluster {} as of {}\n",
             self.totals(),
@@ -137,8 +149,16 @@ impl Summary<'_> {
             count_if_included(self.subjects, "subject"),
             if self.complete { "complete" } else { "INCOMPLETE" },
             self.cluster_id.unwrap_or(display::EMPTY),
-            display::or_empty(self.runs.last(), |run| display::time(run.started_ms)),
+            display::or_empty(as_of_ms, display::time),
         )
+    }
+}
+
+const fn state(status: TopicStatus) -> &'static str {
+    match (status.complete, status.stale) {
+        (false, _) => "INCOMPLETE",
+        (true, true) => "stale",
+        (true, false) => "complete",
     }
 }
 

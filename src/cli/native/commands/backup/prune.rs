@@ -3,15 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::BucketArgs;
+use super::{BucketArgs, failure};
 use crate::connection::with_io_thread;
-use crate::display;
 use crate::error::{CliError, Exit};
 use crate::interrupt::stop_on_interrupt;
 use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::style::Style;
 use crate::table::Table;
+use crate::{display, note};
 use logbus_model::{TimestampMs, plural};
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_transfer::backup::{self, PruneOptions, PruneReport};
@@ -24,7 +24,7 @@ Examples:
   logbus backup prune nightly --keep 90d --topic 'orders*' --execute
 
 Records expire by their timestamps, from the start of each partition. The backup
-also keeps what a topic's own retention.ms kept at the last finished run, and all
+also keeps what a topic's own retention.ms kept at its last finished run, and all
 records of a compacted topic. Later runs do not add removed records again.")]
 pub struct Args {
     /// Backup directory, or URL such as s3://BUCKET/PATH
@@ -76,7 +76,9 @@ impl Args {
         let report = with_io_thread(|runtime| {
             let (stop, bar) = (runtime.block_on(async { stop_on_interrupt() }), PercentBar::new("pruning"));
             backup::prune(&location, &options, &stop, &mut |done, total| bar.show(done, total))
-        })??;
+        })?
+        .map_err(failure)?;
+        note::warn(&report.warnings);
         let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
         self.output.show("backup-prune", &report, names, |_, style| table(&report, style))?;
         if self.output.is_table() && !self.output.is_arranged() {

@@ -17,7 +17,7 @@ use logbus_client::Topics;
 use logbus_model::plural;
 use logbus_ops::groups::translated::TranslationState;
 use logbus_ops::topic_patterns::Rename;
-use logbus_transfer::backup::{Restore, RestoreOptions, RestoreReport};
+use logbus_transfer::backup::{Backup, Restore, RestoreOptions, RestoreReport};
 
 /// Restore a backup; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
@@ -46,7 +46,7 @@ pub struct Args {
     /// Set a config of new topics, or remove it with NAME=; may be repeated
     #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::commands::configs::parse_pair)]
     configs: Vec<(String, String)>,
-    /// Restore a backup whose last run did not finish
+    /// Also restore topics whose backup did not finish
     #[arg(long)]
     allow_incomplete: bool,
     /// Maximum bytes per second, such as 50MB
@@ -82,7 +82,9 @@ impl Args {
         self.source.bucket.url(&self.source.path)?;
         // Fail before a long stream is read.
         self.connect.run(|cluster| async move { cluster.metadata(Topics::None).await })?;
-        let backup = self.source.open(Some(&self.spool_dir.clone().unwrap_or_else(std::env::temp_dir)))?;
+        let backup = self
+            .source
+            .open(Backup::open_unchecked, Some(&self.spool_dir.clone().unwrap_or_else(std::env::temp_dir)))?;
         let cluster = self.connect.cluster()?;
         let report = block_on(async {
             let bar = PercentBar::new("verifying");

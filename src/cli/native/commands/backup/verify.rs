@@ -1,12 +1,13 @@
 //! `logbus backup verify`.
 
-use super::Source;
 use super::list::Summary;
-use crate::display;
+use super::{Source, failure};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::progress::PercentBar;
+use crate::{display, note};
 use logbus_model::plural;
+use logbus_transfer::backup::Backup;
 
 /// Check that a backup is intact and complete
 #[derive(Debug, clap::Args)]
@@ -15,8 +16,8 @@ Examples:
   logbus backup verify nightly
   gunzip < clicks.backup.gz | logbus backup verify -
 
-The exit code is 1 if the backup is damaged, and 5 if its last run did not
-finish.")]
+The exit code is 1 if the backup is damaged, 3 if its store is unreachable,
+and 5 if its last run or the backup of a topic did not finish.")]
 pub struct Args {
     #[command(flatten)]
     source: Source,
@@ -26,9 +27,9 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let backup = self.source.open(None)?;
+        let backup = self.source.open(Backup::open_unchecked, None)?;
         let bar = PercentBar::new("verifying");
-        backup.verify(&mut |done, total| bar.show(done, total))?;
+        backup.verify(&mut |done, total| bar.show(done, total)).map_err(failure)?;
         drop(bar);
         let summary = Summary::of(backup.manifest());
         self.output.show_pages(
@@ -42,11 +43,17 @@ impl Args {
             let offsets = plural(display::grouped(topic.missed_offsets()), "offset");
             note!("warning: the cluster deleted {offsets} of topic {name} before they were backed up");
         }
+        note::warn(&backup.manifest().warnings(&|_| true));
         if backup.manifest().is_complete() {
             return Ok(Exit::Done);
         }
-        Err(CliError::failed("the last run of the backup did not finish")
-            .with_hint("run `logbus backup create` again")
-            .with_exit(Exit::ConditionFails))
+        let error = match backup.manifest().unfinished(&|_| true).split_first() {
+            Some((message, details)) => CliError::failed(message).with_details(details.to_vec()).with_hint(
+                "run `logbus backup create` again for these topics; if one was deleted or recreated, start a new backup",
+            ),
+            None => CliError::failed("the last run of the backup did not finish")
+                .with_hint("run `logbus backup create` again"),
+        };
+        Err(error.with_exit(Exit::ConditionFails))
     }
 }

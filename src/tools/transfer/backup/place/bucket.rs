@@ -17,6 +17,7 @@ use super::blocking::{self, wait};
 use super::lease::Lease;
 use super::{Listing, MANIFEST, NewFile, Place};
 use logbus_bucket::{Bucket, BucketError, BucketErrorKind, Upload, Version};
+use logbus_client::ClientError;
 use logbus_ops::{OpsError, Result};
 
 const MAX_MANIFEST_BYTES: u64 = 1 << 30;
@@ -32,11 +33,22 @@ pub(in crate::backup) struct BucketPlace {
     lease_timeout: Duration,
 }
 
-/// Adds a hint to the failure of a request.
+/// Stands for an address in an outage. The released error enums cannot get a variant for stores.
+const STORE: &str = "the object store";
+
+/// Returns the message of an error that is an outage of a bucket, and so says nothing about the backup.
+pub fn store_outage(error: &OpsError) -> Option<&str> {
+    let OpsError::Client(ClientError::Unreachable { tried }) = error else { return None };
+    tried.iter().find(|(address, _)| address == STORE).map(|(_, message)| message.as_str())
+}
+
+/// Classifies the failure of a request, and adds a hint.
 pub(in crate::backup) fn bucket_error(error: &BucketError) -> OpsError {
+    if error.is_outage() {
+        return ClientError::Unreachable { tried: vec![(STORE.to_owned(), error.to_string())] }.into();
+    }
     let hint = match error.kind() {
         BucketErrorKind::Denied => "check the credentials in the environment; `logbus backup create --help` lists them",
-        BucketErrorKind::TimedOut => "check the network, or raise --bucket-timeout; then run the command again",
         BucketErrorKind::NotFound => "restore the object from the bucket's versions, or use another copy of the backup",
         _ => "check the URL, the endpoint and the region; then run the command again",
     };

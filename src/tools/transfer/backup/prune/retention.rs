@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::frame::Records;
-use super::super::manifest::{FileEntry, Manifest, Topic};
+use super::super::manifest::{FileEntry, Manifest};
 use super::PruneOptions;
 use crate::transfer::preflight::{has_policy, limit};
 use logbus_client::At;
@@ -19,19 +19,20 @@ pub(super) struct Cutoff {
 
 impl Cutoff {
     /// Later runs never read a removed record again, so the backup keeps all that the topic's retention time kept at
-    /// the last finished run. That also keeps a backup from draining away after its runs have stopped.
-    pub(super) fn of(manifest: &Manifest, topic: &Topic, options: &PruneOptions) -> Cutoff {
+    /// the last run that finished the topic. That also keeps a backup from draining away after its runs have stopped.
+    pub(super) fn of(manifest: &Manifest, name: &str, options: &PruneOptions) -> Cutoff {
+        let topic = &manifest.topics[name];
         let requested = Cutoff { before_ms: Some(options.before_ms), kept_by: None };
         let never = |reason: &str| Cutoff { before_ms: None, kept_by: Some(reason.to_owned()) };
         let configs = topic.source_configs().effective();
-        let last_run = manifest.runs.iter().rfind(|run| run.finished_ms.is_some());
-        match (configs.get("cleanup.policy"), limit(&configs, "retention.ms"), last_run) {
+        let complete_as_of_ms = manifest.progress(name, topic).complete_as_of_ms;
+        match (configs.get("cleanup.policy"), limit(&configs, "retention.ms"), complete_as_of_ms) {
             _ if options.ignore_retention => requested,
             (Some(policy), ..) if !has_policy(&configs, "delete") => never(&format!("cleanup.policy={policy}")),
             (None, ..) | (_, None, _) => never("unknown configs"),
             (_, Some(i64::MAX), _) => never("retention.ms=-1"),
             (_, _, None) => never("no finished run"),
-            (_, Some(retention_ms), Some(run)) => match run.started_ms.saturating_sub(retention_ms) {
+            (_, Some(retention_ms), Some(as_of_ms)) => match as_of_ms.saturating_sub(retention_ms) {
                 expired_ms if expired_ms >= options.before_ms => requested,
                 expired_ms => Cutoff {
                     before_ms: Some(expired_ms).filter(|&ms| ms > 0),
@@ -77,17 +78,19 @@ impl Expiry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::Run;
+    use crate::backup::{Run, Topic};
 
     #[test]
     fn a_backup_keeps_what_the_topic_kept_at_the_last_finished_run() {
-        let finished = Run { started_ms: 1_000, finished_ms: Some(1_001), ..Run::default() };
+        let finished = Run { started_ms: 1_000, finished_ms: Some(1_001), all_topics: true, ..Run::default() };
         let runs = vec![finished, Run { started_ms: 9_000, ..Run::default() }];
         let cutoff = |runs: &[Run], configs: &str, ignore_retention| {
             let pairs = configs.split(' ').filter_map(|pair| pair.split_once('='));
             let topic = Topic { configs: pairs.map(|(k, v)| (k.into(), v.into())).collect(), ..Topic::default() };
             let options = PruneOptions { before_ms: 800, ignore_retention, ..PruneOptions::default() };
-            let found = Cutoff::of(&Manifest { runs: runs.to_vec(), ..Manifest::default() }, &topic, &options);
+            let manifest =
+                Manifest { runs: runs.to_vec(), topics: [("t".into(), topic)].into(), ..Manifest::default() };
+            let found = Cutoff::of(&manifest, "t", &options);
             (found.before_ms, found.kept_by.unwrap_or_default())
         };
         for (configs, before_ms, kept_by) in [

@@ -37,9 +37,10 @@ pub(super) fn while_loading(topic: &Topic, options: &RestoreOptions, defaults: &
     let mut configs = after_loading(topic, options, defaults);
     let is_chosen = |name: &str| options.configs.iter().any(|(chosen, _)| chosen == name);
     configs.retain(|name, _| !TIMESTAMP_LIMITS.contains(&name.as_str()) || is_chosen(name));
-    // While copying is disabled, the local retention must equal the whole retention.
+    // While copying is disabled, the local retention must equal the whole retention, which -2 stands for. Without
+    // an override, the broker's own local retention would apply.
     if configs.get("remote.log.copy.disable").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        configs.retain(|name, _| !name.starts_with("local.retention."));
+        configs.extend(["local.retention.ms", "local.retention.bytes"].map(|name| (name.to_owned(), "-2".to_owned())));
     }
     let mut set = |name: &str, value: &str| configs.insert(name.to_owned(), value.to_owned());
     set(LOADING_MARKER.0, LOADING_MARKER.1);

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::super::OnProgress;
+use super::super::damage::RecordReader;
 use super::super::pace::Pace;
-use super::super::{Backup, OnProgress};
 use super::target::TargetTopic;
 use crate::fetch::{Batch, batch_error};
 use crate::transfer::{Ack, QueueId, Writer, WriterOptions};
@@ -51,7 +52,7 @@ impl Load {
 /// of the backup.
 pub(super) async fn load(
     cluster: &Cluster,
-    backup: &Backup,
+    mut reader: RecordReader<'_>,
     topics: &BTreeMap<String, TargetTopic>,
     mut pace: Pace,
     stop: &AtomicBool,
@@ -75,7 +76,6 @@ pub(super) async fn load(
     if loads.is_empty() {
         return Ok(written);
     }
-    let mut reader = backup.records();
     while let Some(records) = reader.next(on_progress)? {
         // Skipping records does not wait for anything, but requests and signals must still be served.
         tokio::task::yield_now().await;

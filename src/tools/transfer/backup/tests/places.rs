@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::batch;
+use crate::backup::damage::RecordReader;
 use crate::backup::frame::Records;
 use crate::backup::place::{BucketPlace, Listing, NewFile, Place};
 use crate::backup::session::Session;
@@ -59,7 +60,7 @@ fn add_files(location: &Location, files: &[&[(i32, i64)]]) {
 /// Verifies the backup and the counts in its manifest, and returns the timestamps of each partition.
 fn read(location: &Location) -> [Vec<i64>; 2] {
     let backup = Backup::open_at(location).unwrap();
-    let (mut reader, mut times) = (backup.records(), [Vec::new(), Vec::new()]);
+    let (mut reader, mut times) = (RecordReader::new(&backup, &[]), [Vec::new(), Vec::new()]);
     while let Some(records) = reader.next(&mut |_, _| {}).unwrap() {
         times[records.at.1 as usize].extend(records.batches.iter().map(|batch| batch.header.max_timestamp.0));
     }
@@ -227,6 +228,30 @@ fn a_reader_tells_a_pruned_file_from_a_lost_one() {
         assert!(error(&current).starts_with("cannot read") && error(&current).contains(&lost));
         assert!(Backup::open_at(&location).unwrap_err().to_string().ends_with(&format!("{lost}: the file is missing")));
     }
+}
+
+#[test]
+fn a_restore_skips_only_the_damage_that_its_plan_has_found() {
+    let temp = tempfile::tempdir().unwrap();
+    let location = Location::directory(temp.path());
+    add_files(&location, &FILES);
+    let flip = |file: &str| {
+        let mut bytes = fs::read(temp.path().join(file)).unwrap();
+        bytes[40] ^= 1;
+        fs::write(temp.path().join(file), bytes).unwrap();
+    };
+    let count = |reader: &mut RecordReader<'_>| {
+        std::iter::from_fn(|| reader.next(&mut |_, _| {}).transpose()).try_fold(0, |sum, read| read.map(|_| sum + 1))
+    };
+    flip("00000001.records");
+    let backup = Backup::open_at(&location).unwrap();
+    let mut plan = RecordReader::skipping_damage(&backup);
+    assert_eq!(count(&mut plan).unwrap(), 7);
+    let damage = plan.finish();
+    assert_eq!(count(&mut RecordReader::new(&backup, &damage.gaps)).unwrap(), 7);
+    flip("00000002.records");
+    let error = count(&mut RecordReader::new(&backup, &damage.gaps)).unwrap_err();
+    assert!(error.to_string().contains("00000002.records: the frame at byte 16"), "{error}");
 }
 
 #[test]
