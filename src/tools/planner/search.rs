@@ -298,7 +298,13 @@ impl<'s, 'a> Search<'s, 'a> {
     /// Returns the steps that move one item onto a broker and another off it: swaps, and paths through the broker.
     fn double_steps(&mut self, broker: usize) -> Vec<(f64, Step)> {
         let [onto, off] = self.shifts(broker);
-        if onto.len() * off.len() > MAX_PAIRS {
+        let mut pairs = onto.len() * off.len();
+        // Fewer shifts are certain to fit. Counting only those would reveal steps that the last search has not tried.
+        if std::mem::take(&mut self.is_certain) {
+            pairs = self.shifts(broker).iter().map(Vec::len).product();
+            self.is_certain = true;
+        }
+        if pairs > MAX_PAIRS {
             return self.swaps(&onto, &off);
         }
         self.budget = self.budget.saturating_sub(onto.len() * off.len() / 4);
