@@ -179,7 +179,7 @@ struct Version {
 }
 
 impl Manifest {
-    /// Returns whether the last run has finished, and every topic was saved to its end by the last run that selected it.
+    /// Returns whether the last run has finished, and no topic is unfinished.
     pub fn is_complete(&self) -> bool {
         self.has_last_run_finished() && self.unfinished(&|_| true).is_empty()
     }

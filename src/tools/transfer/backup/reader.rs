@@ -9,7 +9,7 @@ use super::damage::RecordReader;
 use super::frame::{Frame, FrameReader, Records};
 use super::manifest::{DataFile, FileEntry, Manifest};
 use super::place::{self, Listing, Location, Place, Stored};
-use super::{OnProgress, damaged, io_error};
+use super::{OnProgress, io_error};
 use logbus_ops::{OpsError, Result};
 
 /// An opened backup.

@@ -117,7 +117,8 @@ impl<'a> Restore<'a> {
     /// Verifies the backup and works out what to restore. Progress is counted in bytes.
     ///
     /// # Errors
-    /// Fails if a selected topic is unfinished or damaged, or if the cluster or the registry has data that conflicts with it.
+    /// Fails if a selected topic is unfinished or damaged, or if the cluster or the registry has data that
+    /// conflicts with the backup.
     pub async fn plan(
         cluster: &'a Cluster,
         backup: &'a Backup,

@@ -49,7 +49,8 @@ impl Args {
         }
         let error = match backup.manifest().unfinished(&|_| true).split_first() {
             Some((message, details)) => CliError::failed(message).with_details(details.to_vec()).with_hint(
-                "run `logbus backup create` again for these topics; if one was deleted or recreated, start a new backup",
+                "run `logbus backup create` again for these topics; if one was deleted or recreated, start a new \
+                 backup",
             ),
             None => CliError::failed("the last run of the backup did not finish")
                 .with_hint("run `logbus backup create` again"),
