@@ -13,6 +13,9 @@ use logbus_transfer::transfer::TopicIdentity;
 use crate::Result;
 
 const MAX_TOPICS_PER_COMMIT: usize = 200;
+const MAX_PROBLEMS: usize = 20;
+/// Maximum length of a problem, in characters.
+const MAX_PROBLEM_LEN: usize = 240;
 /// Maximum size of a note, slightly below Kafka's default `offset.metadata.max.bytes`.
 const MAX_BYTES: usize = 4_000;
 
@@ -52,6 +55,12 @@ impl Note {
             note.problems.push("the standby had further problems".to_owned());
         }
     }
+}
+
+/// Returns problems as a note has them. What follows a semicolon is advice for the running copy.
+pub(crate) fn shortened(problems: impl Iterator<Item = String>) -> Vec<String> {
+    let shorten = |problem: String| problem.chars().take_while(|c| *c != ';').take(MAX_PROBLEM_LEN).collect();
+    problems.take(MAX_PROBLEMS).map(shorten).collect()
 }
 
 fn parse(offsets: impl Iterator<Item = (At, CommittedOffset)>) -> Notes {

@@ -7,7 +7,7 @@ use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
-use logbus_transfer::transfer::{TopicIdentity, preflight};
+use logbus_transfer::transfer::TopicIdentity;
 
 use crate::origins::Origins;
 use crate::{Result, blocked, failover, notes, view, with_hint};
@@ -72,6 +72,12 @@ impl Plan {
         Ok(vec![(self.from.clone(), self.to.clone())])
     }
 
+    /// Returns a sentence if the copy leaves out some of a topic's records on purpose.
+    pub(crate) fn selection(&self) -> Option<String> {
+        let is_whole = self.template.filter.is_empty() && self.template.partitions.is_none();
+        (!is_whole).then(|| "the copy has only the records that its filter or --partitions selects".to_owned())
+    }
+
     /// Returns the job for one topic.
     pub(crate) fn job(&self, from: &str, to: &str) -> Job {
         let resume = match &self.template.resume {
@@ -109,7 +115,7 @@ impl Plan {
                 copy::check_progress(&self.job(from, to), [&source, &destination]).await?;
             }
             let pairs = copy::describe_pairs(job, &names).await?;
-            let failed_over = self.check_failover(&names, &pairs).await?;
+            let failed_over = self.check_failover(&names).await?;
             if job.until == Until::Never || !copy::is_same_cluster(&job.source, &job.destination).await? {
                 Origins::read(self, &names).await?.refuse_loops()?;
             }
@@ -133,22 +139,12 @@ impl Plan {
     }
 
     /// Returns the destinations that have failed over. A copy may only append their missing records.
-    async fn check_failover(&self, names: &[(String, String)], pairs: &[TopicPair]) -> Result<Vec<String>> {
+    async fn check_failover(&self, names: &[(String, String)]) -> Result<Vec<String>> {
         if self.template.until == Until::Never || self.groups.is_some() {
             return failover::check_not_fenced(self, names).await.map(|()| Vec::new());
         }
         let fenced = failover::fenced(self, names, &notes::listed(&self.template.destination).await?).await?;
-        let fenced = Vec::from_iter(fenced.into_iter().map(|(topic, _)| topic));
-        let is_at_risk = |pair: &&TopicPair| {
-            fenced.contains(&pair.to) && preflight::has_policy(&pair.destination_configs, "compact")
-        };
-        match pairs.iter().find(is_at_risk).filter(|_| !self.options.accepts_gaps) {
-            Some(TopicPair { to, .. }) => Err(blocked(
-                format!("{to} is compacted and has failed over, so old records would replace its newer values"),
-                "leave it out, or copy it to another name; --accept-gaps appends the records all the same",
-            )),
-            None => Ok(fenced),
-        }
+        Ok(fenced.into_iter().map(|(topic, _)| topic).collect())
     }
 
     /// Transfers the subjects of these topics, or all. Returns a message for each that has failed.

@@ -443,7 +443,7 @@ impl Reassign {
             && let Ok((limits, _)) = throttle::available_limits(cluster).await
             && !limits.moved_topics.is_empty()
         {
-            let topics = list(limits.moved_topics.into_iter());
+            let topics = list(limits.moved_topics);
             warnings
                 .push(format!("this removes the throttled replicas of {topics}, as left by an earlier reassignment"));
         }

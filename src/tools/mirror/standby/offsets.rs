@@ -11,7 +11,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use super::synced::{Synced, SyncedOffsets};
 use super::{GroupCounts, Health, Notice, Standby};
 use crate::{Result, with_hint};
-use logbus_client::{At, CommittedOffset, Isolation, OffsetAt};
+use logbus_client::{At, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
 use logbus_transfer::copy::Copied;
@@ -127,7 +127,8 @@ impl Syncer<'_> {
         }
         synced.retain(|group| destination.groups.contains_key(group));
         self.note_deletions(&source, &destination);
-        let (mut wanted, mut skipped) = self.translate(&source);
+        let names = Vec::from_iter(standby.topics.borrow().keys().cloned());
+        let (mut wanted, mut skipped) = self.translate(&source, &job.source.metadata(Topics::Named(&names)).await?);
         let partitions: BTreeSet<&At> = wanted.values().flat_map(BTreeMap::keys).to_set();
         let earliest: Vec<_> = partitions.into_iter().map(|at| (at.clone(), OffsetAt::Earliest)).collect();
         let starts = job.destination.list_offsets(earliest, Isolation::ReadUncommitted).await?;
@@ -243,15 +244,19 @@ impl Syncer<'_> {
     }
 
     /// Returns the new offsets of each group, and the groups that lack one, with the reason.
-    fn translate<'s>(&mut self, source: &'s SourceOffsets) -> (AllWanted<'s>, BTreeMap<String, String>) {
+    fn translate<'s>(
+        &mut self,
+        source: &'s SourceOffsets,
+        metadata: &Metadata,
+    ) -> (AllWanted<'s>, BTreeMap<String, String>) {
         let (mut wanted, mut pending, mut unmapped) =
             (AllWanted::new(), BTreeMap::new(), BTreeMap::<At, BTreeSet<i64>>::new());
         let topics = self.standby.topics.borrow();
         let status = self.standby.status.lock();
         for (group, offsets) in &source.groups {
             for (at @ (name, index), committed) in offsets.iter().filter(|(at, _)| status.topics.contains_key(&at.0)) {
-                let Some((topic, copied)) = topics.get(name).and_then(|topic| Some((topic, topic.copied.as_ref()?)))
-                else {
+                let open = topics.get(name).and_then(|topic| Some((topic, topic.copied.as_ref()?)));
+                let Some((topic, copied)) = open.filter(|(_, copied)| copied.has_same_source(metadata)) else {
                     pending.insert(group.clone(), format!("its topic {name} is not being copied"));
                     continue;
                 };

@@ -17,9 +17,6 @@ use logbus_transfer::copy::{self, TopicPair};
 use logbus_transfer::transfer::TransferError;
 use logbus_transfer::transfer::preflight::{self, Configs, SourceConfigs};
 
-/// Maximum length of a problem in a note, in characters.
-const MAX_PROBLEM_LEN: usize = 240;
-const MAX_PROBLEMS: usize = 20;
 /// Time between the first syncs, so that the notes soon have the state of the copy.
 const START_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -134,10 +131,7 @@ impl Follower<'_> {
 
     fn notes(&self, origins: Origins) -> notes::Notes {
         let status = self.standby.status.lock();
-        let problems = status.problems().into_iter().take(MAX_PROBLEMS);
-        // What follows the semicolon is advice for a running standby.
-        let shorten = |problem: String| problem.chars().take_while(|c| *c != ';').take(MAX_PROBLEM_LEN).collect();
-        let problems: Vec<String> = problems.map(shorten).collect();
+        let problems = notes::shortened(self.standby.plan.selection().into_iter().chain(status.problems()));
         origins.into_notes(|from| Note {
             complete_until_ms: status.topics.get(from).and_then(|topic| topic.complete_until_ms),
             lag_records: status.topics.get(from).and_then(|topic| topic.lag_records),

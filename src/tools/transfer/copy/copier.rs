@@ -1,11 +1,12 @@
 //! Copies one topic, in as many steps as its caller likes.
 //!
-//! `open` checks that saved progress still applies, `records` decides what to do with each batch and record,
+//! `open` checks that saved progress still applies and is not `outdated`, `records` decides what to do with each batch and record,
 //! `destinations` tracks what the destination has acknowledged, and `checkpoints` saves that.
 
 mod checkpoints;
 mod destinations;
 mod open;
+mod outdated;
 mod records;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -191,8 +192,9 @@ impl Copier {
     pub fn copied(&self) -> Copied {
         let maps = self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.map.clone()?)));
         let rewrites_ids = self.options.schemas.as_ref().is_some_and(|schemas| schemas.rewrites_ids());
-        let foreign = self.state.foreign.clone();
-        Copied { job: Arc::clone(&self.job), next: self.resume_offsets(), maps: maps.collect(), foreign, rewrites_ids }
+        let (job, next, foreign) = (Arc::clone(&self.job), self.resume_offsets(), self.state.foreign.clone());
+        let source_id = Some(self.state.id.clone()).filter(|id| !id.is_empty());
+        Copied { job, source_id, next, maps: maps.collect(), foreign, rewrites_ids }
     }
 
     /// Sets the time at which the source last had no record that the copy lacks, if it is known.
@@ -392,13 +394,16 @@ impl Copier {
             return Ok(());
         }
         let destination = self.mirror_topic().unwrap_or("the destination topic");
-        Err(TransferError::Ops(OpsError::blocked(
-            format!("cannot continue the copy: {fact}"),
-            format!(
-                "add --accept-gaps to continue all the same; for an exact copy, delete {destination} in the destination, \
-                 and run the command again with --create-topics"
+        let exact = match self.options.has_failed_over {
+            true => format!(
+                "{destination} is in use after a failover, so use the standby's latest --state, or another name"
             ),
-        )))
+            false => format!(
+                "for an exact copy, delete {destination} in the destination, and run the command again with --create-topics"
+            ),
+        };
+        let hint = format!("add --accept-gaps to continue all the same; {exact}");
+        Err(TransferError::Ops(OpsError::blocked(format!("cannot continue the copy: {fact}"), hint)))
     }
 
     /// Saves the result of the recovery, after which the trackers start again at the first deferred record.
@@ -423,7 +428,8 @@ impl Copier {
             let Counts { read, filtered, unrouted, .. } = self.counts;
             self.counts = Counts { read: read - filtered - unrouted, filtered: 0, unrouted: 0, ..self.counts };
         }
-        self.finish().await
+        self.finish().await?;
+        self.check_progress_is_latest().await
     }
 }
 

@@ -43,6 +43,7 @@ mod tests {
     fn a_group_moves_only_across_copied_records() {
         let mut foreign = ForeignRecords::before(10);
         assert!(foreign.add(100..600));
+        assert_eq!(serde_json::from_str(r#"{"before":10,"later":[100,600]}"#).ok(), Some(foreign), "the stored form");
         for (current, start, new, expected) in [
             (None, 0, 100, None),
             (None, 0, 610, Some(100)),

@@ -20,7 +20,7 @@ use super::route::{Partitioning, Route};
 use super::state::Resume;
 use crate::fetch;
 use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
-use logbus_client::{At, CommittedOffset, LocalBoxFuture, OffsetAt, glob_matches};
+use logbus_client::{At, CommittedOffset, LocalBoxFuture, Metadata, OffsetAt, Topics, glob_matches};
 use logbus_model::{CollectRows as _, TimestampMs, plural};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
 use logbus_ops::{OpsError, Result};
@@ -47,6 +47,8 @@ pub struct Translation {
 pub struct Copied {
     /// The job.
     pub job: Arc<Job>,
+    /// The ID of the source topic, if it has one.
+    pub source_id: Option<String>,
     /// The offset up to which each source partition is copied.
     pub next: BTreeMap<i32, i64>,
     /// The offset maps.
@@ -67,6 +69,13 @@ impl Copied {
             (Route::Topic(to), Partitioning::Keep) => Ok(to),
             _ => Err(OpsError::Invalid("offsets can be translated only if records keep their partitions".into())),
         }
+    }
+
+    /// Returns whether the source topic is still the one that was copied. Read `metadata` after the groups' offsets, which
+    /// may otherwise be those of a new topic.
+    pub fn has_same_source(&self, metadata: &Metadata) -> bool {
+        let current = metadata.topics.get(&self.job.from).filter(|topic| topic.error.is_ok());
+        current.is_some_and(|topic| self.source_id.as_ref().is_none_or(|id| *id == topic.id.to_string()))
     }
 
     /// Looks up an offset of a partition in its map.
@@ -159,6 +168,7 @@ impl Job {
 pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) -> Result<Translation> {
     let copied = |(job, report): &(Job, Report)| Copied {
         job: Arc::new(job.clone()),
+        source_id: None,
         next: report.next.clone(),
         maps: BTreeMap::new(),
         foreign: BTreeMap::new(),
@@ -188,8 +198,14 @@ fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> L
         }
         let mut translated: BTreeMap<&String, Vec<TranslatedOffset>> = BTreeMap::new();
         let mut seen = BTreeSet::new();
+        let names = Vec::from_iter(copies.iter().map(|copied| copied.job.from.clone()));
+        let metadata = first.source.metadata(Topics::Named(&names)).await?;
         for copied in copies {
             let (topic, to) = (&copied.job.from, copied.destination()?);
+            if !copied.has_same_source(&metadata) {
+                result.failures.push(format!("topic {topic} was deleted or recreated after it was copied"));
+                continue;
+            }
             let is_read = |index: &&i32| source.of((topic.clone(), **index)).next().is_some();
             let partitions: Vec<At> = copied.next.keys().filter(is_read).map(|index| (to.to_owned(), *index)).collect();
             for (at, start) in fetch::log_offsets(&first.destination, &partitions, OffsetAt::Earliest).await? {

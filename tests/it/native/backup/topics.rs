@@ -203,8 +203,8 @@ fn backups_without_the_progress_of_topics_are_restored_and_resumed() {
     restore_and_resume("backups-format-8.tar.gz", "audit, orders may be stale", "audit, orders may be unfinished");
 }
 
-/// Format 9 adds `progress` to the topics of the manifest.
+/// Format 13 adds `progress` to the topics of the manifest.
 #[test]
 fn backups_with_the_progress_of_topics_are_restored_and_resumed() {
-    restore_and_resume("backups-format-9.tar.gz", "topic orders is stale", "topic orders did not finish");
+    restore_and_resume("backups-format-13.tar.gz", "topic orders is stale", "topic orders did not finish");
 }

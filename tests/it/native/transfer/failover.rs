@@ -1,5 +1,7 @@
 //! `failover`, and the groups, redrives and registries around a standby.
 
+use rustix::process::Signal;
+
 use super::{Site, Transaction, sites, sites_of, values};
 use crate::support::harness::{Broker, wait_until};
 use crate::support::http::request;
@@ -38,8 +40,8 @@ fn a_failover_stops_a_standby_and_allows_only_the_missing_records() {
     destination.expect(0, "failover --execute", "already fenced");
     [STANDBY, LAST_COPY].iter().for_each(|line| drop(source.expect(1, line, "the copy is fenced")));
     destination.fill("t", 50..52);
+    source.expect(1, "copy t* t* @TO --state lost", "there is no saved progress");
     source.expect(1, "copy * * @TO --state s", "keyed is compacted and has failed over");
-    source.done("copy t* t* @TO --state s");
     assert_eq!(destination.values("t", 0), [values(0..10), values(50..52), values(10..12)].concat());
 }
 
@@ -171,4 +173,43 @@ fn two_clusters_with_the_same_id_are_told_apart_by_their_topics() {
     source.done(LAST_COPY);
     source.expect(0, "copy * * @TO --verify", "the copy is equal: 1 topic, 1 group");
     source.expect(2, "copy * *", "into itself");
+}
+
+#[test]
+fn the_offsets_of_a_recreated_topic_are_not_translated_into_the_old_ones_copy() {
+    let (source, destination) = with_stopped_standby();
+    source.done("topics create other");
+    source.commit_directly("app", "t", 2);
+    let standby = source.spawn(STANDBY);
+    standby.wait(|| destination.offset("app", "t") == Some(2));
+    standby.signal(Signal::STOP);
+    source.recreate("t", 1);
+    source.fill("t", 0..20);
+    source.commit_directly("app", "t", 8);
+    standby.signal(Signal::CONT);
+    standby.wait_for("group app is not synced");
+    assert_eq!(destination.offset("app", "t"), Some(2));
+}
+
+#[test]
+fn progress_from_a_backup_is_refused() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..5);
+    source.done("copy t t @TO --create-topics --state s");
+    std::fs::copy(source.path("s"), source.path("old")).unwrap();
+    source.fill("t", 5..10);
+    source.done("copy t t @TO --state s");
+    source.expect(1, "copy t t @TO --state old", "the saved progress is outdated");
+    assert_eq!(destination.values("t", 0), values(0..10));
+}
+
+#[test]
+fn a_failover_reports_the_last_run() {
+    let (source, destination) = with_stopped_standby();
+    let filtered = source.spawn(&format!("{STANDBY} --partitions 0"));
+    filtered.wait(|| destination.run("failover", "").err.contains("only the records that its filter"));
+    drop(filtered);
+    source.done(LAST_COPY);
+    destination.done("failover");
 }

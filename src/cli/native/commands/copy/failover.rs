@@ -47,9 +47,7 @@ impl FailoverArgs {
         }
         CliError::failed("the standby may lack more than the latest records")
             .with_details(result.problems.into_iter().collect())
-            .with_hint(
-                "check each before you start its clients; `logbus groups reset-offsets --to-earliest` skips no record",
-            )
+            .with_hint("check each of these before you start the clients that it affects")
             .print();
         Ok(Exit::Partly)
     }

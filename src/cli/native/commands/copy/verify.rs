@@ -36,7 +36,7 @@ pub(super) fn run(plan: &Plan, output: &Output) -> Result<Exit, CliError> {
     }
     CliError::failed(format!("the copy has {}", plural(result.differences.len(), "difference")))
         .with_details(listed(&result.differences))
-        .with_hint("if the copy only lags, stop the source's clients and resume it; otherwise delete the topic or group in the destination, and copy it again")
+        .with_hint("if the copy only lags, stop the source's clients and resume it; otherwise, unless the destination is in use, delete the topic or group there and copy it again")
         .print();
     Ok(Exit::ConditionFails)
 }

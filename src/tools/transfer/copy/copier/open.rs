@@ -59,27 +59,37 @@ impl Copier {
         }
         self.is_resumed.get_or_insert(is_resumed);
         if is_first_run {
-            self.note_earlier_records();
+            self.note_earlier_records()?;
             self.note_missing_progress(&extents);
+        } else if self.recovery.is_none() && self.state.in_flight_limits.is_empty() {
+            self.check_progress_is_latest().await?;
         }
         Ok(extents)
     }
 
     /// Reports a destination that already has records. The progress of an earlier run may have been lost: a group's
     /// offsets expire, and are deleted with their topic.
-    fn note_earlier_records(&mut self) {
+    fn note_earlier_records(&mut self) -> Result<()> {
         let has_records = self.written.values().any(|end| end.offset > 0);
         let is_asked = self.options.must_be_exact || !matches!(self.job.resume, Resume::No);
-        let Some(topic) = self.mirror_topic().filter(|_| has_records && is_asked) else { return };
+        let Some(topic) = self.mirror_topic().filter(|_| has_records && (is_asked || self.options.has_failed_over))
+        else {
+            return Ok(());
+        };
+        if self.options.has_failed_over {
+            return self
+                .accept_gap(format!("there is no saved progress, so all of {} would be added again", self.job.from));
+        }
         let fact = format!(
             "{topic} has been written to, but there is no saved progress, so all of {} is added",
             self.job.from
         );
         if self.options.must_be_exact && matches!(self.job.resume, Resume::Group(_)) {
-            self.note_gap(fact)
+            self.note_gap(fact);
         } else {
-            self.warn(fact)
+            self.warn(fact);
         }
+        Ok(())
     }
 
     /// Reports that a redrive starts from the beginning. Its destination cannot show whether an earlier one has run.
