@@ -240,15 +240,15 @@ fn every_search_in_the_console_reports_records_that_it_could_not_compare() {
 fn a_resumed_copy_keeps_the_time_that_since_first_meant() {
     let (broker, directory) = (Broker::start(), tempfile::tempdir().unwrap());
     let bootstrap = broker.bootstrap();
-    ["t", "u"].iter().for_each(|topic| TestClient::connect(&bootstrap).create(topic, 1, &[]));
+    ["t", "u", "v"].iter().for_each(|topic| TestClient::connect(&bootstrap).create(topic, 1, &[]));
     let state = directory.path().join("state");
-    let stores = [format!("--state {}", state.display()), "--group g".to_owned()];
+    let stores = [format!("u --state {}", state.display()), "v --group g".to_owned()];
     let copied = |store: &str, since: &str| {
-        data(&exits(0, &bootstrap, &format!("copy t u -o json --since {since} {store}")))["copied"].clone()
+        data(&exits(0, &bootstrap, &format!("copy t {store} -o json --since {since}")))["copied"].clone()
     };
     stores.iter().for_each(|store| assert_eq!(copied(store, "-1s"), 0));
     fill(&bootstrap, "t", 0..3);
-    assert!(wait_until(|| copied("--dry-run", "-1s") == 0), "the records become older than a second");
+    assert!(wait_until(|| copied("u --dry-run", "-1s") == 0), "the records become older than a second");
     stores.iter().for_each(|store| assert_eq!(copied(store, "-1s"), 3, "{store}"));
     fill(&bootstrap, "t", 3..4);
     assert_eq!(copied(&stores[1], "2100-01-01T00:00:00Z"), 0, "another time replaces the saved one");

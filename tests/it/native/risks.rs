@@ -205,7 +205,8 @@ fn repeating_a_partial_undo_spares_later_changes() {
 #[test]
 fn a_single_recent_commit_without_a_member_draws_a_warning() {
     let (broker, client) = broker_with_records(&[0, 0]);
-    assert!(wait_until(|| commit(&client, 1)));
+    done(&broker, "groups reset-offsets other --topic t --to-earliest --execute");
+    assert!(commit(&client, 1));
     assert_has(&done(&broker, "groups reset-offsets job --topic t --to-earliest"), "a recent commit without a member");
 }
 

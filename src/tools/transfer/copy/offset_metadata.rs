@@ -66,9 +66,14 @@ pub fn is_translated(metadata: &str) -> bool {
     })
 }
 
-/// Returns whether it belongs to a copy or a redrive that has sent more records than its offset says.
-pub(super) fn is_unfinished(metadata: &str) -> bool {
-    matches!(parse(metadata), Some(Progress::Copy(note)) if note.under_way.is_some())
+/// Returns whether it belongs to a redrive that has sent more records than its offset says.
+pub(super) fn is_unfinished_redrive(metadata: &str) -> bool {
+    matches!(parse(metadata), Some(Progress::Copy(note)) if note.under_way.is_some() && note.destination.is_none())
+}
+
+/// Returns the same for a copy.
+pub(super) fn is_unfinished_copy(metadata: &str) -> bool {
+    matches!(parse(metadata), Some(Progress::Copy(note)) if note.under_way.is_some() && note.destination.is_some())
 }
 
 #[cfg(test)]

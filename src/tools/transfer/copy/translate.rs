@@ -221,11 +221,11 @@ fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> L
                         Some(new) => copied.move_group((&at, start), committed, current, (new, &look_up)),
                         None => (None, Some(format!("its record is not in {to}"))),
                     };
-                    let is_unfinished = offset_metadata::is_unfinished(&committed.metadata)
+                    let is_unfinished = offset_metadata::is_unfinished_redrive(&committed.metadata)
                         || offset_metadata::offsets(old, &committed.metadata)
                             .iter()
                             .any(|old| !found.contains_key(old));
-                    let unfinished = || "its copy or redrive is unfinished, and may send records twice".to_owned();
+                    let unfinished = || "its redrive is unfinished, and may send records twice".to_owned();
                     if let Some(reason) = reason.or_else(|| is_unfinished.then(unfinished)) {
                         let partition = format!("{topic}-{}", at.1);
                         result
@@ -239,6 +239,11 @@ fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> L
         for glob in patterns.iter().filter(|glob| !seen.iter().any(|group| glob_matches(glob, group))) {
             let messages = if glob == "*" { &mut result.warnings } else { &mut result.failures };
             messages.push(format!("no group that matches {glob} has committed offsets for the copied partitions"));
+        }
+        for (group, offsets) in source.groups.iter().filter(|(group, _)| seen.contains(group)) {
+            if offsets.values().any(|each| offset_metadata::is_unfinished_copy(&each.metadata)) {
+                result.warnings.push(format!("the copy of group {group} is unfinished, and may send records twice"));
+            }
         }
         let active: Vec<&str> =
             seen.iter().filter(|group| source.active.contains(**group)).map(|g| g.as_str()).collect();

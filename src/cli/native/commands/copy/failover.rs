@@ -27,6 +27,9 @@ pub struct FailoverArgs {
     /// Fence the standby
     #[arg(long)]
     execute: bool,
+    /// Only show the state of the standby (the default)
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
