@@ -47,6 +47,7 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus copy orders mirror --follow", Handling::LongRunning),
     // The node in the config file is not running.
     ("logbus doctor --node", Handling::ExitCodes(&[3])),
+    ("logbus failover", Handling::ExitCodes(&[0, 4])),
     ("logbus health", Handling::ExitCodes(&[0, 5])),
     ("logbus metrics watch", Handling::LongRunning),
     ("logbus migrate", Handling::ExitCodes(&[0, 5])),
