@@ -120,7 +120,7 @@ impl Plan {
                 Origins::read(self, &names).await?.refuse_loops()?;
             }
             let hidden = view::gap(self).await?;
-            let mut preflight = self.prepare(pairs, self.from == "*").await?;
+            let mut preflight = self.prepare(pairs, true).await?;
             if job.until == Until::Never {
                 preflight.warnings.extend(hidden.iter().chain(preflight.failed_subjects.values()).cloned());
             }
@@ -157,8 +157,21 @@ impl Plan {
         Ok(schemas.sync_subjects(topics).await?.into_iter().map(describe).collect())
     }
 
-    /// Prepares the destinations of some topics, and transfers their subjects or all.
-    pub(crate) async fn prepare(&self, mut pairs: Vec<TopicPair>, with_all_subjects: bool) -> Result<Preflight> {
+    async fn prepare_subjects(&self, pairs: &[TopicPair]) -> Result<BTreeMap<String, String>> {
+        let topics: Vec<String> = pairs.iter().map(|pair| pair.from.clone()).collect();
+        // The first copy of one topic is refused whole. Otherwise, a conflict stops only the records that need its ID.
+        if let Some(schemas) = &self.options.schemas
+            && !self.has_pattern()
+            && pairs.iter().all(|pair| pair.destination_partitions.is_none())
+        {
+            schemas.transfer_subjects(Some(&topics)).await?;
+        }
+        self.sync_subjects(Some(&topics[..]).filter(|_| self.from != "*")).await
+    }
+
+    /// Prepares the destinations of some topics. A running standby does without their subjects, so that no topic waits
+    /// for a registry that it does not need.
+    pub(crate) async fn prepare(&self, mut pairs: Vec<TopicPair>, with_subjects: bool) -> Result<Preflight> {
         let job = &self.template;
         if let Resume::Group(group) = &job.resume {
             pairs.iter().try_for_each(|pair| job.source.config().guard.check_commit(group, &pair.from))?;
@@ -170,15 +183,13 @@ impl Plan {
             }
             copy::create_destinations(job, &mut pairs, false).await?;
         }
-        let topics: Vec<String> = pairs.iter().map(|pair| pair.from.clone()).collect();
-        // The first copy of one topic is refused whole. Otherwise, a conflict stops only the records that need its ID.
-        if let Some(schemas) = &self.options.schemas
-            && !self.has_pattern()
-            && pairs.iter().all(|pair| pair.destination_partitions.is_none())
-        {
-            schemas.transfer_subjects(Some(&topics)).await?;
-        }
-        let failed_subjects = self.sync_subjects(Some(&topics[..]).filter(|_| !with_all_subjects)).await?;
+        let failed_subjects =
+            match if with_subjects { self.prepare_subjects(&pairs).await } else { Ok(BTreeMap::new()) } {
+                Err(error) if error.is_retriable() && job.until == Until::Never => {
+                    [(String::new(), format!("cannot follow the subjects: {}", with_hint(&error)))].into()
+                }
+                failed => failed?,
+            };
         let prepared = copy::create_destinations(job, &mut pairs, self.create_topics).await?;
         let mut preflight = Preflight {
             created: prepared.created,

@@ -3,8 +3,10 @@
 mod blockers;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::Serialize;
+use tokio::time::{Instant, sleep};
 
 use super::cluster::Side;
 use super::evidence::{Evidence, Missing};
@@ -26,6 +28,9 @@ const PARTITIONS_PER_REQUEST: i32 = 2_000;
 /// `controller.quorum.fetch.timeout.ms` is 2 s, after which a voter starts an election.
 #[doc(hidden)]
 pub const MAX_VOTER_FETCH_AGE_MS: i64 = 5_000;
+/// An idle voter fetches twice a second.
+const NEXT_FETCH_TIMEOUT: Duration = Duration::from_secs(2);
+const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The result of a restart check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -144,7 +149,7 @@ pub async fn check(cluster: &Cluster, id: i32) -> Result<(Verdict, Vec<Blocker>)
     }
     let visibility = cluster.visibility().await?.ignoring_groups();
     let mut unchecked: Vec<String> = visibility.gap().into_iter().collect();
-    let quorum = if visibility.cluster { quorum_without_fenced(cluster).await? } else { None };
+    let quorum = if visibility.cluster { confirmed_quorum(cluster).await? } else { None };
     let has_quorum = quorum.is_some();
     let is_voter = quorum.iter().flat_map(|quorum| &quorum.voters).any(|voter| voter.id == id);
     // Without the quorum, the node may be a controller.
@@ -198,15 +203,24 @@ pub async fn quorum_if_any(cluster: &Cluster) -> Result<Option<Quorum>> {
     }
 }
 
-/// Like [`quorum_if_any`], but a voter whose broker is fenced does not count as following. Its last fetch stays recent
-/// for a few seconds after it has stopped.
+/// Like [`quorum_if_any`], but a voter that is not a live broker counts as following only once it has fetched again. Its
+/// last fetch stays recent for a few seconds after it has stopped.
 #[doc(hidden)]
-pub async fn quorum_without_fenced(cluster: &Cluster) -> Result<Option<Quorum>> {
+pub async fn confirmed_quorum(cluster: &Cluster) -> Result<Option<Quorum>> {
     let Some(mut quorum) = quorum_if_any(cluster).await? else { return Ok(None) };
-    let (brokers, leader) = (crate::cluster::listed_brokers(cluster).await?.nodes, quorum.leader_id);
-    for voter in quorum.voters.iter_mut().filter(|voter| voter.id != leader) {
-        voter.last_fetch = voter.last_fetch.filter(|_| !brokers.iter().any(|node| node.fenced && node.id == voter.id));
+    let (live, deadline) = (cluster.metadata(Topics::None).await?.brokers, Instant::now() + NEXT_FETCH_TIMEOUT);
+    let in_doubt = quorum.voters.iter().filter(|voter| {
+        voter.id != quorum.leader_id
+            && !live.contains_key(&voter.id)
+            && quorum.is_current(voter, MAX_VOTER_FETCH_AGE_MS)
+    });
+    let mut in_doubt = BTreeMap::from_iter(in_doubt.map(|voter| (voter.id, voter.last_fetch)));
+    while !in_doubt.is_empty() && Instant::now() < deadline {
+        sleep(FETCH_POLL_INTERVAL).await;
+        quorum = quorum::describe(cluster, Side::Brokers).await?;
+        in_doubt.retain(|id, before| quorum.voters.iter().any(|voter| voter.id == *id && voter.last_fetch <= *before));
     }
+    quorum.voters.iter_mut().filter(|voter| in_doubt.contains_key(&voter.id)).for_each(|voter| voter.last_fetch = None);
     Ok(Some(quorum))
 }
 

@@ -19,6 +19,7 @@ mod state;
 mod tail;
 mod topics;
 mod translate;
+mod truncated_groups;
 
 pub use copier::{Copier, Flow, Remarks};
 pub use filter::Filter;
@@ -32,3 +33,4 @@ pub use topics::{
     prepare_destinations,
 };
 pub use translate::{Copied, Translation, translate_copied, translate_offsets};
+pub use truncated_groups::rewind_truncated;

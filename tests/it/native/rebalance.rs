@@ -102,6 +102,7 @@ fn a_drain_keeps_to_free_space_and_cordons_and_a_decommission_unregisters() {
     }));
     assert!(last.err.contains("node 3 is still a voter"), "{}", last.err);
     assert_eq!(per_broker(&cluster, "replicas"), [2, 0]);
+    assert_eq!(data(&cluster, "report failures")["losses"][1]["quorum_survives"], false);
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, 
         }
     }
     // Replicas that were moved away give way to others, so their space is as usable as Kafka's, which deletes them.
-    let reclaimable = i64::try_from(broker.replicas.routine_set_aside_bytes(dir.path())).unwrap_or(0);
+    let reclaimable = i64::try_from(broker.replicas.reclaimable_bytes(dir.path())).unwrap_or(0);
     let with_reclaimable = |(total, usable): (i64, i64)| (total, usable.saturating_add(reclaimable).min(total));
     let (total_bytes, usable_bytes) = disk_space(dir.path()).map(with_reclaimable).unwrap_or((-1, -1));
     let topics = topics.into_iter().map(|(name, mut partitions)| {

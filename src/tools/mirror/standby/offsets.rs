@@ -14,7 +14,7 @@ use crate::{Result, with_hint};
 use logbus_client::{At, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
-use logbus_transfer::copy::Copied;
+use logbus_transfer::copy::{Copied, rewind_truncated};
 use logbus_transfer::transfer::Translated;
 
 const MAX_CONCURRENT_COMMITS: usize = 16;
@@ -117,7 +117,15 @@ impl Syncer<'_> {
             Some(synced) => synced,
             None => synced.insert(SyncedOffsets::load(&standby.plan)?),
         };
-        let source = SourceOffsets::read(&job.source, &|group| job.selects_group(self.patterns, group)).await?;
+        let mut source = SourceOffsets::read(&job.source, &|group| job.selects_group(self.patterns, group)).await?;
+        let is_open = |(name, index): &At| {
+            let topics = standby.topics.borrow();
+            topics
+                .get(name)
+                .and_then(|topic| topic.copied.as_ref())
+                .is_some_and(|copied| copied.next.contains_key(index))
+        };
+        let rewound = rewind_truncated(&job.source, &mut source, &is_open).await?;
         let is_known = |group: &str| source.groups.contains_key(group) || synced.has(group);
         let destination = SourceOffsets::read(&job.destination, &is_known).await?;
         // Without a group's current offsets, it is unknown whether someone else commits them.
@@ -129,6 +137,7 @@ impl Syncer<'_> {
         self.note_deletions(&source, &destination);
         let names = Vec::from_iter(standby.topics.borrow().keys().cloned());
         let (mut wanted, mut skipped) = self.translate(&source, &job.source.metadata(Topics::Named(&names)).await?);
+        skipped.extend(rewound);
         let partitions: BTreeSet<&At> = wanted.values().flat_map(BTreeMap::keys).to_set();
         let earliest: Vec<_> = partitions.into_iter().map(|at| (at.clone(), OffsetAt::Earliest)).collect();
         let starts = job.destination.list_offsets(earliest, Isolation::ReadUncommitted).await?;

@@ -102,7 +102,7 @@ impl Status {
     pub(super) fn problems(&self) -> Vec<String> {
         let mut problems = Vec::from_iter(self.hidden.clone());
         for (name, topic) in self.live_topics() {
-            if let Health::Failed(cause) = &topic.health {
+            if let Health::Failed(cause) | Health::Waiting(cause) = &topic.health {
                 problems.push(format!("{name} is not being copied: {cause}"));
             }
             problems.extend(topic.gaps.last().cloned());

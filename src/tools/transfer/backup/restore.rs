@@ -23,6 +23,7 @@ use super::damage::{Damage, RecordReader};
 use super::manifest::Manifest;
 use super::pace::Pace;
 use super::{Backup, BackupError, MAX_LISTED, OnProgress};
+use crate::copy::offset_metadata;
 use crate::fetch::batch_error;
 use logbus_client::{Cluster, LocalBoxFuture};
 use logbus_model::{CollectRows as _, plural};
@@ -78,6 +79,10 @@ pub struct RestoreReport {
     pub schema_versions: usize,
     /// Things that the operator should know.
     pub warnings: Vec<String>,
+    /// The named queries and redrives whose offsets are restored without all that they had written.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_results: Vec<String>,
 }
 
 /// The plan or the result of a restore for one topic.
@@ -156,6 +161,7 @@ impl<'a> Restore<'a> {
                 report.topics.push(topic.report(from, &manifest.topics[from]));
             }
             if options.groups {
+                report.missing_results = missing_results(manifest, &report.topics);
                 for (group, (kind, offsets)) in translate_offsets(manifest, &topics) {
                     report.groups.push(GroupTranslation::plan(cluster, group, kind, offsets).await);
                 }
@@ -220,6 +226,29 @@ impl<'a> Restore<'a> {
             Ok(report)
         })
     }
+}
+
+/// Describes the named queries and redrives that have got further in their input than a restored output has.
+fn missing_results(manifest: &Manifest, topics: &[RestoredTopic]) -> Vec<String> {
+    let time = |topic: &RestoredTopic| manifest.progress(&topic.from, &manifest.topics[&topic.from]).behind_since_ms();
+    let mut found = Vec::new();
+    for input in topics {
+        for (group, _, offsets) in manifest.topics[&input.from].positions() {
+            let lacks_results = |output: &&RestoredTopic| {
+                offsets.values().any(|each| offset_metadata::may_write_to(&each.metadata, &output.from))
+                    && output.from != input.from
+                    && (output.left_out > 0 || time(output) < time(input))
+            };
+            let describe = |output: &RestoredTopic| {
+                format!(
+                    "group {group} has processed records of {} whose results {} may lack",
+                    input.topic, output.topic
+                )
+            };
+            found.extend(topics.iter().find(lacks_results).map(describe));
+        }
+    }
+    found
 }
 
 /// Refuses unfinished topics unless they are allowed, and returns the warnings about the selected ones.
@@ -315,7 +344,7 @@ fn translate_offsets(
                 let Some(stored) = offsets.get(&index) else { continue };
                 let (at, new) = ((topic.name.clone(), index), partition.survey.translate(stored.offset));
                 let look_up = |old| Some(partition.survey.translate(old));
-                let metadata = crate::copy::offset_metadata::translate(stored.offset, &stored.metadata, new, &look_up);
+                let metadata = offset_metadata::translate(stored.offset, &stored.metadata, new, &look_up);
                 let translated = TranslatedOffset::new(at, stored.offset, new, &metadata);
                 groups.entry(group.clone()).or_insert((kind, Vec::new())).1.push(translated);
             }

@@ -62,7 +62,10 @@ impl Snapshot {
             snapshot.add_topic(&topic, started_ms, manifest)?;
         }
         if options.groups {
-            snapshot.add_groups(SourceOffsets::read(cluster, &|_| true).await?, names, manifest);
+            let mut offsets = SourceOffsets::read(cluster, &|_| true).await?;
+            let rewound = crate::copy::rewind_truncated(cluster, &mut offsets, &|at| names.contains(&at.0)).await?;
+            snapshot.warnings.extend(rewound.into_iter().map(|(group, reason)| format!("group {group}: {reason}")));
+            snapshot.add_groups(offsets, names, manifest);
         }
         snapshot.add_ranges(cluster, &partitions, manifest).await?;
         let visibility = cluster.visibility().await?;

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::progress::CompletedOffsets;
 use super::state::OffsetMetadata;
+use crate::transfer::Position;
 
 /// The length of a topic ID as text.
 const ID_LEN: usize = 22;
@@ -63,6 +64,22 @@ pub fn is_translated(metadata: &str) -> bool {
     parse(metadata).is_some_and(|progress| match progress {
         Progress::Copy(note) => note.translated,
         Progress::Query(json, _) => json["query"]["topic_id"] == "",
+    })
+}
+
+/// Returns the position up to which a redrive or a named query has read, if it was saved in this log.
+pub(crate) fn read_position(metadata: &str) -> Option<Position> {
+    match parse(metadata).filter(|_| !is_translated(metadata))? {
+        Progress::Copy(note) => note.read.filter(|_| note.destination.is_none()),
+        Progress::Query(json, _) => serde_json::from_value(json["read"].clone()).ok(),
+    }
+}
+
+/// Returns whether it belongs to a named query that writes to `topic`, or to a redrive, which may write anywhere.
+pub(crate) fn may_write_to(metadata: &str, topic: &str) -> bool {
+    parse(metadata).is_some_and(|progress| match progress {
+        Progress::Copy(note) => note.destination.is_none(),
+        Progress::Query(json, _) => json["query"]["target"] == topic,
     })
 }
 

@@ -188,8 +188,11 @@ pub async fn translate_copied(copies: &[Copied], patterns: &[String]) -> Result<
 fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> LocalBoxFuture<'f, Result<Translation>> {
     Box::pin(async move {
         let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
-        let source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;
+        let mut source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;
         let mut result = Translation { failures: source.failures.clone(), ..Translation::default() };
+        let is_copied = |at: &At| copies.iter().any(|each| each.job.from == at.0 && each.next.contains_key(&at.1));
+        let rewound = super::rewind_truncated(&first.source, &mut source, &is_copied).await?;
+        result.failures.extend(rewound.into_iter().map(|(group, reason)| format!("group {group}: {reason}")));
         let destination = SourceOffsets::read(&first.destination, &|group| source.groups.contains_key(group)).await?;
         // Without the groups' current offsets, it is unknown what they would skip.
         if !destination.failures.is_empty() {

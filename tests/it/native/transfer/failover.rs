@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 
 use super::{Site, Transaction, sites, sites_of, values};
-use crate::support::harness::{Broker, wait_until};
+use crate::support::harness::{Broker, free_port, wait_until};
 use crate::support::http::request;
 
 const STANDBY: &str = "copy * * @TO --state s --create-topics --translate-offsets --follow --sync-interval 200ms";
@@ -199,9 +199,10 @@ fn progress_from_a_backup_is_refused() {
     source.done("copy t t @TO --create-topics --state s");
     std::fs::copy(source.path("s"), source.path("old")).unwrap();
     source.fill("t", 5..10);
+    destination.fill("t", 50..51);
     source.done("copy t t @TO --state s");
     source.expect(1, "copy t t @TO --state old", "the saved progress is outdated");
-    assert_eq!(destination.values("t", 0), values(0..10));
+    assert_eq!(destination.values("t", 0).len(), 11);
 }
 
 #[test]
@@ -212,4 +213,51 @@ fn a_failover_reports_the_last_run() {
     drop(filtered);
     source.done(LAST_COPY);
     destination.done("failover");
+}
+
+const QUERY: &str = "sql --name q INSERT/**/INTO/**/out/**/SELECT/**/value/**/FROM/**/t";
+
+fn run_query(site: &Site, end: i64) {
+    site.spawn(QUERY).wait(|| site.offset("logbus-sql-q", "t") == Some(end));
+}
+
+#[test]
+fn a_cutover_does_not_hide_a_truncation_from_a_named_query() {
+    let (mut source, destination) = sites([&[], &[]]);
+    source.done("topics create t out");
+    source.fill("t", 0..5);
+    let snapshot = source.snapshot("t");
+    source.fill("t", 5..10);
+    run_query(&source, 10);
+    source.lose_later_records("t", &snapshot);
+    source.fill("t", 100..110);
+    source.expect(4, LAST_COPY, "t-0 was truncated to offset 5 after the group had read it");
+    assert_eq!(destination.offset("logbus-sql-q", "t"), Some(5));
+    source.expect(0, "backup create b", "t-0 was truncated to offset 5");
+}
+
+#[test]
+fn a_restore_names_a_query_whose_results_it_lacks() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t out");
+    source.fill("t", 0..5);
+    source.done("backup create b");
+    run_query(&source, 5);
+    source.done("backup create b --topic t");
+    destination.expect(4, "backup restore b --execute", "records of t whose results out may lack");
+}
+
+#[test]
+fn a_registry_outage_stops_only_the_topics_that_need_it_and_a_failover_names_them() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create framed plain");
+    source.produce("framed --input-format json", r#"{"value_hex":"000000000102"}"#);
+    let registry = format!("http://127.0.0.1:{}", free_port());
+    let line = format!("{STANDBY} --timeout 2s --schema-registry {registry} --to-schema-registry {}", source.other.1);
+    let standby = source.spawn(&line);
+    standby.wait_for("cannot follow the subjects");
+    source.done("topics create new");
+    source.fill("new", 0..3);
+    standby.wait(|| destination.values("new", 0) == values(0..3));
+    standby.wait(|| destination.run("failover", "").err.contains("framed is not being copied"));
 }

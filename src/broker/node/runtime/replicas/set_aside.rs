@@ -11,9 +11,23 @@ use super::Replicas;
 use crate::runtime::partition::Partition;
 use logbus_log::files::delete_dir_name;
 use logbus_model::{TimestampMs, Uuid};
-use logbus_removal::set_aside::MANIFEST_FILE;
-use logbus_removal::{DiskUsage, FileError, Order, retire};
+use logbus_removal::set_aside::{MANIFEST_FILE, Manifest};
+use logbus_removal::{Conclusion, DiskUsage, FileError, Order, retire};
 use logbus_set_aside::{Entry, give_way, paths_in, rules, space_to_free};
+
+/// The free space that a reassignment cannot use up between two checks. Below it, replicas that were moved away go at once.
+const HEADROOM_BYTES: u64 = 1 << 30;
+
+fn missing_headroom(log_dir: &Path) -> u64 {
+    DiskUsage::of(log_dir).map_or(0, |usage| HEADROOM_BYTES.saturating_sub(usage.available))
+}
+
+/// Returns whether it is a replica whose records are known to be on other brokers.
+fn was_moved_away(entry: &Entry) -> bool {
+    let is_moved =
+        |manifest: &Manifest| manifest.reason == Conclusion::NotAssigned && manifest.unconfirmed_end.is_none();
+    entry.is_routine() && entry.manifest.as_ref().is_some_and(is_moved)
+}
 
 /// What is set aside, by directory.
 #[derive(Debug, Default)]
@@ -48,8 +62,11 @@ impl Replicas {
         self.set_aside.entries.lock().values().cloned().collect()
     }
 
-    /// Returns the size of what is set aside in `log_dir` and is deleted above [`DiskUsage::ROUTINE_LIMIT`].
-    pub(crate) fn routine_set_aside_bytes(&self, log_dir: &Path) -> u64 {
+    /// Returns the size of what is set aside in `log_dir` and will give way before a copy can fill the disk.
+    pub(crate) fn reclaimable_bytes(&self, log_dir: &Path) -> u64 {
+        if missing_headroom(log_dir) > 0 {
+            return 0;
+        }
         let entries = self.set_aside.entries.lock();
         entries.values().filter(|entry| entry.log_dir == log_dir && entry.is_routine()).map(|entry| entry.bytes()).sum()
     }
@@ -117,6 +134,7 @@ impl Replicas {
             return;
         }
         for dir in self.dirs.iter() {
+            self.free_where(dir.path(), missing_headroom(dir.path()), was_moved_away);
             let above = |limit: u8| space_to_free(dir.path(), limit.min(max_percent));
             let (routine, any) = (above(DiskUsage::ROUTINE_LIMIT), above(DiskUsage::SET_ASIDE_LIMIT));
             let freed = self.free_where(dir.path(), routine, Entry::is_routine);

@@ -128,7 +128,14 @@ impl Args {
             let groups = translated::render(&report.groups, self.output.is_wide());
             print_out(&format!("{groups}{}{}", acl_lines(report, self.output.is_wide()), summary(report)))?;
         }
-        let exit = translated::report_problems(&report.groups);
+        let mut exit = translated::report_problems(&report.groups);
+        if !report.missing_results.is_empty() {
+            CliError::failed("a named query or a redrive would skip records")
+                .with_details(report.missing_results.clone())
+                .with_hint("before you start it, move its group back with `logbus groups reset-offsets`")
+                .print();
+            exit = Exit::Partly;
+        }
         // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
         Ok(if self.execute || self.dry_run { exit } else { Exit::Done })
     }

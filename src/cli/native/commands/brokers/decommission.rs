@@ -153,7 +153,7 @@ impl State {
                 None => too_old.push(id),
             }
         }
-        let (live, quorum) = (metadata.brokers.into_keys().collect(), restart::quorum_without_fenced(cluster).await?);
+        let (live, quorum) = (metadata.brokers.into_keys().collect(), restart::confirmed_quorum(cluster).await?);
         Ok(State { running, live, to_drain, to_cordon, too_old, quorum })
     }
 

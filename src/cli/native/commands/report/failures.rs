@@ -69,7 +69,7 @@ impl Args {
         let constraints = self.limits.constraints();
         let (snapshot, quorum) = self.connect.run(async |cluster| {
             let snapshot = Survey { disk_size: constraints.disk_size, ..Survey::default() }.read(&cluster).await?;
-            Ok::<_, OpsError>((snapshot, restart::quorum_without_fenced(&cluster).await?))
+            Ok::<_, OpsError>((snapshot, restart::confirmed_quorum(&cluster).await?))
         })?;
         let row = |domain| Row::of(domain, &snapshot, quorum.as_ref(), &constraints.limits);
         let losses = failures::domains(&snapshot).into_iter().map(row).collect::<Result<Vec<Row>, _>>()?;

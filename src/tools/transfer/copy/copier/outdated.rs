@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::{Copier, Result};
-use crate::copy::Filter;
 use crate::fetch::{self, Fetcher, batch_error};
 use crate::transfer::{Fingerprint, fingerprint, without_schema_ids};
 use logbus_client::{At, Cluster, ErrorKind, OffsetAt};
+use logbus_wire::batch::Record;
 
-/// Maximum number of source offsets to read in search of the next record that the filter selects.
+/// Maximum number of offsets to search in a partition. The recovery after a failover searches its whole destination.
 const MAX_OFFSETS: i64 = 100_000;
 
 impl Copier {
-    /// Reports a gap if a destination partition continues with the record that would be sent next.
+    /// Reports a gap if a destination partition has the record that would be sent next.
     pub(super) async fn check_progress_is_latest(&mut self) -> Result<()> {
         let Some(topic) = self.mirror_topic().filter(|_| self.keeps_partitions()) else { return Ok(()) };
         let (job, with_time) = (&self.job, self.destinations.get(topic).is_none_or(|found| found.keeps_timestamps));
@@ -25,16 +25,31 @@ impl Copier {
         let mut ends: BTreeMap<At, i64> = fetch::log_offsets(&job.destination, &partitions, OffsetAt::Latest).await?;
         ends.retain(|at, end| *end > self.written[&at.1].offset);
         let mut fact = None;
+        let content = |record: &Record<'_>| fingerprint(&without_schema_ids(record), with_time);
         for (to, end) in ends {
-            let (from, next) = (self.at(to.1), self.partitions[&to.1].tracker.position());
+            let (from, next, start) =
+                (self.at(to.1), self.partitions[&to.1].tracker.position(), self.written[&to.1].offset);
             let source_end = fetch::log_offset(&job.source, &from, OffsetAt::Latest).await?.min(next + MAX_OFFSETS);
-            let Some(wanted) = first(&job.source, &from, next..source_end, &job.filter, with_time).await? else {
-                continue;
+            let selected = |record: &Record<'_>| job.filter.matches(record).then(|| content(record));
+            let Some(wanted) = find(&job.source, &from, next..source_end, selected).await? else { continue };
+            let name = format!("{topic}-{}", to.1);
+            if self.options.has_failed_over
+                && fetch::log_offset(&job.destination, &to, OffsetAt::Earliest).await? > start
+            {
+                fact =
+                    Some(format!("the saved progress may be outdated: {name} has deleted the records that would tell"));
+                break;
+            }
+            // Without timestamps, a later record of another producer can be equal.
+            let most = match with_time {
+                true if self.options.has_failed_over => end - start,
+                true => MAX_OFFSETS,
+                false => 1,
             };
-            match first(&job.destination, &to, self.written[&to.1].offset..end, &Filter::default(), with_time).await {
-                Ok(found) if found == Some(wanted) => {
-                    fact =
-                        Some(format!("the saved progress is outdated: {topic}-{} already has the next record", to.1));
+            let is_wanted = |record: &Record<'_>| (content(record) == wanted).then_some(wanted);
+            match find(&job.destination, &to, start..end.min(start + most), is_wanted).await {
+                Ok(Some(_)) => {
+                    fact = Some(format!("the saved progress is outdated: {name} already has the next record"));
                     break;
                 }
                 // A copy that was not killed needs no Read on its destination.
@@ -46,13 +61,12 @@ impl Copier {
     }
 }
 
-/// Returns the fingerprint of the first committed record that a filter selects.
-async fn first(
+/// Returns the first result of `select` for the committed records in a range.
+async fn find(
     cluster: &Cluster,
     at: &At,
     offsets: Range<i64>,
-    filter: &Filter,
-    with_time: bool,
+    select: impl Fn(&Record<'_>) -> Option<Fingerprint>,
 ) -> logbus_ops::Result<Option<Fingerprint>> {
     if offsets.is_empty() {
         return Ok(None);
@@ -63,10 +77,10 @@ async fn first(
             let mut scratch = Vec::new();
             let records =
                 batch.records(&mut scratch).map_err(|error| batch_error(at, batch.header.base_offset.0, error))?;
-            if let Some(record) =
-                records.flatten().find(|each| offsets.contains(&each.offset.0) && filter.matches(each))
+            if let Some(found) =
+                records.flatten().filter(|each| offsets.contains(&each.offset.0)).find_map(|each| select(&each))
             {
-                return Ok(Some(fingerprint(&without_schema_ids(&record), with_time)));
+                return Ok(Some(found));
             }
         }
     }
