@@ -201,7 +201,7 @@ fn progress_from_a_backup_is_refused() {
     source.fill("t", 5..10);
     destination.fill("t", 50..51);
     source.done("copy t t @TO --state s");
-    source.expect(1, "copy t t @TO --state old", "the saved progress is outdated");
+    source.expect(1, "copy t t @TO --state old", "the saved progress seems outdated");
     assert_eq!(destination.values("t", 0).len(), 11);
 }
 

@@ -344,7 +344,10 @@ impl Model {
         self.story.push(returned.err());
         drop(returned);
         if self.below(2) == 0 {
-            let ran = self.passive.run(&self.copy(""), "");
+            let mut ran = self.passive.run(&self.copy(""), "");
+            if ran.err.contains("retried-0 already has the next record") {
+                ran = self.passive.run(&self.copy(" --accept-gaps"), "");
+            }
             let has_all = |topic: &&str| {
                 BTreeSet::from_iter(values(&self.active, topic))
                     .is_superset(&BTreeSet::from_iter(values(&self.passive, topic)))

@@ -49,7 +49,7 @@ impl Copier {
             let is_wanted = |record: &Record<'_>| (content(record) == wanted).then_some(wanted);
             match find(&job.destination, &to, start..end.min(start + most), is_wanted).await {
                 Ok(Some(_)) => {
-                    fact = Some(format!("the saved progress is outdated: {name} already has the next record"));
+                    fact = Some(format!("the saved progress seems outdated: {name} already has the next record"));
                     break;
                 }
                 // A copy that was not killed needs no Read on its destination.
