@@ -291,7 +291,10 @@ impl Cluster {
 
     async fn find_coordinator(&self, kind: i8, name: &str) -> Result<i32> {
         let key = (kind, name.to_owned());
-        if let Some(&id) = self.inner.cache.lock().coordinators.get(&key) {
+        // A broker that has left the metadata cannot report that it is no longer the coordinator.
+        let cached =
+            |cache: &MetadataCache| cache.coordinators.get(&key).copied().filter(|id| cache.brokers.contains_key(id));
+        if let Some(id) = cached(&self.inner.cache.lock()) {
             return Ok(id);
         }
         let connection = self.any().await?;
@@ -491,6 +494,13 @@ mod tests {
     use crate::scripted;
     use logbus_wire::messages::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
     use logbus_wire::messages::find_coordinator::Coordinator;
+
+    #[tokio::test]
+    async fn forgets_a_coordinator_that_has_left_the_metadata() {
+        let cluster = scripted::cluster(|_| None).await;
+        cluster.inner.cache.lock().coordinators.insert((GROUP, "g".to_owned()), 9);
+        assert_eq!(cluster.coordinator("g").await.unwrap(), scripted::NODE);
+    }
 
     #[tokio::test]
     async fn finds_a_new_coordinator_when_the_old_one_is_unreachable() {

@@ -212,7 +212,8 @@ class World:
         if is_refused or expected.user is None:
             return None
         if result.code != 0:
-            return "it failed"
+            # An empty file may be the wrong one, so it is refused unless something else names the cluster.
+            return None if case.file == Source("file") and "does not name a cluster" in result.text else "it failed"
         expected.outcomes.add("read" if change is None else "changed")
         if (change is not None and not expected.is_typed) or case.command == "doctor":
             expected.outcomes.add("named")

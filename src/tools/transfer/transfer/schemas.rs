@@ -213,6 +213,16 @@ impl SchemaTransfer {
         Ok(Some(Known { id, definition, schema, subjects, is_own, is_transferred: false }))
     }
 
+    /// Returns whether the references of a schema lead to the same schemas in both registries.
+    async fn has_same_references(&self, context: &str, definition: &Definition) -> Result<bool, TransferError> {
+        // The references of references would be looked up outside the context.
+        if !context.is_empty() {
+            return Ok(definition.references.is_empty());
+        }
+        Ok(self.source.dependencies(&definition.references).await?
+            == self.destination.dependencies(&definition.references).await?)
+    }
+
     async fn transfer_schema(&self, state: &mut State, topic: &str, known: &Known) -> Result<(), TransferError> {
         let (context, id) = &known.id;
         state.needed.extend(known.subjects.iter().cloned());
@@ -225,6 +235,7 @@ impl SchemaTransfer {
             && !self.rewrites_ids()
             && let Some(found) = self.destination.by_id(SchemaId::Id(*id), context_prefix(context)).await?
             && is_same(&self.destination, &found, &known.definition).await?
+            && self.has_same_references(context, &found).await?
         {
             state.new_ids.insert(known.id.clone(), *id);
         }

@@ -133,18 +133,18 @@ fn a_standby_follows_subjects_and_levels_and_a_bad_subject_stops_no_topic() {
 
 #[test]
 fn a_standby_that_falls_behind_the_cleaner_says_so_until_the_last_copy() {
-    let (source, mut destination) = sites([&[], &[]]);
+    let (source, destination) = sites([&[], &[]]);
     source.done("topics create t -c cleanup.policy=compact -c delete.retention.ms=1");
     source.produce("t -k :", "a:1\n");
     let mut standby = source.spawn(STANDBY);
     standby.wait_for("caught up");
-    destination.broker.kill();
+    standby.signal(Signal::STOP);
     // Aborted records leave the same hole as removed tombstones.
     source.done("configs set --topic t cleanup.policy=delete");
     Transaction::open(&source, "t", &values(0..1)).end(false);
     source.done("configs set --topic t cleanup.policy=compact");
-    destination.broker.restart();
     source.produce("t -k :", "b:1\n");
+    standby.signal(Signal::CONT);
     standby.wait(|| destination.values("t", 0).len() == 2);
     standby.wait_for("may keep deleted keys");
     standby.stop();

@@ -1,7 +1,7 @@
 //! Records mean the same in the destination.
 
 use super::{Site, sites};
-use crate::support::http::get;
+use crate::support::http::{get, request};
 
 fn register(site: &Site, subject: &str, fields: &[&str]) {
     let fields: Vec<String> =
@@ -107,4 +107,20 @@ fn an_id_is_looked_up_in_its_own_context() {
         assert!(decoded(&destination, "b").ends_with(ENTRY));
         source.expect(0, "copy b blind @TO --create-topics", "the records of b have schema IDs");
     }
+}
+
+#[test]
+fn a_record_is_not_copied_if_only_a_referenced_schema_differs() {
+    let (source, destination) = sites([&[], &[]]);
+    for (site, fields) in [(&source, ["debit", "credit"]), (&destination, ["credit", "debit"])] {
+        register(site, "entry", &fields);
+        let schema = r#"{"type":"record","name":"Outer","fields":[{"name":"entry","type":"Entry"}]}"#;
+        let body =
+            serde_json::json!({"schema": schema, "references": [{"name": "Entry", "subject": "entry", "version": 1}]});
+        assert_eq!(request(&site.broker, "POST", "/subjects/t-value/versions", &body.to_string()).json()["id"], 2);
+    }
+    source.done("topics create t");
+    source.produce("t --input-format json", r#"{"value_hex":"0000000002c80102"}"#);
+    source.expect(1, "copy * * @TO --create-topics @SCHEMAS", "belongs to another schema");
+    assert_eq!(decoded(&destination, "t"), "");
 }
