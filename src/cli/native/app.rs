@@ -60,7 +60,7 @@ enum Command {
     Copy(copy::CopyArgs),
     /// Send dead-letter records back to their original topics
     Redrive(copy::RedriveArgs),
-    /// Promote a standby cluster: fence its copy, and show what is missing
+    /// Fence a standby after a disaster, and show what is missing
     Failover(copy::FailoverArgs),
     /// Query topics and cluster state with SQL
     Sql(Box<sql::Args>),

@@ -9,7 +9,7 @@ use crate::table::Table;
 use logbus_mirror::failover::{self, Failover};
 use logbus_model::plural;
 
-/// Promote a standby cluster: fence its copy, and show what is missing
+/// Fence a standby after a disaster, and show what is missing
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -25,7 +25,7 @@ pub struct FailoverArgs {
     #[arg(value_name = "TOPIC", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     topics: Vec<String>,
     /// Fence the standby
-    #[arg(long)]
+    #[arg(long, alias = "yes", short_alias = 'y')]
     execute: bool,
     /// Only show the state of the standby (the default)
     #[arg(long, conflicts_with = "execute")]
