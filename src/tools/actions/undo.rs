@@ -8,8 +8,16 @@ pub use journal::{ClusterIdentity, Entry, Journal};
 pub use revert::{Reversal, plan};
 pub use step::Step;
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
 use crate::resources::TopicIds;
 use crate::{Context, Report, Resources};
+
+const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Records a change in the context's journal, if it has one. A failure becomes a warning, because the change was made.
 pub async fn record(context: &Context, title: String, report: &mut Report) {
@@ -22,6 +30,13 @@ pub async fn record(context: &Context, title: String, report: &mut Report) {
         let mut cluster = ClusterIdentity::of(&context.cluster).await?;
         let topics = Resources::topics(steps.iter().filter_map(Step::topic)).topics;
         cluster.topic_ids = TopicIds::read(&context.cluster, &topics).await?.into_text();
+        // A broker learns of a new topic after the controller has created it.
+        let deadline = Instant::now() + NEW_TOPIC_TIMEOUT;
+        let is_unknown = |step: &Step, ids: &BTreeMap<String, String>| matches!(step, Step::NewTopic { name } if !ids.contains_key(name));
+        while steps.iter().any(|step| is_unknown(step, &cluster.topic_ids)) && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+            cluster.topic_ids = TopicIds::read(&context.cluster, &topics).await?.into_text();
+        }
         journal.add(cluster, title, steps)
     };
     match add.await {
