@@ -214,13 +214,15 @@ pub async fn confirmed_quorum(cluster: &Cluster) -> Result<Option<Quorum>> {
             && !live.contains_key(&voter.id)
             && quorum.is_current(voter, MAX_VOTER_FETCH_AGE_MS)
     });
-    let mut in_doubt = BTreeMap::from_iter(in_doubt.map(|voter| (voter.id, voter.last_fetch)));
+    let mut in_doubt = Vec::from_iter(in_doubt.map(|voter| voter.id));
+    // The leader's own time. A voter's last fetch can differ by a millisecond between two responses.
+    let began = quorum.leader().and_then(|leader| leader.last_fetch);
     while !in_doubt.is_empty() && Instant::now() < deadline {
         sleep(FETCH_POLL_INTERVAL).await;
         quorum = quorum::describe(cluster, Side::Brokers).await?;
-        in_doubt.retain(|id, before| quorum.voters.iter().any(|voter| voter.id == *id && voter.last_fetch <= *before));
+        in_doubt.retain(|id| quorum.voters.iter().any(|voter| voter.id == *id && voter.last_fetch <= began));
     }
-    quorum.voters.iter_mut().filter(|voter| in_doubt.contains_key(&voter.id)).for_each(|voter| voter.last_fetch = None);
+    quorum.voters.iter_mut().filter(|voter| in_doubt.contains(&voter.id)).for_each(|voter| voter.last_fetch = None);
     Ok(Some(quorum))
 }
 
