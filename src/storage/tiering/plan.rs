@@ -141,13 +141,18 @@ pub fn plan(rules: &Rules, local: &LocalLog, remote: Option<&RemoteLog>, now: Ti
             plan.roll |= plan.copy.is_empty() && strands_followers(local, remote, plan.log_start);
         }
         let discarded = expired_discarded(rules.retention, local, remote, plan.log_start, now);
+        // Below the local log, an unfinished copy may be the only one of its offsets, as that of a `Gap` is.
+        let has_other_copy = |segment: &RemoteSegment| {
+            let mut pieces = remote.contiguous(local.history(), segment.start.max(plan.log_start));
+            pieces.any(|piece| piece.to >= segment.end)
+        };
         let is_obsolete = |segment: &&RemoteSegment| match segment.state {
             SegmentState::DeleteStarted | SegmentState::DeleteFinished => true,
             // This replica may have been replaced by a leader whose log it does not know.
             _ if segment.last_epoch() > epoch => false,
             _ if segment.end <= plan.log_start || discarded.contains(&segment.id) => true,
             // The record that finishes it may still arrive, so replicas must not depend on it by then.
-            SegmentState::CopyStarted => segment.end <= copied_end,
+            SegmentState::CopyStarted => segment.end <= copied_end && has_other_copy(segment),
             SegmentState::CopyFinished => false,
         };
         // In any other order, an interrupted deletion of overlapping segments could leave a hole.

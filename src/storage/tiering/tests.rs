@@ -157,6 +157,15 @@ fn a_failed_attempt_is_deleted_only_after_another_one_finished() {
 }
 
 #[test]
+fn the_segment_for_lost_offsets_is_not_deleted_while_it_is_uploaded() {
+    let local = LocalLog { leads: Some(LeaderEpoch(2)), epochs: epochs(&[(2, 100)]), ..leader(&[101, 101]) };
+    let segments = [copy(1, 0, 100, &[(0, 0)]), started(copy(2, 100, 101, &[(2, 100)]))];
+    assert!(plan(&rules(&[]), &local, Some(&remote(segments.clone())), NOW).delete.is_empty());
+    let retried = remote(segments.into_iter().chain([copy(3, 100, 101, &[(2, 100)])]));
+    assert_eq!(plan(&rules(&[]), &local, Some(&retried), NOW).delete, [Uuid(2)]);
+}
+
+#[test]
 fn a_new_leader_starts_its_log_at_the_first_remaining_segment() {
     let log = remote([deleted(copy(1, 0, 100, &[(0, 0)])), copy(2, 100, 200, &[(0, 100)])]);
     assert_eq!(plan(&rules(&[]), &leader(&[200, 250]), Some(&log), NOW).log_start, Offset(100));
@@ -345,6 +354,21 @@ proptest! {
         let covered: Vec<i64> = log.pieces(local.history(), Offset(from)).flat_map(|p| p.from.get()..p.to.get()).collect();
         let expected: Vec<i64> = (from..300).filter(|o| ranges.iter().any(|(start, len)| (*start..start + len).contains(o))).collect();
         prop_assert_eq!(covered, expected);
+    }
+
+    #[test]
+    fn a_plan_is_safe_if_its_unfinished_copies_finish_before_they_are_deleted(ranges in prop::collection::vec((0..200i64, 1..60i64, any::<bool>()), 0..12), local_start in 0..260i64) {
+        let segment = |(id, &(start, len, is_finished)): (usize, &(i64, i64, bool))| {
+            let segment = copy(id as u128, start, start + len, &[(0, start)]);
+            if is_finished { segment } else { started(segment) }
+        };
+        let log = remote(ranges.iter().enumerate().map(segment));
+        let plan = plan(&rules(&[]), &leader(&[local_start, 260, 300]), Some(&log), NOW);
+        let (gone, kept): (Vec<_>, Vec<_>) = log.segments().partition(|segment| plan.delete.contains(&segment.id));
+        for offset in gone.iter().flat_map(|segment| segment.start.max(plan.log_start).get()..segment.end.get()) {
+            let has_it = |one: &&RemoteSegment| one.state == SegmentState::CopyFinished && (one.start..one.end).contains(&Offset(offset));
+            prop_assert!(kept.iter().any(has_it), "offset {offset} loses its only copy");
+        }
     }
 
     #[test]
