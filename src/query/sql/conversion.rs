@@ -394,7 +394,7 @@ impl Site<'_, '_> {
     fn fail(&self, problem: &str, hint: &str) -> SqlError {
         // A warning about a hidden field may explain it better, and a failed statement prints none.
         let mut hints = self.execution.update(|tally| tally.notes.clone());
-        hints.insert(0, hint.replace("{}", &(self.label)()));
+        hints.insert(0, fill_in(hint, &(self.label)()));
         SqlError::failed(self.describe(problem), hints.join("; "))
     }
 
@@ -402,7 +402,7 @@ impl Site<'_, '_> {
         let (label, mut warned) = ((self.label)(), self.execution.conversions.warned.lock());
         let labels = warned.entry(self.conversion).or_default();
         if !labels.contains(&*label) {
-            let warning = format!("{}; {}", self.describe(problem), hint.replace("{}", &label));
+            let warning = format!("{}; {}", self.describe(problem), fill_in(hint, &label));
             self.execution.update(|tally| tally.notes.push(warning));
             labels.insert(label.into_owned());
         }
@@ -421,6 +421,17 @@ impl Site<'_, '_> {
             label => format!("{label} has {value}, {problem}"),
         }
     }
+}
+
+/// Puts the user's expression into a hint, in parentheses where the hint's operator would split it.
+fn fill_in(hint: &str, label: &str) -> String {
+    let is_compound = label.replace("->>", "").replace("->", "").contains(['+', '-', '&', '|', '<', '>']);
+    let operand = if is_compound { format!("({label})") } else { label.to_owned() };
+    let mut parts = hint.split("{}");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, rest| {
+        text + if rest.starts_with(" *") || rest.starts_with(" /") { &operand } else { label } + rest
+    })
 }
 
 fn shorten(text: &str) -> Cow<'_, str> {

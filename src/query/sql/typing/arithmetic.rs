@@ -40,6 +40,7 @@ impl<'a> Typer<'a> {
         let gives_time = match operator {
             Add => is_time(left) != is_time(right),
             Subtract => is_time(left) && right.kind() == Kind::Number,
+            Multiply => is_epoch_seconds(left) && is_thousand(right) || is_thousand(left) && is_epoch_seconds(right),
             _ => false,
         };
         let unit = match (operator, left.typing.unit, right.typing.unit) {
@@ -83,6 +84,11 @@ fn is_constant(expr: &Expr<'_>) -> bool {
         Expr::Parenthesized(items) => items.iter().all(is_constant),
         _ => false,
     }
+}
+
+/// Returns whether an operand is a call such as `unixepoch()`. Other seconds may be a duration.
+fn is_epoch_seconds(operand: &Operand<'_>) -> bool {
+    operand.typing.unit == Some(Unit::Seconds) && matches!(operand.written, Some(Expr::FunctionCall { .. }))
 }
 
 fn is_thousand(operand: &Operand<'_>) -> bool {

@@ -217,6 +217,7 @@ fn a_number_whose_size_shows_another_unit_is_no_time() {
         "ms < ago('1h') AND s * 1000 = epoch_ms('2020-01-01') AND us / 1000 = epoch_ms('2020-01-01')",
         "none < timestamp AND never > timestamp AND last > timestamp AND epoch_ms(s) < '1971-01-01'",
         "timestamp - ms > 2592000000 AND ago('0s') - ms > 86400000 AND max(timestamp - ms, 604800000) > 604800000",
+        "ms = unixepoch('2020-01-01') * 1000 AND (timestamp / 1000 - s) * 1000 > 604800000",
         "s < unixepoch() AND timestamp - 2592000000 > ms AND timestamp - 1577836800000 > 604800000",
     ] {
         sandbox.expect_rows(&[(&count(condition), "1")]);
@@ -229,6 +230,8 @@ fn a_number_whose_size_shows_another_unit_is_no_time() {
             "coalesce(@, timestamp) > ago('1h')",
             "min(@, timestamp) > 0",
             "@ - timestamp > 0",
+            "@ > unixepoch('2026-01-01') * 1000",
+            "1000 * unixepoch() > @",
             "CAST(@ AS TIMESTAMP) > '2026-01-01'",
             "timestamp IN (SELECT @ FROM t)",
             "EXISTS (SELECT 1 FROM t b WHERE b.@ = t.timestamp)",
@@ -245,6 +248,7 @@ fn a_number_whose_size_shows_another_unit_is_no_time() {
             (&count("us > timestamp - days"), "us / 1000"),
             (&count("epoch_ms(us) > ago('1h')"), "us / 1000"),
             ("SELECT iso_time(us) FROM t", "us / 1000"),
+            (&count("us + 1 > timestamp"), "write (us + 1) / 1000"),
             (&count("ms > unixepoch() - 3600"), "too large for a time in seconds"),
         ],
     );
