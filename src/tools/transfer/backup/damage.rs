@@ -87,7 +87,7 @@ impl<'a> RecordReader<'a> {
         RecordReader { known_gaps: Some(known_gaps), ..RecordReader::skipping_damage(backup) }
     }
 
-    /// Creates a reader that skips all damage. Only [`RecordReader::finish`] tells which records can be trusted.
+    /// Creates a reader that skips all damage. Only [`RecordReader::finish`] reports which records can be trusted.
     pub(super) fn skipping_damage(backup: &'a Backup) -> RecordReader<'a> {
         RecordReader {
             backup,

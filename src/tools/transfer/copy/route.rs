@@ -47,7 +47,7 @@ fn origin<'n, 'a>(names: &'n [String], record: &Record<'a>) -> Option<(&'n str, 
 }
 
 /// Returns the partition of `topic` that a dead letter came from. Clients hash keys in different ways, so only its
-/// header can tell. Spring writes the number as four bytes, and Kafka Connect as text.
+/// header shows it. Spring writes the number as four bytes, and Kafka Connect as text.
 pub(super) fn original_partition(names: &[String], record: &Record<'_>, topic: &str) -> Option<i32> {
     let (name, _) = origin(names, record).filter(|(_, origin)| *origin == topic)?;
     let value = header(record, &format!("{}partition", name.strip_suffix("topic")?))?;

@@ -33,7 +33,7 @@ pub(in crate::backup) struct BucketPlace {
     lease_timeout: Duration,
 }
 
-/// Stands for an address in an outage. The released error enums cannot get a variant for stores.
+/// Replaces the address in an outage. The released error enums cannot get a variant for stores.
 const STORE: &str = "the object store";
 
 /// Returns the message of an error that is an outage of a bucket, and so says nothing about the backup.

@@ -37,7 +37,7 @@ pub(super) fn while_loading(topic: &Topic, options: &RestoreOptions, defaults: &
     let mut configs = after_loading(topic, options, defaults);
     let is_chosen = |name: &str| options.configs.iter().any(|(chosen, _)| chosen == name);
     configs.retain(|name, _| !TIMESTAMP_LIMITS.contains(&name.as_str()) || is_chosen(name));
-    // While copying is disabled, the local retention must equal the whole retention, which -2 stands for. Without
+    // While copying is disabled, the local retention must equal the whole retention, as it does with -2. Without
     // an override, the broker's own local retention would apply.
     if configs.get("remote.log.copy.disable").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         configs.extend(["local.retention.ms", "local.retention.bytes"].map(|name| (name.to_owned(), "-2".to_owned())));

@@ -36,8 +36,7 @@ impl Copier {
             if self.options.has_failed_over
                 && fetch::log_offset(&job.destination, &to, OffsetAt::Earliest).await? > start
             {
-                fact =
-                    Some(format!("the saved progress may be outdated: {name} has deleted the records that would tell"));
+                fact = Some(format!("the saved progress may be outdated: {name} has deleted the records that show it"));
                 break;
             }
             // Without timestamps, a later record of another producer can be equal.
