@@ -5,6 +5,7 @@
     benches/run releases OLD NEW --rows consume,dump-log --instructions  for a busy machine
 
 broker       Instructions per request of `logbus broker` itself, under callgrind: the lowest of six runs.
+replicated   The same for three whole nodes, per small record that two followers and a consumer fetch.
 topics-list  The time of `logbus topics list`, from start to exit.
 daemon       The CPU time of `logbus admin`, with an open console and a scrape every second. Both run at once.
 the others   Records per CPU second of a command. A run on a few records is subtracted, to leave the startup out.
@@ -33,7 +34,8 @@ from benches.compare.support.progress import say
 from benches.compare.workloads.tools import TOOLS, Orders, Tool
 from tests.harness import isolate, wire
 
-ROWS = ("broker", *TOOLS, "topics-list", "daemon")
+COUNTED_ROWS = ("broker", "replicated")
+ROWS = (*COUNTED_ROWS, *TOOLS, "topics-list", "daemon")
 NAMES = ("old", "new")
 TOLERANCE, TOLERANCE_MS = 0.03, 10
 # The figures that decide the exit code. Wall times depend too much on what else the machine does.
@@ -41,6 +43,8 @@ RATE, INSTRUCTIONS, CPU_SHARE, LATENCY = "records per CPU second", "instructions
 FEW_RECORDS = 1000
 RECORDS, COUNTED_RECORDS = 400_000, 50_000
 FETCH = 1
+# Slow enough that no two records share a fetch, even under callgrind.
+REPLICATED_RATE, REPLICATED_SECONDS = 50, 3
 DAEMON_PARTITIONS, DAEMON_GROUPS, DAEMON_WINDOW_SECONDS = 4000, 200, 4
 BROKER_CONFIGS = brokers.UNBOUNDED_CACHE | {
     "log.segment.delete.delay.ms": "100",
@@ -59,7 +63,7 @@ def alternate(sides: Sequence[Side], measure: Callable[[Side], Readings], second
     return results
 
 
-def request_costs(broker: callgrind.CountedLogbus) -> Readings:
+def request_costs(broker: callgrind.Counted) -> Readings:
     """Sends each kind of request one at a time, so that both brokers get the same requests."""
     partition = struct.pack(">i", 1) + wire.string("fetched") + struct.pack(">ii", 1, 0)
     fetch = struct.pack(">iiiib", -1, 0, 1, 1 << 20, 0) + partition + struct.pack(">qi", 0, 1 << 20)
@@ -86,19 +90,27 @@ def request_costs(broker: callgrind.CountedLogbus) -> Readings:
         }
 
 
-def broker_instructions(binaries: list[str]) -> list[Result]:
+def record_costs(cluster: callgrind.Counted) -> Readings:
+    load = ["bench", "latency", "produced", "--rate", REPLICATED_RATE, "--duration", f"{REPLICATED_SECONDS}s", "-s", 500]
+    count = cluster.instructions_during(lambda: cluster.tool(*load))
+    return {f"record of 500 bytes, {INSTRUCTIONS}": count / (REPLICATED_RATE * REPLICATED_SECONDS)}
+
+
+def broker_instructions(
+    binaries: list[str], deployment: type[callgrind.Counted], costs: Callable[[callgrind.Counted], Readings]
+) -> list[Result]:
     with ExitStack() as stack:
         sides = []
         for binary in binaries:
             directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="logbus-bench-"))
-            side = stack.enter_context(callgrind.CountedLogbus(brokers.Tools(binary), directory))
+            side = stack.enter_context(deployment(brokers.Tools(binary), directory))
             # One client for both, so that only the broker differs.
             side.tools = brokers.Tools(binaries[0])
             side.create("produced")
             side.create("fetched")
             side.tool("bench", "produce", "fetched", "-n", 12_000, "-s", 100, "--batch-records", 100)
             sides.append(side)
-        results = alternate(sides, request_costs, 0)
+        results = alternate(sides, costs, 0)
     # The broker's periodic tasks add to some of the runs, and nothing subtracts.
     return [Result(figures={figure: [min(counts)] for figure, counts in each.figures.items()}) for each in results]
 
@@ -161,7 +173,9 @@ def daemon_cpu(binaries: list[str], broker: brokers.Broker, seconds: float) -> l
 def measure_rows(given: argparse.Namespace, directory: str) -> Iterator[tuple[str, list[Result]]]:
     binaries = [os.path.abspath(given.old), os.path.abspath(given.new)]
     if "broker" in given.rows:
-        yield "broker", broker_instructions(binaries)
+        yield "broker", broker_instructions(binaries, callgrind.CountedLogbus, request_costs)
+    if "replicated" in given.rows:
+        yield "replicated", broker_instructions(binaries, callgrind.CountedCluster, record_costs)
     with brokers.Logbus(brokers.Tools(given.old), directory, BROKER_CONFIGS) as broker:
         few, many = Orders(broker, FEW_RECORDS), Orders(broker, given.records)
         os.sync()
@@ -211,7 +225,7 @@ def parse_options() -> argparse.Namespace:
     for binary in (given.old, given.new):
         if not (os.path.isfile(binary) and os.access(binary, os.X_OK)):
             parser.error(f"{binary} is not an executable file")
-    if ("broker" in given.rows or given.instructions) and not shutil.which("valgrind"):
+    if (set(COUNTED_ROWS) & set(given.rows) or given.instructions) and not shutil.which("valgrind"):
         parser.error("counting instructions needs valgrind; install it, or select other rows")
     return given
 

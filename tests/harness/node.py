@@ -33,6 +33,8 @@ class Server:
         self.port = free_port()
         self.address = f"127.0.0.1:{self.port}"
         self.process: subprocess.Popen[bytes] | None = None
+        # The words that precede the server's command, such as those of a profiler.
+        self.wrapper: Sequence[str] = ()
         self._processes = processes
 
     @property
@@ -88,7 +90,7 @@ class Server:
     def _launch(self, command: Sequence[str]) -> None:
         if self.running:
             raise LaunchError(f"{self.name} is already running: stop it first")
-        self.process = self._processes.start(command, self.log_file)
+        self.process = self._processes.start([*self.wrapper, *command], self.log_file)
 
     def _end(self, how: signal.Signals) -> None:
         if self.process is None:

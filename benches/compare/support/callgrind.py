@@ -27,22 +27,37 @@ def total(output: str | Path) -> int:
     return int(found[1])
 
 
-class CountedLogbus(brokers.Logbus):
-    """One node under callgrind. The binary needs no symbols."""
+class Counted(brokers.Broker):
+    """Nodes under callgrind. The binary needs no symbols."""
 
     def prepare(self, cleanup: contextlib.ExitStack) -> list[Server]:
         nodes = super().prepare(cleanup)
         self._dumps = Path(cleanup.enter_context(tempfile.TemporaryDirectory(dir=self.directory)))
         self._pipes = f"--vgdb-prefix={self.directory}/vgdb"
-        self.server.command[:0] = command(self._dumps / "counts", self._pipes)
+        for node in nodes:
+            node.wrapper = command(self._dumps / f"counts-{node.name}", self._pipes)
         return nodes
 
     def instructions_during(self, load: Callable[[], object]) -> int:
-        """Returns the instructions of all threads, without those of the kernel."""
-        run("vgdb", self._pipes, f"--pid={self.pid}", "zero")
+        """Returns the instructions of all nodes and threads, without those of the kernel."""
+        self._send("zero")
         load()
-        run("vgdb", self._pipes, f"--pid={self.pid}", "dump")
-        (dump,) = self._dumps.glob("counts.*")
-        count = total(dump)
-        dump.unlink()
+        self._send("dump")
+        count = 0
+        for node in self.nodes:
+            (dump,) = self._dumps.glob(f"counts-{node.name}.*")
+            count += total(dump)
+            dump.unlink()
         return count
+
+    def _send(self, order: str) -> None:
+        for node in self.nodes:
+            run("vgdb", self._pipes, f"--pid={node.pid}", order)
+
+
+class CountedLogbus(Counted, brokers.Logbus):
+    pass
+
+
+class CountedCluster(Counted, brokers.LogbusCluster):
+    pass

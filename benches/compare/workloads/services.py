@@ -1,6 +1,7 @@
 """The rows for many small services on three nodes. Each service has a topic and a consumer group."""
 
 import math
+import time
 from dataclasses import replace
 
 from benches.compare.support import brokers, machine
@@ -15,6 +16,8 @@ SECONDS = 5
 MAX_P99_MS = 50
 # The search for the highest rate ends when it knows the rate to within this factor.
 PRECISION = 1.1
+# Records of 1 KB that a consumer catches up on. They must last for a run.
+BACKLOG, BACKLOG_RECORDS, BACKLOG_SECONDS = "backlog", 6_000_000, 3
 
 
 def topics(first: str) -> list[str]:
@@ -61,6 +64,40 @@ def highest_rate(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     return {f"records/s with a p99 under {MAX_P99_MS} ms": low}
 
 
+def beside_backlog(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
+    """The services' latency while another consumer reads from disk as fast as it can."""
+    for node in cluster.nodes:
+        for directory in node.data_dir.glob(f"{BACKLOG}-*"):
+            machine.drop_from_cache(directory)
+
+    def read_from_disk() -> int:
+        return sum(machine.bytes_read(node.pid) for node in cluster.nodes)
+
+    without = by.java.run_services(cluster, SIZE, RATE, BACKLOG_SECONDS)["p99_ms"]
+    before, started = read_from_disk(), time.monotonic()
+    with by.light.consuming(cluster, BACKLOG, BACKLOG_RECORDS) as consumer:
+        during = by.java.run_services(cluster, SIZE, RATE, BACKLOG_SECONDS)["p99_ms"]
+        if consumer.poll() is not None:
+            raise RuntimeError("the consumer ended before the run did: this disk needs more than BACKLOG_RECORDS")
+    rate = (read_from_disk() - before) / (time.monotonic() - started) / 1e6
+    return {"end-to-end p99 ms": during, "p99 ÷ that without": during / without, "MB/s read": rate}
+
+
+def with_backlog(services: Row) -> Row:
+    def start(by: Clients, cluster: brokers.Broker, topic: str) -> None:
+        cluster.tool("topics", "create", BACKLOG, "--partitions", 1, "--replication-factor", 1)
+        cluster.wait_for_leaders(BACKLOG)
+        by.light.produce(cluster, BACKLOG, BACKLOG_RECORDS, 1000)
+        assert services.prepare
+        services.prepare(by, cluster, topic)
+
+    def finish(by: Clients, cluster: brokers.Broker, topic: str) -> None:
+        stop(by, cluster, topic)
+        cluster.delete(BACKLOG)
+
+    return replace(services, measure=beside_backlog, prepare=start, finish=finish)
+
+
 def row(name: str, title: str, partitions: int) -> Row:
     def start(by: Clients, cluster: brokers.Broker, topic: str) -> None:
         for other in topics(topic)[1:]:
@@ -74,4 +111,5 @@ def row(name: str, title: str, partitions: int) -> Row:
 SERVICES_ROWS = [
     replace(row("services", "20 services, 600 partitions", 600), long_run=highest_rate),
     row("services-6000", "20 services, 6,000 partitions", 6000),
+    with_backlog(row("services-catch-up", "20 services beside a cold read", 600)),
 ]
