@@ -79,7 +79,7 @@ impl Log {
     /// Appends batches as the leader: validates producer sequences, assigns offsets, leader epoch and timestamp, and
     /// writes.
     ///
-    /// Batch bodies are neither read nor copied. A batch with a producer ID must be the only one in the call.
+    /// Batch bodies are not read. A batch with a producer ID must be the only one in the call.
     ///
     /// # Errors
     /// [`AppendError`]. After [`AppendError::Log`] the log is fenced.
@@ -119,6 +119,9 @@ impl Log {
             return Err(AppendError::TooLarge { bytes, segment_bytes });
         }
         let mut info = self.write(batches, &headers, &markers, now)?;
+        if rest.is_empty() {
+            self.keep_tail(first, &headers[0]);
+        }
         info.log_append_time = options.log_append_time;
         Ok(info)
     }

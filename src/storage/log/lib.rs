@@ -43,6 +43,7 @@ mod slice_io;
 mod source;
 pub mod storage;
 #[doc(hidden)]
+mod tail;
 pub mod tiered;
 mod time;
 mod truncate;

@@ -20,6 +20,7 @@ use super::files::{FileKind, segment_file_name};
 use super::index::{Entry as _, IndexWindow, MemoryIndex, OffsetEntry, TimeEntry};
 use super::open_files::{FileSlot, OPEN_FILES};
 use super::scan::{LOOKUP_CHUNK, LazyPath, LogEntry, SCAN_CHUNK, Scanner, Step};
+use super::tail::Tail;
 use super::txn_index::{AbortedTxn, append_txn, truncate_txn_index};
 use super::unsynced::Changes;
 use logbus_model::{Offset, TimestampMs};
@@ -50,6 +51,7 @@ struct ActiveState {
     bytes_since_entry: u64,
     max: MaxTimestamp,
     recent: VecDeque<RecentBatch>,
+    tail: Tail,
 }
 
 /// A segment. When idle, it holds little more than its base offset and size.
@@ -192,8 +194,14 @@ impl Segment {
         };
         let max = self.max_timestamp()?;
         self.bad_max_timestamp = OnceLock::new();
-        self.active =
-            Some(Box::new(ActiveState { offsets, times, bytes_since_entry: 0, max, recent: VecDeque::new() }));
+        self.active = Some(Box::new(ActiveState {
+            offsets,
+            times,
+            bytes_since_entry: 0,
+            max,
+            recent: VecDeque::new(),
+            tail: Tail::default(),
+        }));
         Ok(())
     }
 
@@ -218,8 +226,23 @@ impl Segment {
         Ok(())
     }
 
+    pub(crate) fn tail(&self) -> Option<&Tail> {
+        self.active.as_deref().map(|active| &active.tail)
+    }
+
+    pub(crate) fn tail_mut(&mut self) -> Option<&mut Tail> {
+        self.active.as_deref_mut().map(|active| &mut active.tail)
+    }
+
+    fn clear_tail(&mut self) {
+        if let Some(tail) = self.tail_mut() {
+            tail.clear();
+        }
+    }
+
     /// Appends the bytes of batches. The caller must then pass each batch to [`Segment::index_entry`].
     pub(crate) fn append(&mut self, slices: &mut [IoSlice<'_>]) -> Result<(), LogError> {
+        self.clear_tail();
         let file = self.file()?;
         let end = match write_at(&file, slices, self.size) {
             Ok(end) => end,
@@ -421,6 +444,7 @@ impl Segment {
             bytes_since_entry: 0,
             max: none,
             recent: VecDeque::new(),
+            tail: Tail::default(),
         };
         if keep > 0 {
             let bytes = config.segment_index_bytes as usize;

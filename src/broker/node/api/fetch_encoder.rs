@@ -13,6 +13,9 @@ use logbus_wire::messages::fetch::{
 };
 use logbus_wire::schema::Message as _;
 
+/// Records in memory are copied into the response up to this size, instead of being a chunk of their own.
+const MAX_INLINE_BYTES: usize = 4096;
+
 /// A Fetch response under construction.
 pub struct FetchEncoder {
     version: i16,
@@ -62,6 +65,12 @@ impl FetchEncoder {
 
     /// Writes a partition of the current topic. Its records are the file range, or else `data.records`.
     pub fn partition(&mut self, data: &PartitionData, records: Option<&FileSlice>) {
+        let records = records.cloned().map(Chunk::File).or_else(|| data.records.clone().map(Chunk::Bytes));
+        self.partition_with(data, records);
+    }
+
+    /// Writes a partition of the current topic, with these records.
+    pub(super) fn partition_with(&mut self, data: &PartitionData, records: Option<Chunk>) {
         let out = &mut self.out;
         out.put(&data.partition_index.to_be_bytes());
         out.put(&data.error_code.to_be_bytes());
@@ -82,15 +91,19 @@ impl FetchEncoder {
         if self.version >= 11 {
             out.put(&data.preferred_read_replica.to_be_bytes());
         }
-        let records = match records {
-            Some(slice) => Some(Chunk::File(slice.clone())),
-            None => data.records.clone().map(Chunk::Bytes),
-        };
         out.put_array_len(Some(records.as_ref().map_or(0, Chunk::len)), self.flexible);
-        if let Some(chunk) = records {
-            self.record_bytes += chunk.len() as u64;
-            self.flush();
-            self.chunks.push(chunk);
+        self.record_bytes += records.as_ref().map_or(0, Chunk::len) as u64;
+        match records {
+            Some(Chunk::Bytes(bytes)) if bytes.len() <= MAX_INLINE_BYTES => {
+                // The fields that follow then need no second allocation.
+                out.reserve(bytes.len() + 64);
+                out.put(&bytes);
+            }
+            Some(chunk) => {
+                self.flush();
+                self.chunks.push(chunk);
+            }
+            None => {}
         }
         if self.flexible {
             self.tags(data);

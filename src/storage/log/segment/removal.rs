@@ -52,6 +52,7 @@ impl Segment {
         if position == self.size {
             return Ok(());
         }
+        self.clear_tail();
         let path = self.path(FileKind::Log);
         match disposal {
             Disposal::SetAside(tail) => tail.split_off(&path, position, &segment_file_name(first, FileKind::Log))?,

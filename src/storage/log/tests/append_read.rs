@@ -411,3 +411,38 @@ fn appended_ranges_are_reported_once_across_segments() {
     append(&mut log, &one);
     assert_eq!(lengths(&mut log), [size], "the range that was truncated and rewritten");
 }
+
+#[test]
+fn only_the_last_small_batch_of_a_leader_is_served_from_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    let last = |log: &Log| log.read(log.end_offset() + -1, 1, log.end_offset(), true).unwrap().unwrap();
+    append(&mut log, &batch(1, 100));
+    let first = last(&log);
+    append(&mut log, &batch(1, 100));
+    let second = last(&log);
+    assert_eq!((log.bytes_in_memory(&first), log.bytes_in_memory(&second)), (None, Some(&bytes_of(&second)[..])));
+
+    // A follower replaces the batch with another of the same size.
+    log.truncate_to(Offset(1), NOW).unwrap();
+    assert_eq!(log.bytes_in_memory(&second), None);
+    let bytes = batch_at(1, 100, NOW.0 + 1);
+    let header =
+        BatchHeader { base_offset: Offset(1), leader_epoch: LeaderEpoch(1), ..BatchHeader::parse(&bytes).unwrap() };
+    log.append_as_follower(&[BatchToAppend { header, bytes: &bytes }], NOW).unwrap();
+    assert_eq!((last(&log).len, log.bytes_in_memory(&last(&log))), (second.len, None));
+}
+
+#[test]
+fn large_batches_and_idle_logs_keep_no_copy_in_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    let last = |log: &Log| log.read(log.end_offset() + -1, 1, log.end_offset(), true).unwrap().unwrap();
+    append(&mut log, &batch(1, 5000));
+    assert_eq!(log.bytes_in_memory(&last(&log)), None);
+    append(&mut log, &batch(1, 100));
+    let small = last(&log);
+    assert!(log.bytes_in_memory(&small).is_some());
+    log.release_idle().unwrap();
+    assert_eq!(log.bytes_in_memory(&small), None);
+}

@@ -138,6 +138,7 @@ proptest! {
                 let last = base + i64::from(*records) - 1;
                 let slice = log.read(Offset(last), 1, log.end_offset(), true).unwrap().unwrap();
                 prop_assert_eq!(batches_of(&slice), [*base]);
+                prop_assert!(log.bytes_in_memory(&slice).is_none_or(|bytes| bytes == bytes_of(&slice)));
             }
         }
     }

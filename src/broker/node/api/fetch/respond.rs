@@ -3,7 +3,7 @@
 use super::{Fetch, PartitionRead, Target};
 use crate::api::call::Reply;
 use crate::api::fetch_encoder::FetchEncoder;
-use crate::api::response::Response;
+use crate::api::response::{Chunk, Response};
 use crate::runtime::quotas::Share;
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_state::fetch_session::{FetchMode, PartitionFetchStatus};
@@ -71,10 +71,17 @@ impl Fetch {
             encoder.begin_topic(&key.topic, key.topic_id, topic.len());
             let (mut bytes, mut hosted) = (0, None);
             for (target, read) in topic {
-                encoder.partition(&read.data, read.records.as_ref());
+                let partition = target.partition.as_ref().ok();
+                match partition
+                    .zip(read.records.as_ref())
+                    .and_then(|(partition, slice)| partition.bytes_in_memory(slice))
+                {
+                    Some(records) => encoder.partition_with(&read.data, Some(Chunk::Bytes(records))),
+                    None => encoder.partition(&read.data, read.records.as_ref()),
+                }
                 bytes += read.bytes();
                 has_failed |= read.data.error_code != 0;
-                hosted = hosted.or(target.partition.as_ref().ok());
+                hosted = hosted.or(partition);
             }
             encoder.end_topic();
             if let Some(partition) = hosted.filter(|_| self.follower.is_none()) {

@@ -114,6 +114,12 @@ impl Partition {
         self.read_checked(request, false)
     }
 
+    /// Returns the bytes of a range that was read from this partition, if they are in memory. It does not wait for an
+    /// append.
+    pub(crate) fn bytes_in_memory(&self, slice: &FileSlice) -> Option<Bytes> {
+        self.inner.try_lock()?.log.made()?.bytes_in_memory(slice).map(Bytes::copy_from_slice)
+    }
+
     /// Adds a read to the partition's client traffic.
     pub(crate) fn count_read(&self, bytes: usize) {
         self.inner.lock().clients.get_or_insert_default().traffic.record_read(bytes);
