@@ -102,6 +102,7 @@ pub struct Server {
     health: Arc<NodeHealth>,
     listeners: Listeners,
     threads: Vec<JoinHandle<()>>,
+    _shared_worker: Option<logbus_task_group::Started>,
     _control_plane: ControlPlane,
 }
 
@@ -152,7 +153,7 @@ impl Server {
 
         // Other voters and brokers need the controller listeners before this node can become ready.
         let mut listeners = Listeners::new(&broker, certificates);
-        control_plane.enter(|| listeners.serve(controller_sockets));
+        control_plane.enter(|| listeners.serve(controller_sockets, None));
         metadata_plane.register_controller(&config);
         let lifecycle = incarnation.map(|id| control_plane.enter(|| start_lifecycle(&broker, &addresses, id)));
         control_plane.enter(|| Supervisor::start(&broker, lifecycle.clone(), &health))?;
@@ -162,7 +163,10 @@ impl Server {
             reason = metadata_plane.quorum.failed() => return Err(QuorumError::Engine(reason).into()),
         }
 
-        listeners.serve(sockets);
+        let task_group = broker.replication.task_group();
+        let has_spare_workers = tokio::runtime::Handle::current().metrics().num_workers() > 1;
+        let shared_worker = (is_broker && has_spare_workers).then(|| task_group.start()).transpose()?;
+        listeners.serve(sockets, Some(task_group));
         config_warnings::start(&broker);
         if let Some(tiering) = broker.replicas.tiering() {
             tiering.start(&broker);
@@ -184,6 +188,7 @@ impl Server {
             health,
             listeners,
             threads,
+            _shared_worker: shared_worker,
             _control_plane: control_plane,
         })
     }

@@ -31,6 +31,7 @@ use crate::runtime::page_cache::PageCacheBound;
 use logbus_credentials::ListenerTls;
 use logbus_model::{Principal, TimestampMs};
 use logbus_state::quotas::Span;
+use logbus_task_group::TaskGroup;
 
 /// Timeout for a client to complete the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -226,6 +227,7 @@ pub struct Listener {
     socket: TcpListener,
     tls: Option<Arc<ArcSwap<ListenerTls>>>,
     kernel: Option<KernelTls>,
+    task_group: Option<TaskGroup>,
 }
 
 /// State shared by the connections of a listener.
@@ -237,6 +239,7 @@ struct Acceptor {
     /// TLS config for new connections. `None` for a plaintext listener.
     tls: Option<Arc<ArcSwap<ListenerTls>>>,
     kernel: Option<KernelTls>,
+    task_group: TaskGroup,
     handshake_failures: Mutex<FailureLogLimiter>,
     /// Limits the logging of protocol violations.
     protocol_violations: Mutex<FailureLogLimiter>,
@@ -245,7 +248,7 @@ struct Acceptor {
 impl Listener {
     /// Wraps a bound socket. `name` is the listener name from the config.
     pub const fn new(name: String, socket: TcpListener) -> Listener {
-        Listener { name, socket, tls: None, kernel: None }
+        Listener { name, socket, tls: None, kernel: None, task_group: None }
     }
 
     /// Enables TLS. Each new connection uses the current value of `tls`.
@@ -258,6 +261,11 @@ impl Listener {
     #[must_use]
     pub fn with_kernel_tls(self, kernel: Option<KernelTls>) -> Listener {
         Listener { kernel, ..self }
+    }
+
+    /// Makes the connections members of a task group.
+    pub(crate) fn with_task_group(self, task_group: Option<TaskGroup>) -> Listener {
+        Listener { task_group, ..self }
     }
 
     /// Returns the bound address.
@@ -277,6 +285,7 @@ impl Listener {
             stop: stop.clone(),
             tls: self.tls,
             kernel: self.kernel,
+            task_group: self.task_group.unwrap_or_default(),
             handshake_failures: Mutex::default(),
             protocol_violations: Mutex::default(),
         });
@@ -347,11 +356,11 @@ impl Acceptor {
         let (acceptor, tls, accepted_at) =
             (Arc::clone(self), self.tls.as_ref().map(|tls| tls.load_full()), Instant::now());
         match tls {
-            None => drop(tokio::spawn(async move {
+            None => drop(self.task_group.spawn(async move {
                 let _admitted = admitted;
                 acceptor.serve(stream, peer, Principal::anonymous(), accepted_at).await;
             })),
-            Some(tls) => drop(tokio::spawn(async move {
+            Some(tls) => drop(self.task_group.spawn(async move {
                 let _admitted = admitted;
                 let Some((connection, principal)) = acceptor.handshake(stream, peer, tls).await else { return };
                 let connection = match acceptor.kernel {

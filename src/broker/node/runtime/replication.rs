@@ -44,6 +44,7 @@ use logbus_config::BrokerConfig;
 use logbus_model::{BrokerId, LeaderEpoch, TimestampMs, java_string_hash};
 use logbus_state::metadata::{ConfigResource, MetadataImage};
 use logbus_state::replication::{ReplicaKey, Throttle};
+use logbus_task_group::TaskGroup;
 
 /// The config of the replica fetchers.
 #[derive(Clone, Debug)]
@@ -116,6 +117,7 @@ pub struct Replication {
     metadata: Arc<MetadataCache>,
     registry: Mutex<FetcherRegistry>,
     throttles: Arc<Throttles>,
+    task_group: TaskGroup,
 }
 
 /// Replication throttles, which apply to replicas outside the ISR (KIP-73).
@@ -135,10 +137,16 @@ impl Replication {
         replicas: Arc<Replicas>,
         metadata: Arc<MetadataCache>,
     ) -> Arc<Replication> {
-        let throttles = Arc::default();
+        let (throttles, task_group) = Default::default();
         let registry =
             Mutex::new(FetcherRegistry { fetchers_per_leader: settings.fetchers, ..FetcherRegistry::default() });
-        Arc::new(Replication { settings: Arc::new(settings), security, replicas, metadata, registry, throttles })
+        let settings = Arc::new(settings);
+        Arc::new(Replication { settings, security, replicas, metadata, registry, throttles, task_group })
+    }
+
+    /// Returns the group of the fetchers' tasks, which the connections of clients and followers join.
+    pub(crate) const fn task_group(&self) -> &TaskGroup {
+        &self.task_group
     }
 
     /// Changes the number of fetchers per leader and redistributes the partitions.
@@ -273,7 +281,7 @@ impl Replication {
             let (commands, queue) = mpsc::unbounded_channel();
             let _ = commands.send(command);
             let fetcher = Fetcher::new(self, leader, fetcher_id, queue);
-            let task = tokio::spawn(fetcher.run());
+            let task = self.task_group.spawn(fetcher.run());
             registry.fetchers.insert((leader, fetcher_id), (commands, task));
         }
     }

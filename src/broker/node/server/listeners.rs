@@ -13,6 +13,7 @@ use crate::net::{KernelTls, Listener, NetContext};
 use crate::runtime::broker::Broker;
 use crate::runtime::config_rules::with_dynamic;
 use crate::runtime::peers::ListenersTls;
+use logbus_task_group::TaskGroup;
 
 /// The listeners of a node, and the limits and certificates that they share.
 pub(super) struct Listeners {
@@ -45,10 +46,13 @@ impl Listeners {
     }
 
     /// Accepts connections on `sockets`, on the current runtime.
-    pub(super) fn serve(&mut self, sockets: Bound) {
+    pub(super) fn serve(&mut self, sockets: Bound, task_group: Option<&TaskGroup>) {
         for (name, socket) in sockets {
             let tls = self.tls.iter().find(|(known, _)| *known == name).map(|(_, tls)| Arc::clone(tls));
-            let listener = Listener::new(name, socket).with_tls(tls).with_kernel_tls(self.kernel_tls);
+            let listener = Listener::new(name, socket)
+                .with_tls(tls)
+                .with_kernel_tls(self.kernel_tls)
+                .with_task_group(task_group.cloned());
             let (broker, context) = (Arc::clone(&self.broker), Arc::clone(&self.context));
             self.tasks.push(tokio::spawn(listener.run(broker, context, self.stop.subscribe())));
         }

@@ -39,8 +39,8 @@ where
     R: AsyncRead + Unpin + Send + 'static,
     W: AsyncWrite + Unpin + Send + 'static,
 {
-    tokio::spawn(write_frames(write, outgoing));
-    ReaderTask(tokio::spawn(read_frames(read, Arc::clone(shared), max_frame)).abort_handle())
+    logbus_task_group::spawn(write_frames(write, outgoing));
+    ReaderTask(logbus_task_group::spawn(read_frames(read, Arc::clone(shared), max_frame)).abort_handle())
 }
 
 async fn write_frames(mut socket: impl AsyncWrite + Unpin, mut frames: mpsc::UnboundedReceiver<Frame>) {

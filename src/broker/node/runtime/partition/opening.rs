@@ -281,6 +281,7 @@ fn offline_if_full(dir: &Path, failure: LogError) -> LogError {
 /// Runs blocking disk work. On a multi-threaded runtime, the worker's other tasks are first handed to another thread.
 pub(crate) fn run_blocking<R>(work: impl FnOnce() -> R) -> R {
     use tokio::runtime::{Handle, RuntimeFlavor};
+    logbus_task_group::before_blocking();
     match Handle::try_current().map(|handle| handle.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),

@@ -17,6 +17,7 @@ use super::{Replication, ReplicationSettings, Throttles, request};
 use logbus_client::{ClientConfig, Connection, Security};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, address};
 use logbus_state::replication::{FetcherSession, FollowerState, ReplicaKey, Throttle, Want};
+use logbus_task_group::TaskGroup;
 use logbus_wire::messages::fetch::{FetchResponse, PartitionData};
 
 /// How long a newly added partition waits for the in-flight fetch before the fetcher disconnects and starts a new
@@ -72,6 +73,7 @@ pub(super) struct Fetcher {
     replicas: Arc<Replicas>,
     metadata: Arc<MetadataCache>,
     throttles: Arc<Throttles>,
+    task_group: TaskGroup,
     commands: mpsc::UnboundedReceiver<Command>,
     partitions: BTreeMap<ReplicaKey, FetchedPartition>,
     /// Partitions whose fetch parameters may differ from the session's. Only a few of thousands change between two
@@ -113,6 +115,7 @@ impl Fetcher {
             replicas: Arc::clone(&manager.replicas),
             metadata: Arc::clone(&manager.metadata),
             throttles: Arc::clone(&manager.throttles),
+            task_group: manager.task_group.clone(),
             commands,
             partitions: BTreeMap::new(),
             changed: Vec::new(),
@@ -378,7 +381,7 @@ impl Fetcher {
             .max(usize::try_from(self.settings.response_max_bytes).unwrap_or(0).saturating_add(RESPONSE_OVERHEAD));
         // A session outlives its connection, but a response may have been lost with the old connection.
         self.session.failed(None);
-        let connection = Connection::open(&address, &config).await?;
+        let connection = self.task_group.scope(Connection::open(&address, &config)).await?;
         debug!(leader = %self.leader, %address, "connected to the leader");
         self.connection = Some(connection.clone());
         Ok(connection)
