@@ -42,8 +42,8 @@ mod segment;
 mod slice_io;
 mod source;
 pub mod storage;
-#[doc(hidden)]
 mod tail;
+#[doc(hidden)]
 pub mod tiered;
 mod time;
 mod truncate;
