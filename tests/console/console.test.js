@@ -67,11 +67,16 @@ async function act(button, fields, command, name) {
   await confirm(name);
 }
 
+/** Confirms a preview that may ask for a name. */
+async function confirmWithAnyName() {
+  const name = dialog().locator("label code");
+  await confirm((await name.count()) ? await name.innerText() : undefined);
+}
+
 async function undo() {
   await press("Undo…", dialog());
   await preview(null, /logbus /);
-  const name = dialog().locator("label code");
-  await confirm((await name.count()) ? await name.innerText() : undefined);
+  await confirmWithAnyName();
   await done();
 }
 
@@ -105,7 +110,12 @@ before(async () => {
 afterEach(async () => {
   await page.evaluate(() => document.querySelector("dialog")?.close());
   await page.setViewportSize({ width: 1280, height: 800 });
-  assert.deepEqual(page.errors.splice(0), []);
+  // A group's explanation takes seconds, so the response for the deleted group can arrive during a later test.
+  const isLate = (error) => /status of 404 .*\/group\/explanation\?id=idle$/.test(error);
+  assert.deepEqual(
+    page.errors.splice(0).filter((error) => !isLate(error)),
+    [],
+  );
 });
 after(() => sandbox.close());
 
@@ -386,7 +396,10 @@ describe("actions", () => {
     await committed().getByText("1").waitFor();
     await undo();
     await committed().getByText("0").waitFor();
-    await act("Delete…", null, /logbus groups delete idle/);
+    await press("Delete…");
+    await preview(null, /logbus groups delete idle/);
+    // Depending on their intervals, the resets look like the commits of a consumer that uses assign().
+    await confirmWithAnyName();
     await done();
     await row("idle").waitFor({ state: "detached" });
     await go("/events");
@@ -524,11 +537,11 @@ describe("an incident", () => {
     await shop.killBroker(3);
     await go("");
     const verdict = page.locator(".verdict");
-    await Promise.all(
-      [/Broker 3 is fenced/, /click-analytics.*stalled/, /orders-to-warehouse.*ConnectException/].map((text) =>
-        see(text, verdict),
-      ),
-    );
+    await see(/Broker 3 is fenced/, verdict);
+    await see(/orders-to-warehouse.*ConnectException/, verdict);
+    // After five minutes, the groups without consumers are problems too, and only the first four are unfolded.
+    const stalled = verdict.getByText(/click-analytics.*stalled/).first();
+    await stalled.waitFor({ state: "attached" });
     const checks = JSON.parse(await shop.run("health --sample 0s -o json").catch((failed) => failed.out)).data;
     for (const name of ["fenced brokers", "failed connectors"])
       await see(checks.find((check) => check.check === name).detail, page.locator("main"));
