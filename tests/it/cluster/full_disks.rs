@@ -56,6 +56,23 @@ fn writes_continue_whenever_the_disk_of_a_follower_or_the_leader_fills() {
 }
 
 #[test]
+fn a_replica_that_moved_away_is_deleted_at_once_from_a_disk_with_little_free_space() {
+    let Some(disk) = TinyDisk::mount("a move from a small disk", 64) else { return };
+    let cluster = cluster_on(&disk);
+    cluster.tool("topics create t --assignment 3:1");
+    let load = cluster.load("t", 0);
+    load.wait_for_more(20);
+    let records = load.stop().records;
+    let has_log = || {
+        fs::read_dir(disk.path()).unwrap().flatten().any(|entry| entry.file_name().to_string_lossy().starts_with("t-0"))
+    };
+    assert!(has_log());
+    cluster.tool("partitions reassign move t:0 --replicas 1,2 --execute");
+    assert!(wait_until(|| isr(&cluster) == [1, 2] && !has_log()), "{:?}", isr(&cluster));
+    assert_eq!(cluster.read("t", 0), (0..records).collect::<Vec<_>>());
+}
+
+#[test]
 #[ignore = "slow: make test-full"]
 fn deleting_records_frees_the_disk_of_a_replica_that_has_left_the_isr() {
     let Some(disk) = TinyDisk::mount("DeleteRecords for a full follower", 16) else { return };
