@@ -9,6 +9,7 @@ import { Sandbox, until } from "./support/processes.js";
 import { startShop } from "./support/shop.js";
 
 const HOSTILE = `<img src=x onerror=alert(1)>"'&/../?#%`;
+const UNUSED_GROUPS = [HOSTILE, "g".repeat(240)];
 const sandbox = new Sandbox();
 let [shop, daemon, browser, page] = [];
 
@@ -18,6 +19,8 @@ const see = (text, within = page) => within.getByText(text).first().waitFor();
 const dialog = () => page.getByRole("dialog");
 const row = (text) => page.locator("tbody tr").filter({ hasText: text });
 const json = async (command) => JSON.parse(await shop.run(`${command} -o json`)).data;
+const resetOffsets = (group, to) =>
+  sandbox.run(["groups", "reset-offsets", group, ...`--topic hostile --to-${to} --execute -C production`.split(" ")]);
 const exported = async (button) =>
   readFileSync(await (await Promise.all([page.waitForEvent("download"), press(button)]))[0].path(), "utf8");
 
@@ -95,14 +98,7 @@ before(async () => {
     ["produce", "hostile", "--key", "=1+1", "-H", `<b>=${HOSTILE}`, "-C", "production"],
     `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`,
   );
-  for (const group of [HOSTILE, "idle", "g".repeat(240)]) {
-    await sandbox.run([
-      "groups",
-      "reset-offsets",
-      group,
-      ..."--topic hostile --to-earliest --execute -C production".split(" "),
-    ]);
-  }
+  for (const group of [...UNUSED_GROUPS, "idle"]) await resetOffsets(group, "earliest");
   daemon = await sandbox.admin(["-C", "production", "-C", "staging"]);
   page = await newPage(browser);
   page.on("dialog", (alert) => page.errors.push(`a script ran: ${alert.message()}`));
@@ -532,16 +528,18 @@ describe("access", () => {
 
 describe("an incident", () => {
   test("a killed broker, a stalled group and a failed connector come first, in the words of health", async () => {
+    // With a lag, these are stopped after five minutes, and the verdict counts many groups instead of naming them.
+    for (const group of UNUSED_GROUPS) await resetOffsets(group, "latest");
     shop.stall("click-analytics");
     shop.failTask("orders-to-warehouse");
     await shop.killBroker(3);
     await go("");
     const verdict = page.locator(".verdict");
-    await see(/Broker 3 is fenced/, verdict);
-    await see(/orders-to-warehouse.*ConnectException/, verdict);
-    // After five minutes, the groups without consumers are problems too, and only the first four are unfolded.
-    const stalled = verdict.getByText(/click-analytics.*stalled/).first();
-    await stalled.waitFor({ state: "attached" });
+    await Promise.all(
+      [/Broker 3 is fenced/, /click-analytics.*stalled/, /orders-to-warehouse.*ConnectException/].map((text) =>
+        see(text, verdict),
+      ),
+    );
     const checks = JSON.parse(await shop.run("health --sample 0s -o json").catch((failed) => failed.out)).data;
     for (const name of ["fenced brokers", "failed connectors"])
       await see(checks.find((check) => check.check === name).detail, page.locator("main"));
