@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Step;
 use crate::{ActionError, Report, Result};
 use logbus_client::{Cluster, Topics, is_loopback};
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, Uuid};
 
 /// The number of changes that are kept, for all clusters together.
 const MAX_ENTRIES: u64 = 1_000;
@@ -138,7 +138,7 @@ impl Journal {
         let (id, time_ms) = (ids.first().map_or(1, |last| last + 1), TimestampMs::now().0);
         let mut entry = Entry { version: VERSION, id, time_ms, cluster, title, steps, undone_ms: None };
         // Another process may take the same number.
-        while let Err(error) = write_new(&self.path(entry.id), &entry) {
+        while let Err(error) = publish(&self.path(entry.id), &entry) {
             if error.kind() != io::ErrorKind::AlreadyExists {
                 return Err(ActionError::file("write", &self.path(entry.id), &error));
             }
@@ -167,6 +167,8 @@ impl Journal {
         for id in self.ids()? {
             match self.read(id) {
                 Ok(entry) => entries.extend(entry.cluster.is_same(cluster).then_some(entry)),
+                // Another process has removed it as too old.
+                Err(_) if fs::symlink_metadata(self.path(id)).is_err_and(|e| e.kind() == io::ErrorKind::NotFound) => {}
                 Err(error) => errors.push((id, error)),
             }
         }
@@ -205,6 +207,19 @@ impl Journal {
     }
 }
 
+/// Like [`write_new`], but no other process sees the file before it is complete.
+fn publish(path: &Path, entry: &Entry) -> io::Result<()> {
+    let draft = path.with_extension(format!("{:x}.new", Uuid::random().0));
+    let linked = write_new(&draft, entry).map(|()| fs::hard_link(&draft, path));
+    // Nothing reads a draft that is left behind.
+    let _ = fs::remove_file(&draft);
+    match linked? {
+        // Some file systems have no hard links.
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => write_new(path, entry),
+        linked => linked,
+    }
+}
+
 fn write_new(path: &Path, entry: &Entry) -> io::Result<()> {
     let text = serde_json::to_vec(entry)?;
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(&text)
@@ -222,6 +237,26 @@ mod tests {
         assert_eq!(entry.steps.len(), 7);
         let clone = ClusterIdentity { servers: ["other:9092".to_owned()].into(), ..entry.cluster.clone() };
         assert_eq!([&entry.cluster, &clone].map(|cluster| journal.of_cluster(cluster).unwrap().0.len()), [1, 0]);
+    }
+
+    #[test]
+    fn changes_are_listed_without_errors_while_others_are_added_and_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let journal = Journal(dir.path().to_owned());
+        let cluster: ClusterIdentity = serde_json::from_str(r#"{"id":"c","servers":["a:1"],"topic_ids":{}}"#).unwrap();
+        let add = || journal.add(cluster.clone(), "a change".to_owned(), Vec::new()).unwrap();
+        let first = add();
+        for id in 2..=MAX_ENTRIES {
+            write_new(&journal.path(id), &Entry { id, ..first.clone() }).unwrap();
+        }
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| (0..100).for_each(|_| drop(add())));
+            while !writer.is_finished() {
+                let errors = journal.of_cluster(&cluster).unwrap().1;
+                assert!(errors.is_empty(), "{errors:?}");
+            }
+        });
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count() as u64, MAX_ENTRIES);
     }
 
     #[test]
