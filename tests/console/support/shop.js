@@ -11,6 +11,8 @@ const AUTHORIZER = [
   "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
   "super.users=User:ANONYMOUS",
 ];
+/** By default, the controller elects preferred leaders every five minutes, which can leave a test nothing to elect. */
+const RARE_ELECTIONS = "leader.imbalance.check.interval.seconds=86400";
 const pick = (list, n) => list[n % list.length];
 
 /** The partitions of each topic, its records per second, and its nth record as a key and a value. */
@@ -121,7 +123,7 @@ export async function startShop(sandbox, share = 1) {
   });
   const [nodes] = await Promise.all([
     sandbox.cluster("production", 3, {
-      overrides: AUTHORIZER,
+      overrides: [...AUTHORIZER, RARE_ELECTIONS],
       profile: ["--connect-url", connect.url, "--mask", "method"],
     }),
     sandbox.cluster("staging", 1),
