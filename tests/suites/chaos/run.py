@@ -88,7 +88,8 @@ def options():
         given.groups = ""
     given.groups = given.groups.split(",") if given.groups and not given.without_java else []
     # A disk that the load itself fills is a fault that nobody injected and nobody heals.
-    given.mib = given.mib or 512 + int(128 * given.minutes)
+    # With less than 1 GiB free, a broker deletes moved replicas at once, and the hand-back needs some.
+    given.mib = given.mib or 1536 + int(128 * given.minutes)
     return given
 
 
