@@ -16,7 +16,7 @@ type BoxFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Waiting,
-    /// It was woken, and whoever comes first polls it.
+    /// It was woken. The runner or its own task polls it next.
     Ready,
     Running,
     /// It was woken while it ran.
