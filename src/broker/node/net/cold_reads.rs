@@ -1,9 +1,13 @@
 //! Reads ranges of old segments into the page cache, so that sending them does not block an async worker. The thread
 //! count is small and fixed, however many consumers are catching up: more threads would only add disk seeks.
+//!
+//! The connection also waits for the read-ahead. Reading in the background is hardly faster, and stalls a virtual
+//! machine whose host runs the disk on the same cores.
 
 use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tokio::sync::{Semaphore, oneshot};
 
@@ -16,14 +20,17 @@ use logbus_log::{CachedRange, FileSlice};
 const THREADS: usize = 4;
 /// Maximum number of queued ranges. Further callers wait for a slot.
 const QUEUE_SLOTS: usize = 64;
-/// Number of threads that read ahead. They are separate, so that they never delay a range that a client waits for.
-const AHEAD_THREADS: usize = 2;
 /// Size of one read, in bytes. A large read becomes one large disk request, whatever the device's read-ahead setting.
 const CHUNK: usize = super::outbox::WRITE_QUANTUM;
+/// Time after which a job reads no further ahead. A follower's response may also hold records that producers wait for.
+const MAX_READ_AHEAD_TIME: Duration = Duration::from_millis(10);
 
 struct Job {
     slice: FileSlice,
-    done: oneshot::Sender<io::Result<()>>,
+    bytes_ahead: usize,
+    /// Time at which to stop reading ahead. It includes the wait in the queue, so a busy disk reads only what is needed.
+    deadline: Instant,
+    done: oneshot::Sender<io::Result<FileSlice>>,
 }
 
 /// The reader threads and their queue. Each connection submits one short range at a time, which keeps the queue fair.
@@ -31,47 +38,49 @@ struct Job {
 pub(super) struct ColdReads {
     workers: Workers<Job>,
     slots: Semaphore,
-    ahead: Workers<FileSlice>,
-    page_cache: Option<Arc<PageCacheBound>>,
 }
 
 impl ColdReads {
     pub(super) fn new(page_cache: Option<Arc<PageCacheBound>>) -> ColdReads {
-        // An error, such as the end of the file, is reported if a client asks for the range.
-        let ahead = Workers::new(AHEAD_THREADS, |slice| drop(warm(&slice)));
-        ColdReads { workers: Workers::new(THREADS, read), slots: Semaphore::new(QUEUE_SLOTS), ahead, page_cache }
+        let workers = Workers::new(THREADS, move |job| run(job, page_cache.as_deref()));
+        ColdReads { workers, slots: Semaphore::new(QUEUE_SLOTS) }
     }
 
-    /// Starts reading a range into the page cache, unless the disk is already behind.
-    pub(super) fn read_ahead(&self, slice: FileSlice) {
-        if self.ahead.waiting() < AHEAD_THREADS {
-            self.count_cached(&slice);
-            self.ahead.submit("read-ahead", slice);
-        }
-    }
-
-    fn count_cached(&self, slice: &FileSlice) {
-        if let Some(page_cache) = &self.page_cache {
-            page_cache.read(CachedRange::from(slice));
-        }
-    }
-
-    /// Reads the range into the page cache.
-    pub(super) async fn warm(&self, slice: FileSlice) -> io::Result<()> {
+    /// Reads the range into the page cache, and up to `bytes_ahead` after it. Returns the whole range that it tried.
+    pub(super) async fn warm(&self, slice: FileSlice, bytes_ahead: usize) -> io::Result<FileSlice> {
+        let deadline = Instant::now() + MAX_READ_AHEAD_TIME;
         // The semaphore grants slots in FIFO order.
         let _slot = self.slots.acquire().await.map_err(io::Error::other)?;
-        self.count_cached(&slice);
         let (done, finished) = oneshot::channel();
-        self.workers.submit("cold-read", Job { slice, done });
+        self.workers.submit("cold-read", Job { slice, bytes_ahead, deadline, done });
         finished.await.map_err(io::Error::other)?
     }
 }
 
-fn read(job: Job) {
+fn run(job: Job, page_cache: Option<&PageCacheBound>) {
     // A closed channel means that the client disconnected.
-    if !job.done.is_closed() {
-        let _ = job.done.send(warm(&job.slice).map_err(|error| UnsentRange::attach(&job.slice, error)));
+    if job.done.is_closed() {
+        return;
     }
+    let result = read(&job.slice, job.bytes_ahead, job.deadline);
+    if let (Ok(range), Some(page_cache)) = (&result, page_cache) {
+        page_cache.read(CachedRange::from(range));
+    }
+    let _ = job.done.send(result);
+}
+
+fn read(slice: &FileSlice, bytes_ahead: usize, deadline: Instant) -> io::Result<FileSlice> {
+    warm(slice).map_err(|error| UnsentRange::attach(slice, error))?;
+    let (mut len, max_len) = (slice.len, slice.len + bytes_ahead);
+    while len < max_len && Instant::now() < deadline {
+        let next = FileSlice { position: slice.position + len as u64, len: CHUNK.min(max_len - len), ..slice.clone() };
+        len += next.len;
+        // An error, such as the end of the file, is reported if a client asks for the range.
+        if warm(&next).is_err() {
+            break;
+        }
+    }
+    Ok(FileSlice { len, ..slice.clone() })
 }
 
 fn warm(slice: &FileSlice) -> io::Result<()> {
@@ -87,10 +96,17 @@ fn warm(slice: &FileSlice) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use std::fs::File;
-    use std::sync::Arc;
 
     use super::*;
     use logbus_model::Offset;
+
+    const NEVER: Duration = Duration::from_secs(3600);
+
+    fn file_of(len: usize) -> Arc<File> {
+        let mut file = tempfile::tempfile().unwrap();
+        io::Write::write_all(&mut file, &vec![7; len]).unwrap();
+        Arc::new(file)
+    }
 
     fn slice(file: &Arc<File>, position: u64, len: usize) -> FileSlice {
         let (segment_base, upper_bound) = (Offset(0), Offset(1));
@@ -99,24 +115,34 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn reads_all_ranges_when_the_queue_is_full() {
-        let mut file = tempfile::tempfile().unwrap();
-        io::Write::write_all(&mut file, &vec![7; 1 << 20]).unwrap();
-        let (file, cold) = (Arc::new(file), Arc::new(ColdReads::new(None)));
+        let (file, cold) = (file_of(1 << 20), Arc::new(ColdReads::new(None)));
         let readers: Vec<_> = (0..QUEUE_SLOTS as u64 * 3)
             .map(|n| {
                 let (cold, slice) = (Arc::clone(&cold), slice(&file, n * 1000, 300_000));
-                tokio::spawn(async move { cold.warm(slice).await })
+                tokio::spawn(async move { cold.warm(slice, 0).await })
             })
             .collect();
         for reader in readers {
-            reader.await.unwrap().unwrap();
+            assert_eq!(reader.await.unwrap().unwrap().len, 300_000);
         }
         assert_eq!(cold.workers.waiting(), 0);
     }
 
     #[tokio::test]
     async fn fails_on_a_range_beyond_the_end_of_the_file() {
-        let file = Arc::new(tempfile::tempfile().unwrap());
-        assert!(ColdReads::new(None).warm(slice(&file, 0, 10)).await.is_err());
+        assert!(ColdReads::new(None).warm(slice(&file_of(0), 0, 10), 0).await.is_err());
+    }
+
+    #[test]
+    fn reads_ahead_until_the_deadline() {
+        let missing = slice(&file_of(3 * CHUNK), 5, 100);
+        assert_eq!(read(&missing, CHUNK + 7, Instant::now() + NEVER).unwrap().len, 100 + CHUNK + 7);
+        assert_eq!(read(&missing, CHUNK + 7, Instant::now()).unwrap().len, 100);
+    }
+
+    #[test]
+    fn stops_reading_ahead_at_the_end_of_the_file_without_an_error() {
+        let missing = slice(&file_of(200), 0, 100);
+        assert_eq!(read(&missing, 7 * CHUNK, Instant::now() + NEVER).unwrap().len, 100 + CHUNK);
     }
 }

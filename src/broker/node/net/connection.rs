@@ -27,7 +27,6 @@ use super::transport::Transport;
 use super::unsent_range::UnsentRange;
 use crate::api::call::{Dispatched, Reply};
 use crate::api::pipeline::{CompletedRequest, Session};
-use crate::api::response::{Chunk, Response};
 
 /// Maximum number of in-flight requests per connection.
 const MAX_IN_FLIGHT: usize = 64;
@@ -378,9 +377,9 @@ impl<T: Transport> Connection<T> {
                 Progress::Yield => tokio::task::yield_now().await,
                 Progress::Cold(slice) => {
                     // A disk read can take milliseconds, so it runs off the async worker.
-                    let len = slice.len;
-                    self.read_ahead.missed(&slice);
-                    self.context.cold_reads.warm(slice).await?;
+                    let (len, bytes_ahead) = (slice.len, self.read_ahead.bytes_after(&slice));
+                    let read = self.context.cold_reads.warm(slice, bytes_ahead).await?;
+                    self.read_ahead.record(&read);
                     self.outbox.warmed(len);
                 }
             }
@@ -401,16 +400,6 @@ impl<T: Transport> Connection<T> {
         }
     }
 
-    fn read_ahead_of(&mut self, response: &Response) {
-        for chunk in &response.chunks {
-            if let Chunk::File(slice) = chunk
-                && let Some(next) = self.read_ahead.sending(slice)
-            {
-                self.context.cold_reads.read_ahead(next);
-            }
-        }
-    }
-
     fn queue_response(&mut self, mut reply: Reply, timing: RequestTiming) -> Result<(), CloseReason> {
         if self.session.has_quotas() {
             self.throttle_after(&mut reply, &timing);
@@ -423,9 +412,6 @@ impl<T: Transport> Connection<T> {
                     self.context.metrics.errors(timing.api(), errors.iter().copied());
                 }
                 self.context.metrics.network_bytes_out(response.len() as u64);
-                if !self.read_ahead.is_idle() {
-                    self.read_ahead_of(&response);
-                }
                 Ok(self.outbox.push(response)?)
             }
             Reply::Nothing | Reply::Held(None, _) => Ok(()),
