@@ -92,8 +92,17 @@ def request_costs(broker: callgrind.Counted) -> Readings:
 
 def record_costs(cluster: callgrind.Counted) -> Readings:
     load = ["bench", "latency", "produced", "--rate", REPLICATED_RATE, "--duration", f"{REPLICATED_SECONDS}s", "-s", 500]
-    count = cluster.instructions_during(lambda: cluster.tool(*load))
-    return {f"record of 500 bytes, {INSTRUCTIONS}": count / (REPLICATED_RATE * REPLICATED_SECONDS)}
+    return {
+        "loaded": cluster.instructions_during(lambda: cluster.tool(*load)),
+        "idle": cluster.instructions_during(lambda: time.sleep(REPLICATED_SECONDS)),
+    }
+
+
+def per_record(costs: Result) -> Result:
+    """Subtracts the work of an idle cluster, such as its heartbeats, which is half of the total at this rate."""
+    (loaded,), (idle,) = costs.figures["loaded"], costs.figures["idle"]
+    count = (loaded - idle) / (REPLICATED_RATE * REPLICATED_SECONDS)
+    return Result(figures={f"record of 500 bytes, {INSTRUCTIONS}": [count]})
 
 
 def broker_instructions(
@@ -175,7 +184,7 @@ def measure_rows(given: argparse.Namespace, directory: str) -> Iterator[tuple[st
     if "broker" in given.rows:
         yield "broker", broker_instructions(binaries, callgrind.CountedLogbus, request_costs)
     if "replicated" in given.rows:
-        yield "replicated", broker_instructions(binaries, callgrind.CountedCluster, record_costs)
+        yield "replicated", list(map(per_record, broker_instructions(binaries, callgrind.CountedCluster, record_costs)))
     with brokers.Logbus(brokers.Tools(given.old), directory, BROKER_CONFIGS) as broker:
         few, many = Orders(broker, FEW_RECORDS), Orders(broker, given.records)
         os.sync()

@@ -87,6 +87,7 @@ CLASSES: dict[Deployment, dict[str, type[brokers.Broker]]] = {
         "logbus": brokers.LogbusCluster,
         "kafka": brokers.KafkaCluster,
         "kafka-tuned": brokers.KafkaCluster,
+        "floor": brokers.Floor,
     },
     Deployment.THREE_NODES_SASL_SSL: {
         "logbus": SecuredLogbusCluster,

@@ -37,9 +37,21 @@ def java_produce(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     return {"MB/s": gigabytes * 1e3 / seconds, "CPU s/GB": (cluster.cpu() - before) / gigabytes}
 
 
-def light_produce(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
-    settle(REPLICAS * SIZE * by.scaled(RECORDS))
-    return on_the_wire(by.light.produce(cluster, topic, by.scaled(RECORDS), SIZE, acks="all"))
+def floor(by: Clients, directory: str, size: int) -> Readings:
+    """The kernel's share: every replica receives and writes the bytes, and the leader sends them to each follower."""
+    inward, outward = by.light.floor(REPLICAS * size, directory)
+    return {"CPU s/GB": REPLICAS * inward.cpu_per_gb + (REPLICAS - 1) * outward.cpu_per_gb}
+
+
+def light_produce(batch_records: int | None = None) -> Measure:
+    def measure(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
+        records = by.scaled(RECORDS)
+        settle(REPLICAS * SIZE * records)
+        if isinstance(cluster, brokers.Floor):
+            return floor(by, cluster.directory, SIZE * records)
+        return on_the_wire(by.light.produce(cluster, topic, records, SIZE, batch_records, acks="all"))
+
+    return measure
 
 
 def librdkafka_produce(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
@@ -142,7 +154,9 @@ def row(name: str, title: str, measure: Measure, deployment: Deployment) -> Row:
 PLAINTEXT, SASL_SSL = Deployment.THREE_NODES, Deployment.THREE_NODES_SASL_SSL
 REPLICATED_ROWS = [
     row("replicated-java", "three nodes, Java client", java_produce, PLAINTEXT),
-    row("replicated-light", "three nodes, `logbus bench`", light_produce, PLAINTEXT),
+    row("replicated-light", "three nodes, `logbus bench`", light_produce(), PLAINTEXT),
+    row("replicated-128k", "three nodes, batches of 128 KB", light_produce(128), PLAINTEXT),
+    row("replicated-16k", "three nodes, batches of 16 KB", light_produce(16), PLAINTEXT),
     # Kafka keeps up with this rate of single records on two cores.
     row("replicated-latency", "three nodes, 500 records/s", latency(500, acks="all"), PLAINTEXT),
     row("replicated-librdkafka", "three nodes, librdkafka", librdkafka_produce, PLAINTEXT),
