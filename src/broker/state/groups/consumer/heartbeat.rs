@@ -115,7 +115,7 @@ impl ConsumerGroup {
                 (id, None)
             }
         };
-        // A client sends all fields after an error or a timeout, when it may have missed an assignment.
+        // A client sends all fields after an error, when it may have missed an assignment.
         let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
             && reported.is_some();
@@ -134,12 +134,18 @@ impl ConsumerGroup {
         let has_changed = self.reconcile(&id, reported.as_ref(), is_resubscribed, cx);
         self.keep_alive(&id, cx);
 
-        let current = &self.members.get(&id).ok_or(ErrorCode::UnknownMemberId)?.current;
+        let member = self.members.get_mut(&id).ok_or(ErrorCode::UnknownMemberId)?;
+        let current = &member.current;
+        member.has_acknowledged = match &reported {
+            Some(owned) => owned.iter().eq(current.assigned.keys()),
+            None => member.has_acknowledged && !has_changed,
+        };
         let is_waiting = current.state == MemberState::UnreleasedPartitions
             || self.target.epoch < self.epoch
             || self.regexes.has_unresolved();
         let interval_ms = cx.config.consumer.heartbeat_interval_ms;
-        let assignment = (has_changed || is_full_request).then(|| {
+        // After a timeout, librdkafka repeats a short request. Kafka then never sends the lost assignment again.
+        let assignment = (has_changed || is_full_request || !member.has_acknowledged).then(|| {
             let topics = by_topic(current.assigned.keys()).into_iter();
             let topics = topics.map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
             Assignment { topic_partitions: topics.collect() }

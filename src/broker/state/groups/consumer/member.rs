@@ -32,6 +32,8 @@ pub(super) fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a Partition>) 
 pub(super) struct Member {
     pub(super) metadata: Metadata,
     pub(super) current: CurrentAssignment,
+    /// Whether the member has reported exactly its assigned partitions since they last changed. It is not stored.
+    pub(super) has_acknowledged: bool,
     pub(super) target: Partitions,
     pub(super) session: Lease,
     /// The step that the member must take within its rebalance timeout, and that deadline.
@@ -43,6 +45,7 @@ impl Default for Member {
         Member {
             metadata: Metadata::default(),
             current: CurrentAssignment::default(),
+            has_acknowledged: false,
             target: Partitions::new(),
             session: Lease::IDLE,
             awaited: None,

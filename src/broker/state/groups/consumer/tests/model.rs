@@ -1,7 +1,7 @@
 //! Random histories of members with both protocols, with lost responses, crashes, timeouts and failovers.
 //!
-//! No two members may read a partition at the same time, a failover must not change the group, and once the failures
-//! end, every partition must be read.
+//! No two members may read a partition at the same time, a failover must not change the group, a lost assignment must
+//! be repeated, and once the failures end, every partition must be read.
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -20,9 +20,17 @@ use logbus_wire::schema::Message;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Consumer,
+    /// Reports its partitions only to acknowledge an assignment, even after a timeout, as librdkafka does.
+    Terse,
     Static,
     Eager,
     Cooperative,
+}
+
+impl Kind {
+    fn is_classic(self) -> bool {
+        matches!(self, Kind::Eager | Kind::Cooperative)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -45,7 +53,7 @@ enum Step {
 const CLIENTS: usize = 4;
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let kind = prop::sample::select(vec![Kind::Consumer, Kind::Consumer, Kind::Static, Kind::Eager, Kind::Cooperative]);
+    let kind = prop::sample::select(vec![Kind::Consumer, Kind::Terse, Kind::Static, Kind::Eager, Kind::Cooperative]);
     let step = prop_oneof![
         6 => (0..CLIENTS, kind).prop_map(|(client, kind)| Step::Start(client, kind)),
         50 => (0..CLIENTS, prop::bool::weighted(0.1))
@@ -69,6 +77,10 @@ struct Client {
     reading: Partitions,
     /// An assignment that a consumer has received and not applied yet.
     received: Option<Partitions>,
+    /// The partitions in the last heartbeat that got a response.
+    acknowledged: Partitions,
+    /// The latest assignment, if all responses with it were lost.
+    missed: Option<Partitions>,
     /// A classic member's request in flight.
     awaited: Option<Token>,
     must_join: bool,
@@ -91,9 +103,18 @@ impl Client {
     fn heartbeat(&mut self, slot: usize, epoch: i32, loses_response: bool, coordinator: &mut Coordinator) {
         let mut request = request(&self.id, epoch, &self.reading);
         request.instance_id = (self.kind == Kind::Static).then(|| format!("instance-{slot}"));
+        if self.kind == Kind::Terse && epoch > 0 {
+            (request.rebalance_timeout_ms, request.subscribed_topic_names) = (-1, None);
+            request.topic_partitions.take_if(|_| self.acknowledged == self.reading);
+        }
         match coordinator.heartbeat(request) {
-            _ if loses_response => {}
-            Ok(response) => (self.epoch, self.received) = (response.member_epoch, assigned(&response)),
+            response if loses_response => self.missed = response.ok().and_then(|r| assigned(&r)).or(self.missed.take()),
+            Ok(response) => {
+                (self.epoch, self.received) = (response.member_epoch, assigned(&response));
+                let missed = self.missed.take().filter(|missed| epoch >= 0 && *missed != self.reading);
+                assert!(missed.is_none() || self.received.is_some(), "{} was not told about {missed:?}", self.id);
+                self.acknowledged.clone_from(&self.reading);
+            }
             Err(_) => {
                 self.lose_partitions();
                 self.epoch = 0;
@@ -182,17 +203,23 @@ impl World {
             Step::Start(slot, kind) if self.clients[slot].is_none() => {
                 self.started += 1;
                 let name = format!("m{}", self.started);
-                let id = if matches!(kind, Kind::Consumer | Kind::Static) { name.clone() } else { String::new() };
-                let reading = Partitions::new();
-                let client =
-                    Client { kind, name, id, epoch: 0, reading, received: None, awaited: None, must_join: true };
-                self.clients[slot] = Some(client);
+                let id = if kind.is_classic() { String::new() } else { name.clone() };
+                self.clients[slot] = Some(Client {
+                    kind,
+                    name,
+                    id,
+                    epoch: 0,
+                    reading: Partitions::new(),
+                    received: None,
+                    acknowledged: Partitions::new(),
+                    missed: None,
+                    awaited: None,
+                    must_join: true,
+                });
             }
             Step::Start(..) => {}
             Step::Poll { client: slot, loses_response } => match &mut self.clients[slot] {
-                Some(client) if matches!(client.kind, Kind::Eager | Kind::Cooperative) => {
-                    client.poll_classic(coordinator)
-                }
+                Some(client) if client.kind.is_classic() => client.poll_classic(coordinator),
                 Some(client) => match client.received.take().filter(|received| *received != client.reading) {
                     Some(received) => client.reading = received,
                     None => client.heartbeat(slot, client.epoch, loses_response, coordinator),
@@ -200,8 +227,8 @@ impl World {
                 None => {}
             },
             Step::Leave(slot) => match self.clients[slot].take() {
-                Some(mut client) if client.kind == Kind::Consumer => client.heartbeat(slot, -1, false, coordinator),
                 Some(mut client) if client.kind == Kind::Static => client.heartbeat(slot, -2, false, coordinator),
+                Some(mut client) if !client.kind.is_classic() => client.heartbeat(slot, -1, false, coordinator),
                 Some(client) => {
                     let members = vec![Leaving { member_id: client.id, instance_id: None }];
                     coordinator.call(Command::Leave(Leave { group: GROUP.into(), members }));

@@ -77,6 +77,26 @@ fn a_heartbeat_without_changes_writes_nothing_and_omits_the_assignment() {
 }
 
 #[test]
+fn an_assignment_is_repeated_until_the_member_acknowledges_it() {
+    let mut group = Coordinator::new(&[("t", 2)]);
+    let short = |group: &mut Coordinator, id: &str, member_epoch| {
+        let short = Request { group_id: GROUP.into(), member_id: id.into(), member_epoch, ..Request::default() };
+        assigned(&group.heartbeat(short).unwrap())
+    };
+    group.beat("a", 0, &[]);
+    group.beat("a", 2, &[0, 1]);
+    group.beat("b", 0, &[]);
+    // Neither this revocation nor the assignment below changes the epoch, so a lost response leaves no other trace.
+    assert_eq!([short(&mut group, "a", 2), short(&mut group, "a", 2)], [Some(of_t([0])), Some(of_t([0]))]);
+    group.beat("a", 2, &[0]);
+    assert_eq!([short(&mut group, "b", 3), short(&mut group, "b", 3)], [Some(of_t([1])), Some(of_t([1]))]);
+    group.fail_over(false);
+    assert_eq!(short(&mut group, "b", 3), Some(of_t([1])));
+    group.beat("b", 3, &[1]);
+    assert_eq!(short(&mut group, "b", 3), None);
+}
+
+#[test]
 fn the_previous_epoch_is_accepted_only_after_a_lost_response() {
     let mut group = two_members();
     assert_eq!(group.beat("a", 2, &[0, 1]), (3, vec![0, 1]));
