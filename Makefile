@@ -218,7 +218,8 @@ publish: ## Attach the archives in target/dist to a draft release of the current
 package: release ## Build the Debian packages in target/package
 	scripts/release/package $(TARGET)/release/logbus $(TARGET)/package
 
-package-test: package ## Test the packages on a fresh Debian system, as root (needs lintian and debootstrap)
+package-test: package ## Test the packages on a fresh Debian system, as root
+	scripts/setup/test-env packaging
 	scripts/release/test-package $(TARGET)/package
 
 deny: ## Check the licences, advisories and sources of dependencies (needs cargo-deny)
