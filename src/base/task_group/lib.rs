@@ -5,10 +5,11 @@
 //! runner, polls them in turn.
 //!
 //! Each `member` also has a tokio task of its own, which owns its future. While the group is *spread*, that task polls
-//! it, as if there were no group. The `monitor` thread spreads the group if the process is busy or the runner is stuck,
-//! by the rules of `policy`.
+//! it, as if there were no group. The `monitor` thread spreads the group if the process is busy or the members' polls
+//! are slow, by the rules of `policy`.
 
 mod member;
+mod meter;
 mod monitor;
 mod policy;
 mod queue;

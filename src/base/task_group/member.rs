@@ -60,7 +60,7 @@ impl Member {
             future.as_mut().map_or(Poll::Ready(()), |future| future.as_mut().poll(&mut Context::from_waker(&waker)))
         };
         // A panic must end the member's own task, and not the runner.
-        let outcome = catch_unwind(AssertUnwindSafe(poll));
+        let outcome = self.queue.meter.measure(|| catch_unwind(AssertUnwindSafe(poll)));
         let mut state = self.state.lock();
         match (outcome, state.phase) {
             (Ok(Poll::Pending), Phase::Running) => state.phase = Phase::Waiting,

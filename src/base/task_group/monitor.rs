@@ -14,13 +14,16 @@ const INTERVAL: Duration = Duration::from_millis(20);
 struct Reading {
     at: Instant,
     cpu: Duration,
+    polled: Duration,
+    is_polling: bool,
     progress: Progress,
 }
 
 impl Reading {
     fn take(queue: &Queue) -> Option<Reading> {
         let cpu = ClockId::CLOCK_PROCESS_CPUTIME_ID.now().map(Duration::from).unwrap_or_default();
-        Some(Reading { at: Instant::now(), cpu, progress: queue.progress()? })
+        let (polled, is_polling) = (queue.meter.finished(), queue.meter.is_running());
+        Some(Reading { at: Instant::now(), cpu, polled, is_polling, progress: queue.progress()? })
     }
 }
 
@@ -31,9 +34,11 @@ pub(crate) fn run(queue: &Queue, runtime: &Handle) {
         std::thread::sleep(INTERVAL);
         let Some(after) = Reading::take(queue) else { return };
         let is_unchanged = after.progress == before.progress;
+        let (cpu, polled) = (after.cpu.saturating_sub(before.cpu), after.polled.saturating_sub(before.polled));
         let sample = Sample {
-            cores: after.cpu.saturating_sub(before.cpu).div_duration_f64(after.at - before.at),
-            is_stuck: is_unchanged && !after.progress.is_idle,
+            cores: cpu.max(polled).div_duration_f64(after.at - before.at),
+            is_stuck: (is_unchanged && !after.progress.is_idle)
+                || (polled.is_zero() && before.is_polling && after.is_polling),
             is_shared: queue.is_shared(),
         };
         match (sample.is_shared, policy.shares(sample)) {

@@ -1,8 +1,8 @@
 //! Decides when a group shares one worker. No I/O.
 
-/// The CPU use of the process, in cores, above which one worker would make requests wait.
+/// The load, in cores, above which one worker would make requests wait.
 const BUSY_CORES: f64 = 0.6;
-/// The CPU use below which one worker is enough again.
+/// The load below which one worker is enough again.
 const CALM_CORES: f64 = 0.45;
 /// Number of calm samples in a row after which a spread group shares a worker again.
 const CALM_SAMPLES: u32 = 10;
@@ -10,9 +10,9 @@ const CALM_SAMPLES: u32 = 10;
 /// What happened since the previous sample.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sample {
-    /// The CPU use of the process.
+    /// The load: the process's CPU time or the time in the members' polls, whichever is more, per second.
     pub(crate) cores: f64,
-    /// Whether the runner had work all the time, and finished none.
+    /// Whether the runner or a member had work all the time, and none was finished.
     pub(crate) is_stuck: bool,
     pub(crate) is_shared: bool,
 }

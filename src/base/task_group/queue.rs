@@ -12,6 +12,7 @@ use parking_lot::{Condvar, Mutex};
 use tokio::time::{Instant, sleep};
 
 use crate::member::Member;
+use crate::meter::Meter;
 
 /// tokio interrupts its own `epoll_wait` for each new timer that is due before all others. While the runner has work,
 /// it keeps one that is due within this time, so the longer timeouts of requests cost no system call.
@@ -23,6 +24,7 @@ pub(crate) struct Queue {
     is_shared: AtomicBool,
     state: Mutex<State>,
     runner_woken: Condvar,
+    pub(crate) meter: Meter,
 }
 
 #[derive(Debug, Default)]

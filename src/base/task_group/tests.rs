@@ -146,6 +146,46 @@ async fn sockets_are_served_while_a_member_blocks_without_announcing_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sockets_are_served_while_a_member_of_a_spread_group_blocks() {
+    let group = TaskGroup::default();
+    let _started = group.start().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let mut server = listener.accept().await.unwrap().0;
+    let ((blocks, is_blocked), (release, released)) = (oneshot::channel(), std::sync::mpsc::channel());
+    group.spawn(async move { release.send(server.read_u8().await.unwrap()).unwrap() });
+    let blocking = group.spawn(async move {
+        // The worker that serves the timers and sockets wakes up for this, and the other one sleeps on.
+        tokio::time::sleep(Duration::from_millis(30)).await;
+        blocks.send(()).unwrap();
+        assert_eq!(released.recv(), Ok(7));
+    });
+    is_blocked.await.unwrap();
+    client.write_u8(7).await.unwrap();
+    blocking.await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn short_waits_that_use_no_cpu_count_as_load() {
+    for is_shared in [true, false] {
+        let (group, _started) = shared();
+        let queue = Arc::clone(&group.queue);
+        let member = group.spawn(async move {
+            move_to_runner().await;
+            if !is_shared {
+                queue.spread();
+            }
+            for _ in 0..5 {
+                tokio::task::yield_now().await;
+                std::thread::sleep(Duration::from_millis(2));
+            }
+        });
+        member.await.unwrap();
+        assert!(group.queue.meter.finished() >= Duration::from_millis(10));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_outlive_the_runner() {
     let (group, started) = shared();
     let (stopped, is_stopped) = oneshot::channel();
