@@ -3,6 +3,7 @@
 //! The order of the renames makes each step crash-safe (`LocalLog.replaceSegments`): recovery deletes `.cleaned` files
 //! and completes the swap of `.swap` files (`open/swaps`). The directory is synced between the phases.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -46,6 +47,14 @@ pub(super) struct Rename {
     is_old: bool,
 }
 
+impl Rename {
+    /// Returns whether the file existed. An old segment may lack some of its indexes.
+    pub(super) fn apply(&self) -> Result<bool, LogError> {
+        let Rename { from, to, is_old } = self;
+        Ok(if *is_old { retire(from, to, Order::Compacted)? } else { rename(from, to).map(|()| true)? })
+    }
+}
+
 impl Rewritten {
     /// Returns the renames that swap the segment in, in order.
     pub(super) fn renames(&self) -> Vec<Rename> {
@@ -85,8 +94,19 @@ impl Log {
     /// Returns `false` if a source segment was deleted or truncated, or if the log has moved to another directory.
     ///
     /// # Errors
-    /// [`LogError`]. The log is then fenced, and recovery completes or rolls back the swap.
+    /// [`LogError`]. If the disk is full, the log keeps its old segments. Otherwise it is fenced, and recovery completes or
+    /// rolls back the swap.
     pub fn replace(&mut self, rewritten: &Rewritten, now: TimestampMs) -> Result<bool, LogError> {
+        self.replace_by(rewritten, now, Rename::apply)
+    }
+
+    /// Like [`Log::replace`], with the function that performs each rename.
+    pub(super) fn replace_by(
+        &mut self,
+        rewritten: &Rewritten,
+        now: TimestampMs,
+        apply: impl FnMut(&Rename) -> Result<bool, LogError>,
+    ) -> Result<bool, LogError> {
         self.check_fence()?;
         let sources = &rewritten.sources;
         let from = self.segments.iter().position(|segment| segment.base == sources[0].base);
@@ -99,13 +119,22 @@ impl Log {
         else {
             return Ok(false);
         };
-        let replaced = self.swap_in(rewritten, from, now);
-        self.fence_on_error(replaced)?;
+        let range = from..from + sources.len();
+        let renamed = self.prepare_swap(rewritten, &range).and_then(|()| self.rename_all(rewritten, apply));
+        let renamed = self.fence_unless_disk_full(renamed)?;
+        let due = now + self.config.file_delete_delay_ms;
+        self.retired.extend(renamed.into_iter().filter(|step| step.is_old).map(|step| (due, step.to)));
+        self.entries.add();
+        let mut segment = Segment::new(Arc::clone(&self.dir), sources[0].base, rewritten.size, now);
+        segment.has_aborted = rewritten.has_aborted;
+        // The cleaner has verified every batch.
+        segment.unchecked = 0..0;
+        self.segments.splice(range, [segment]);
         Ok(true)
     }
 
-    fn swap_in(&mut self, rewritten: &Rewritten, from: usize, now: TimestampMs) -> Result<(), LogError> {
-        let range = from..from + rewritten.sources.len();
+    /// Makes the changes that are harmless if no swap follows.
+    fn prepare_swap(&mut self, rewritten: &Rewritten, range: &Range<usize>) -> Result<(), LogError> {
         self.segments[range.clone()].iter().for_each(Segment::release);
         if rewritten.changes_markers {
             // A transaction that is open in an earlier snapshot would never end in a replay that starts there.
@@ -120,24 +149,39 @@ impl Log {
         } else if rewritten.changes_markers {
             self.sync_entries_now()?;
         }
-        let due = now + self.config.file_delete_delay_ms;
-        let mut was_old = false;
-        for Rename { from, to, is_old } in rewritten.renames() {
-            if std::mem::replace(&mut was_old, is_old) != is_old {
-                self.sync_entries_now()?;
-            }
-            if !is_old {
-                rename(&from, &to)?;
-            } else if retire(&from, &to, Order::Compacted)? {
-                self.retired.push_back((due, to));
+        Ok(())
+    }
+
+    /// Performs a swap's renames, and returns those that found their file. On a full disk, a directory may have no room
+    /// for a new name. The earlier renames are then undone, through the same states that recovery knows.
+    fn rename_all(
+        &mut self,
+        rewritten: &Rewritten,
+        mut apply: impl FnMut(&Rename) -> Result<bool, LogError>,
+    ) -> Result<Vec<Rename>, LogError> {
+        let (mut done, mut was_old) = (Vec::new(), false);
+        for step in rewritten.renames() {
+            self.sync_between_phases(&mut was_old, &step)?;
+            match apply(&step) {
+                Ok(existed) => done.extend(existed.then_some(step)),
+                Err(error) if error.is_full() => {
+                    let undone = done.iter().rev().try_for_each(|step| {
+                        self.sync_between_phases(&mut was_old, step)?;
+                        Ok(rename(&step.to, &step.from)?)
+                    });
+                    // A swap file that came back after a power cut would replace newer segments.
+                    let undone = undone.and_then(|()| self.sync_entries_now());
+                    return self.fence_on_error(undone).and(Err(error));
+                }
+                Err(error) => return Err(error),
             }
         }
-        self.entries.add();
-        let mut segment = Segment::new(Arc::clone(&self.dir), rewritten.sources[0].base, rewritten.size, now);
-        segment.has_aborted = rewritten.has_aborted;
-        // The cleaner has verified every batch.
-        segment.unchecked = 0..0;
-        self.segments.splice(range, [segment]);
-        Ok(())
+        Ok(done)
+    }
+
+    fn sync_between_phases(&mut self, was_old: &mut bool, step: &Rename) -> Result<(), LogError> {
+        let synced =
+            if std::mem::replace(was_old, step.is_old) == step.is_old { Ok(()) } else { self.sync_entries_now() };
+        self.fence_on_error(synced)
     }
 }

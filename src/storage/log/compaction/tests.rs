@@ -261,6 +261,39 @@ fn a_kill_at_any_step_of_a_swap_loses_no_record() {
 }
 
 #[test]
+fn a_full_disk_at_any_step_of_a_swap_leaves_the_log_as_it_was() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), config());
+    fill(&mut log);
+    log.close_clean(NOW).unwrap();
+    let before = last_values(&committed(&log));
+    let range = log.compactable(Offset::ZERO, log.end_offset(), 0, NOW).unwrap();
+    let compaction = log.compaction(&range).unwrap();
+    let segment_files = || {
+        let names = fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+        std::collections::BTreeSet::from_iter(names.filter(|name| !name.starts_with("logbus-")))
+    };
+    let mut failures = 0;
+    let mut replace = |rewritten: Rewritten| {
+        let (files, records) = (segment_files(), committed(&log));
+        for failing in rewritten.renames() {
+            let result = log.replace_by(&rewritten, NOW, |step| {
+                let (path, source) = (step.from.clone(), std::io::ErrorKind::StorageFull.into());
+                let is_failing = (&step.from, &step.to) == (&failing.from, &failing.to);
+                if is_failing { Err(crate::LogError::Io { action: "rename", path, source }) } else { step.apply() }
+            });
+            assert!(result.is_err_and(|error| error.is_full()) && log.fence_cause().is_none(), "{failing:?}");
+            assert_eq!((&segment_files(), &committed(&log)), (&files, &records), "{failing:?}");
+            failures += 1;
+        }
+        log.replace(&rewritten, NOW)
+    };
+    let compacted = compaction.run(&mut KeyOffsets::new(1 << 20), &RULES, NOW, &mut |_| true, &mut replace);
+    assert!(compacted.unwrap().is_some() && failures > 20, "{failures}");
+    assert_eq!(last_values(&committed(&log)), before);
+}
+
+#[test]
 fn compaction_aborts_after_a_truncation_or_segment_deletion() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
