@@ -1,10 +1,14 @@
 //! Loss of the controller majority, and controlled shutdown of the active controller.
 
+use std::time::{Duration, Instant};
+
+use logbus::client::{ClientConfig, Connection};
 use logbus::model::ErrorCode;
 use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use logbus::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartitionData, DescribeQuorumRequestTopicData,
 };
+use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 use crate::support::harness::wait_until;
 use crate::support::local_cluster::LocalCluster;
@@ -47,6 +51,7 @@ fn check_survivor(cluster: &LocalCluster, survivor: i32) {
     });
     assert!(is_reported, "{message}");
     assert!(message.contains("Z (for ") && message.ends_with("s)"), "{message}");
+    check_that_a_voter_waits(cluster, survivor, gone[0]);
 
     let topic = CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
     let create = CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..CreateTopicsRequest::default() };
@@ -63,6 +68,24 @@ fn check_survivor(cluster: &LocalCluster, survivor: i32) {
     cluster.run_ok("start");
     assert!(wait_until(|| talk.send(&create).topics.remove(0).error_code == 0), "{}", log());
     assert!(wait_until(|| log().contains("a controller is active again")), "{}", log());
+}
+
+/// A voter that runs Apache Kafka would repeat a fetch that fails at once in a busy loop.
+fn check_that_a_voter_waits(cluster: &LocalCluster, survivor: i32, voter: i32) {
+    let config = std::fs::read_to_string(cluster.node(survivor).join("server.properties")).unwrap();
+    let address = config.split_once("CONTROLLER://").unwrap().1.split([',', '\n']).next().unwrap();
+    let topic = FetchTopic {
+        topic: "__cluster_metadata".into(),
+        partitions: vec![FetchPartition::default()],
+        ..FetchTopic::default()
+    };
+    let request = FetchRequest { replica_id: voter, max_wait_ms: 300, topics: vec![topic], ..FetchRequest::default() };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let connection = runtime.block_on(Connection::open(address, &ClientConfig::new(Vec::new()))).unwrap();
+    let sent = Instant::now();
+    let response = runtime.block_on(connection.send_in(&request, 12, Duration::from_secs(60))).unwrap();
+    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NotLeaderOrFollower.code());
+    assert!(sent.elapsed() >= Duration::from_millis(300));
 }
 
 #[test]

@@ -147,7 +147,16 @@ async fn read(broker: &Broker, request: &FetchRequest, partition: &FetchPartitio
                 data.snapshot_id = SnapshotId { end_offset: name.end.get(), epoch: name.epoch.get() };
                 data.high_watermark = 0;
             }
-            MetadataFetchResult::NotHere => data.error_code = ErrorCode::NotLeaderOrFollower.code(),
+            MetadataFetchResult::NotHere => {
+                // A voter that runs Apache Kafka repeats its fetch at once, until it learns of another leader. That would
+                // take CPU time from the election that it needs.
+                let is_voter = quorum.voters().borrow().iter().flatten().any(|voter| voter.id == fetch.id);
+                let has_leader = leadership.borrow().working_leader(broker.id).is_some();
+                if is_voter && !has_leader && matches!(timeout_at(deadline, leadership.changed()).await, Ok(Ok(()))) {
+                    continue;
+                }
+                data.error_code = ErrorCode::NotLeaderOrFollower.code();
+            }
         }
         data.current_leader = leader(broker);
         return;
