@@ -152,12 +152,7 @@ impl Evidence {
         if !self.has_controller() {
             return;
         }
-        let is_lost = match cluster.has_lost_zookeeper(&[]).await {
-            // The probe may have taken the broker's last free request handler. The client now uses another broker.
-            Err(_) => cluster.has_lost_zookeeper(&[]).await.unwrap_or(false),
-            Ok(is_lost) => is_lost,
-        };
-        if is_lost {
+        if cluster.has_lost_zookeeper(&[]).await.unwrap_or(false) {
             self.controller = None;
             self.missing.insert(0, Missing::Controller { why: NO_ZOOKEEPER.to_owned() });
             cluster.expect_no_elections();

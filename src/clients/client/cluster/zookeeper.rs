@@ -32,7 +32,7 @@ static TURNS: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>> = Mutex::new(
 #[derive(Default)]
 pub(super) struct ZooKeeperProbe {
     connection: Option<Connection>,
-    in_flight: Option<(Instant, JoinHandle<()>)>,
+    in_flight: Option<(Instant, JoinHandle<Result<()>>)>,
     responded_at: Option<Instant>,
 }
 
@@ -44,6 +44,15 @@ impl Cluster {
     /// [`crate::ClientError`] if no broker responds.
     #[doc(hidden)]
     pub async fn has_lost_zookeeper(&self, topics: &[&str]) -> Result<bool> {
+        match self.await_probe(topics).await {
+            // The broker may have closed the probe's connection as idle, or the probe may have taken its last free
+            // request handler. The client then uses another broker.
+            Err(error) if error.is_unreachable() => self.await_probe(topics).await,
+            result => result,
+        }
+    }
+
+    async fn await_probe(&self, topics: &[&str]) -> Result<bool> {
         let shared = self.connection(Target::Any).await?;
         if shared.versions().supports(Capability::KRaft) {
             return Ok(false);
@@ -56,9 +65,11 @@ impl Cluster {
         }
         let Some((sent, response)) = &mut probe.in_flight else { return Ok(false) };
         let timeout = RESPONSE_TIMEOUT.max(self.config().patience.unwrap_or_default());
-        if timeout_at(*sent + timeout, response).await.is_ok() {
-            (probe.in_flight, probe.responded_at) = (None, Some(Instant::now()));
-            return Ok(false);
+        if let Ok(finished) = timeout_at(*sent + timeout, response).await {
+            // The task is cancelled only when the runtime shuts down.
+            let result = finished.unwrap_or(Ok(()));
+            (probe.in_flight, probe.responded_at) = (None, result.is_ok().then(Instant::now));
+            return result.map(|()| false);
         }
         // A broker that responds to nothing says nothing about ZooKeeper.
         shared.send(&api_versions_request()).await.map(|_| true)
@@ -83,9 +94,36 @@ impl Cluster {
         let turn = Arc::clone(TURNS.lock().entry(address.to_owned()).or_default());
         let response = tokio::spawn(async move {
             let _turn = turn.lock().await;
-            drop(connection.send_within(&request, PROBE_TIMEOUT).await);
+            connection.send_within(&request, PROBE_TIMEOUT).await.map(drop)
         });
         probe.in_flight = Some((Instant::now(), response));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scripted;
+    use logbus_wire::api::ApiKey;
+    use logbus_wire::messages::describe_configs::DescribeConfigsResponse;
+
+    /// Returns the verdict of a client whose first `closed` probes get no response.
+    async fn has_lost_zookeeper(mut closed: usize) -> Option<bool> {
+        let cluster = scripted::cluster(move |request| match request.key {
+            ApiKey::DescribeConfigs if closed == 0 => request.answer(&DescribeConfigsResponse::default()),
+            ApiKey::DescribeConfigs => {
+                closed -= 1;
+                None
+            }
+            _ => request.versions_of_kafka_2_8(),
+        });
+        cluster.await.has_lost_zookeeper(&["t"]).await.ok()
+    }
+
+    #[tokio::test]
+    async fn a_closed_connection_is_no_response_from_zookeeper() {
+        assert_eq!(has_lost_zookeeper(0).await, Some(false));
+        assert_eq!(has_lost_zookeeper(1).await, Some(false));
+        assert_eq!(has_lost_zookeeper(2).await, None);
     }
 }
