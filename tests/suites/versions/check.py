@@ -53,7 +53,7 @@ class Options(TypedDict, total=False):
     exit: int | tuple[int, ...]  # The allowed exit codes; 0 by default.
     needs: Feature  # On a cluster without this feature, the command must fail and name it.
     cluster_acl: bool  # For the limited user, the command must be denied.
-    warns: bool  # The command may print warnings although it succeeds.
+    warns: bool | str  # The command may print warnings although it succeeds: any, or those that match this.
     connect: bool  # False if the command line has its own connection options.
     stdin: str
     user: str
@@ -165,8 +165,10 @@ class Check:
             raise RefusedAsExpected
         allowed = options.get("exit", 0)
         self.holds(output.code in (allowed if isinstance(allowed, tuple) else (allowed,)), f"exit code {allowed}")
-        if output.code == 0 and not self.down and not options.get("warns"):
-            self.holds(not re.search(r"(?im)^(warning|error)|\bWARN\b", output.err), "no warning on stderr")
+        warns = options.get("warns", False)
+        if output.code == 0 and not self.down and warns is not True:
+            warnings = [line for line in output.err.splitlines() if re.search(r"(?i)^(warning|error)|\bWARN\b", line)]
+            self.equal([line for line in warnings if not (warns and re.search(warns, line))], [], "warnings")
         return output
 
     def json(self, command: str, **options: Unpack[Options]) -> Any:

@@ -54,6 +54,8 @@ BROKER_CONFIGS = {
     "auto.create.topics.enable": "false",
     "auto.leader.rebalance.enable": "false",
     "default.replication.factor": "2",
+    # Kafka's default. While ZooKeeper is down, each request for topic configs occupies one.
+    "num.io.threads": "8",
     "delegation.token.secret.key": "test",
     "transaction.max.timeout.ms": "86400000",
     # Followers notice a new partition only between fetches.

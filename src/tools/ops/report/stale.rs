@@ -123,16 +123,25 @@ impl Reader {
 
 /// Finds the topics and groups that appear unused.
 pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Report> {
-    Ok(stale_with_doubts(cluster, older_than_ms, now_ms).await?.0)
+    Ok(stale_with_doubts(cluster, older_than_ms, now_ms).await?.report)
 }
 
 /// The reasons why resources that appear unused may be in use.
 #[doc(hidden)]
 pub type Doubts = BTreeMap<(Kind, String), &'static str>;
 
+/// A report, with what it cannot be sure of.
+#[doc(hidden)]
+pub struct QualifiedReport {
+    pub report: Report,
+    pub doubts: Doubts,
+    /// The topics with an offline partition. Neither they nor their groups can be checked.
+    pub offline_topics: Vec<String>,
+}
+
 /// Like [`stale`], with the doubts.
 #[doc(hidden)]
-pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<(Report, Doubts)> {
+pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<QualifiedReport> {
     let mut topics = topics::list(cluster, false, true).await?;
     let (mut readers, mut failures) = describe_readers(cluster).await?;
     let before_ms = now_ms - older_than_ms;
@@ -153,7 +162,8 @@ pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i6
     stale.retain(|one| failures.is_empty() || one.kind == Kind::Group);
     recheck_topics(cluster, &mut stale).await?;
     let doubts = doubts(&stale, &readers, &emptied(cluster, &topics).await?);
-    Ok((Report { stale, untold: failures }, doubts))
+    let offline_topics = topics.into_iter().filter(|topic| topic.offline > 0).map(|topic| topic.name).collect();
+    Ok(QualifiedReport { report: Report { stale, untold: failures }, doubts, offline_topics })
 }
 
 /// Marks the groups without members whose offsets move as active, and those that had a consumer since `since_ms`.

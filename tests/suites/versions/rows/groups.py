@@ -6,6 +6,9 @@ from ..table import BOTH_USERS_UP_AND_DOWN, Access, Situation, row
 from ..world import BILLING_OFFSETS, IDLE_GROUPS, LIVE_GROUPS, USER_WITHOUT_ACLS
 from .topics import NOON
 
+# The rows' groups have one recent commit without a member.
+LOST_OFFSETS = r"starts at auto\.offset\.reset|uses assign\(\) may still be"
+
 
 def billing_lags(c: Check) -> list[int]:
     return [end - committed for end, committed in zip(c.world.flight_counts, BILLING_OFFSETS, strict=True)]
@@ -101,12 +104,12 @@ def clone_group(c: Check) -> None:
 @row("groups delete", access=Access.WRITE)
 def delete_group(c: Check) -> None:
     group = c.new_group([1, 2, 3])
-    c.run(f"groups delete {group} --yes", warns=c.limited)
+    c.run(f"groups delete {group} --yes", warns=c.limited or LOST_OFFSETS)
     c.holds(group not in c.oracle.groups(), "the group to be gone")
 
 
 @row("groups delete-offsets", access=Access.WRITE)
 def delete_group_offsets(c: Check) -> None:
     group = c.new_group([1, 2, 3])
-    c.run(f"groups delete-offsets {group} --topic app-flights:1 --yes")
+    c.run(f"groups delete-offsets {group} --topic app-flights:1 --yes", warns=LOST_OFFSETS)
     c.equal(c.oracle.committed(group, "app-flights"), [1, 3])

@@ -99,8 +99,12 @@ def other_group_tools_list_no_consumer_group(c: Check) -> None:
 
 @row("kafka-share-groups", "kafka-streams-groups", access=Access.EXCLUSIVE)
 def other_group_tools_delete_no_consumer_group(c: Check) -> None:
-    for group, (topic, offsets) in IDLE_GROUPS.items():
-        c.cleanup.callback(c.oracle.commit, group, topic, offsets)
+    def restore() -> None:
+        # Repeated commits would make an idle group look like a running job.
+        for group in IDLE_GROUPS.keys() - c.oracle.groups():
+            c.oracle.commit(group, *IDLE_GROUPS[group])
+
+    c.cleanup.callback(restore)
     for tool in ("kafka-share-groups", "kafka-streams-groups"):
         c.run(f"{tool} --delete --all-groups", exit=(0, 1, 4), warns=True)
         c.run(f"{tool} --delete --group app-billing", exit=1)

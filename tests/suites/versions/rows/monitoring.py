@@ -99,7 +99,9 @@ def wait_gives_no_go_ahead_on_a_partial_view(c: Check) -> None:
 @row("report stale")
 def report_stale(c: Check) -> None:
     """app-shared has only old records, but another team's group, which the limited user cannot see, consumes it."""
-    c.run("report stale --older-than 1h --script stale.sh", exit=4 if c.limited else 0)
+    is_partial = c.limited or c.down
+    output = c.run("report stale --older-than 1h --script stale.sh", exit=4 if is_partial else 0, warns="looks stale")
+    c.equal("such as other-solo" in output.err, c.down and not c.limited, "an error about the offline topic:")
     script = c.home / "stale.sh"
     commands = [line for line in script.read_text().splitlines() if not line.startswith("#")] if script.exists() else []
     deleted = {name for line in commands if "delete" in line for name in re.findall(r"(?:app|other)-\w+", line)}

@@ -4,12 +4,17 @@ import threading
 from pathlib import Path
 
 from ..check import Check, one, pick
+from ..features import DISK_SIZES
 from ..oracle import wait_until
 from ..table import Access, Situation, row
 from .configs import BROKER_CONFIG, BROKER_DEFAULT
 
 FOLLOWER_RATE = "follower.replication.throttled.rate"
 FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
+
+
+def space_warning(c: Check) -> str:
+    return "" if c.has(DISK_SIZES) else "the free space of broker .* is unknown"
 
 
 def plan_file(c: Check, topic: str, replicas: list[int]) -> Path:
@@ -75,7 +80,8 @@ def plan_reassignment(c: Check) -> None:
 @row("partitions reassign apply", access=Access.EXCLUSIVE)
 def apply_reassignment(c: Check) -> None:
     topic = c.new_topic(["a", "b"], replicas=[1])
-    c.run(f"partitions reassign apply {plan_file(c, topic, [2])} --throttle 10MB", cluster_acl=True)
+    plan = plan_file(c, topic, [2])
+    c.run(f"partitions reassign apply {plan} --throttle 10MB", cluster_acl=True, warns=space_warning(c))
     c.eventually(lambda: c.oracle.replicas(topic), [[2]])
     c.equal(c.oracle.values(topic), ["a", "b"])
     c.eventually(lambda: c.oracle.config_value("topic", topic, FOLLOWER_REPLICAS), "", "throttled replicas")
@@ -84,7 +90,7 @@ def apply_reassignment(c: Check) -> None:
 @row("partitions reassign move", access=Access.EXCLUSIVE)
 def move_chosen_partition(c: Check) -> None:
     topic = c.new_topic(["a", "b"], replicas=[1])
-    c.run(f"partitions reassign move {topic}:0 --replicas 2 --execute", cluster_acl=True)
+    c.run(f"partitions reassign move {topic}:0 --replicas 2 --execute", cluster_acl=True, warns=space_warning(c))
     c.eventually(lambda: c.oracle.replicas(topic), [[2]])
     c.equal(c.oracle.values(topic), ["a", "b"])
 
@@ -127,9 +133,9 @@ def drain_and_rebalance(c: Check) -> None:
     c.world.remove_scratch()
     factors = {at: len(brokers) for at, brokers in replicas().items()}
 
-    c.run("brokers drain 3 --execute")
+    c.run("brokers drain 3 --execute", warns=space_warning(c))
     c.eventually(lambda: [at for at, brokers in replicas().items() if 3 in brokers], [], "replicas on broker 3")
-    c.run("brokers rebalance --execute")
+    c.run("brokers rebalance --execute", warns=space_warning(c))
     c.eventually(lambda: {at: len(brokers) for at, brokers in replicas().items()}, factors, "replication factors")
     c.holds(any(3 in brokers for brokers in replicas().values()), "replicas on broker 3 again")
     c.equal(c.oracle.records("app-flights"), c.world.flights)

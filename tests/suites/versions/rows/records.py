@@ -83,16 +83,17 @@ def copy_with_offsets(c: Check) -> None:
 
 @row("failover", access=Access.WRITE)
 def failover(c: Check) -> None:
+    """The limited user may not read the group logbus-standby."""
     topic = c.new_topic()
-    c.matches(c.run(f"failover {topic}", exit=4).text, "Nothing was changed")
+    c.matches(c.run(f"failover {topic}", exit=4, cluster_acl=True).text, "Nothing was changed")
 
 
 @row("redrive", access=Access.WRITE)
 def redrive(c: Check) -> None:
     origin, dead_letters = c.new_topic(), c.new_topic()
     c.oracle.produce(dead_letters, [Record(0, "key", "failed", headers=(("kafka_dlt-original-topic", origin),))])
-    for _ in range(2):
-        c.run(f"redrive {dead_letters} --group {dead_letters}")
+    for warns in ("no saved progress", ""):
+        c.run(f"redrive {dead_letters} --group {dead_letters}", warns=warns)
         c.equal(c.oracle.values(origin), ["failed"])
 
 

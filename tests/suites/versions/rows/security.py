@@ -66,7 +66,7 @@ def set_scram(c: Check) -> None:
 @row("users delete-scram", access=Access.WRITE)
 def delete_scram(c: Check) -> None:
     user = user_with_password(c)
-    c.run(f"users delete-scram {user}", cluster_acl=True)
+    c.run(f"users delete-scram {user}", cluster_acl=True, warns="there is no undo")
     c.eventually(lambda: c.oracle.scram_iterations(user), [])
 
 

@@ -71,7 +71,7 @@ def delete_topic(c: Check) -> None:
 @row("topics trim", access=Access.WRITE)
 def trim_topic(c: Check) -> None:
     topic = c.new_topic(["a", "b", "c"])
-    c.run(f"topics trim {topic} --offset 2 --yes")
+    c.run(f"topics trim {topic} --offset 2 --yes", warns="deleted permanently|not all groups could be checked")
     c.equal(c.oracle.start_offsets(topic), [2])
 
 

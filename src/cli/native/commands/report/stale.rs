@@ -11,7 +11,7 @@ use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, plural, shell_quoted};
-use logbus_ops::report::stale::{self, Kind, Report, Stale, StaleReason};
+use logbus_ops::report::stale::{self, Kind, QualifiedReport, Report, Stale, StaleReason};
 
 /// Find topics and groups that appear to be unused
 #[derive(Debug, clap::Args)]
@@ -52,12 +52,17 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let older = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
-        let (Report { stale: found, untold: failures }, doubts) =
+        let QualifiedReport { report: Report { stale: found, untold: failures }, doubts, offline_topics } =
             self.connect.run(|cluster| async move { stale::stale_with_doubts(&cluster, older, now).await })?;
         let row = |stale: Stale| Row { doubt: doubts.get(&(stale.kind, stale.name.clone())).copied(), stale };
         let found = Vec::from_iter(found.into_iter().map(row));
         let mut partial = PartialResult::default();
         failures.into_iter().for_each(|(subject, error)| partial.add(&subject, error));
+        let knows_subscriptions = partial.is_empty();
+        if let Some(first) = offline_topics.first() {
+            let count = plural(offline_topics.len(), "topic");
+            partial.add_line(&format!("cannot check {count} with an offline partition, such as {first}"));
+        }
         if let Some(path) = &self.script {
             std::fs::write(path, script(&found, &self.connect.script_options()?))
                 .map_err(|e| CliError::file("write", path, &e))?;
@@ -66,14 +71,13 @@ impl Args {
                 note!("warning: a topic also looks stale if it is new and empty, or was filled with old timestamps");
             }
         }
-        let is_complete = partial.is_empty();
         if !found.is_empty() || !self.output.is_table() {
             let names = || found.iter().map(|row| row.stale.name.clone()).collect();
             self.output.show("stale", &found, names, |_, style| table(&found, style))?;
-        } else if is_complete {
+        } else if partial.is_empty() {
             print_out("No stale topics or groups found.\n")?;
         }
-        if !is_complete {
+        if !knows_subscriptions {
             note!("no topics are reported as stale, because the subscriptions of some groups are unknown");
         }
         Ok(partial.finish(true))
