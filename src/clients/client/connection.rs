@@ -268,7 +268,9 @@ impl Connection {
     /// Returns whether the connection is closed or its SASL session is about to expire.
     pub fn is_closed(&self) -> bool {
         let is_expired = self.shared.expires.get().is_some_and(|end| Instant::now() >= *end);
-        is_expired || self.shared.queue.lock().closed.is_some()
+        let queue = self.shared.queue.lock();
+        // The tasks end with their runtime, and a command may use several runtimes in turn.
+        is_expired || queue.closed.is_some() || queue.frames.is_closed()
     }
 
     /// Returns whether an abandoned request is still in flight. New requests would queue behind it.

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Cluster, Target};
-use crate::{Capability, Connection, Permission, Result, api_versions_request};
+use crate::{Capability, ClientError, Connection, Permission, Result, api_versions_request};
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
 /// Time after which ZooKeeper counts as unavailable.
@@ -41,7 +41,7 @@ impl Cluster {
     /// `topics`, or one whose metadata has been fetched.
     ///
     /// # Errors
-    /// [`crate::ClientError`] if no broker responds.
+    /// [`ClientError`] if no broker responds.
     #[doc(hidden)]
     pub async fn has_lost_zookeeper(&self, topics: &[&str]) -> Result<bool> {
         match self.await_probe(topics).await {
@@ -66,8 +66,11 @@ impl Cluster {
         let Some((sent, response)) = &mut probe.in_flight else { return Ok(false) };
         let timeout = RESPONSE_TIMEOUT.max(self.config().patience.unwrap_or_default());
         if let Ok(finished) = timeout_at(*sent + timeout, response).await {
-            // The task is cancelled only when the runtime shuts down.
-            let result = finished.unwrap_or(Ok(()));
+            // The task is cancelled if its runtime has shut down.
+            let result = finished.unwrap_or_else(|error| {
+                let (broker, reason) = (shared.address().to_owned(), error.to_string());
+                Err(ClientError::Disconnected { broker, during: "DescribeConfigs", reason })
+            });
             (probe.in_flight, probe.responded_at) = (None, result.is_ok().then(Instant::now));
             return result.map(|()| false);
         }
@@ -103,27 +106,37 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use crate::scripted;
+    use crate::{Cluster, scripted};
     use logbus_wire::api::ApiKey;
     use logbus_wire::messages::describe_configs::DescribeConfigsResponse;
 
-    /// Returns the verdict of a client whose first `closed` probes get no response.
-    async fn has_lost_zookeeper(mut closed: usize) -> Option<bool> {
-        let cluster = scripted::cluster(move |request| match request.key {
+    /// Returns a client whose first `closed` probes get no response.
+    async fn cluster(mut closed: usize) -> Cluster {
+        scripted::cluster(move |request| match request.key {
             ApiKey::DescribeConfigs if closed == 0 => request.answer(&DescribeConfigsResponse::default()),
             ApiKey::DescribeConfigs => {
                 closed -= 1;
                 None
             }
             _ => request.versions_of_kafka_2_8(),
-        });
-        cluster.await.has_lost_zookeeper(&["t"]).await.ok()
+        })
+        .await
     }
 
     #[tokio::test]
     async fn a_closed_connection_is_no_response_from_zookeeper() {
-        assert_eq!(has_lost_zookeeper(0).await, Some(false));
-        assert_eq!(has_lost_zookeeper(1).await, Some(false));
-        assert_eq!(has_lost_zookeeper(2).await, None);
+        for (closed, verdict) in [(0, Some(false)), (1, Some(false)), (2, None)] {
+            assert_eq!(cluster(closed).await.has_lost_zookeeper(&["t"]).await.ok(), verdict);
+        }
+    }
+
+    #[tokio::test]
+    async fn the_probe_reconnects_in_another_runtime() {
+        let cluster = cluster(0).await;
+        let probe = move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            runtime.block_on(cluster.has_lost_zookeeper(&["t"])).ok()
+        };
+        assert_eq!(tokio::task::spawn_blocking(move || [probe(), probe()]).await.unwrap(), [Some(false); 2]);
     }
 }
