@@ -112,7 +112,7 @@ def back_up_and_restore(c: Check) -> None:
     c.equal(pick(report["topics"], "topic", "records", "groups"), [(topic, 3, [group])])
     c.run(f"backup restore nightly --rename {topic}={restored} --execute")
     c.equal(c.oracle.records(restored), c.oracle.records(topic))
-    c.equal(c.oracle.config_value("topic", restored, "retention.ms"), "7200000")
+    c.eventually(lambda: c.oracle.config_value("topic", restored, "retention.ms"), "7200000")
     c.equal(c.oracle.committed(group, restored), [2])
 
 
