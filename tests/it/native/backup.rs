@@ -200,6 +200,18 @@ fn a_killed_backup_and_restore_keep_every_record_and_group_in_place() {
 }
 
 #[test]
+fn a_restore_that_a_profile_would_block_halfway_does_not_start() {
+    let (temp, broker) = (tempfile::tempdir().unwrap(), Broker::with(&BROKER_CONFIG));
+    let site = Site { bootstrap: broker.bootstrap(), directory: temp.path() };
+    site.done("topics create orders");
+    site.done("backup create nightly --topic orders");
+    fs::write(temp.path().join("safe.properties"), "logbus.protect=kept\n").unwrap();
+    let ran = site.run("backup restore nightly --rename orders=kept --execute --command-config safe.properties");
+    assert!(ran.code == 1 && ran.err.contains("topic kept is protected"), "{}", ran.err);
+    assert_eq!(site.done("topics list -o name"), "orders\n");
+}
+
+#[test]
 #[ignore = "slow: make test-full"]
 fn a_compacted_transactional_topic_moves_between_apache_kafka_and_logbus() {
     let test = "a_compacted_transactional_topic_moves_between_apache_kafka_and_logbus";

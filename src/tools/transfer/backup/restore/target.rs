@@ -148,6 +148,8 @@ async fn creation_error(cluster: &Cluster, topic: &NewTopic, configs: &Configs, 
 
 impl TargetTopic {
     async fn missing(cluster: &Cluster, name: &str, stored: &Topic, options: &RestoreOptions) -> Result<TargetTopic> {
+        // The profile would allow the loading, and then block the change of configs that ends it.
+        cluster.config().guard.check_protected("topic", name)?;
         let replication_factor = Some(options.replication_factor.unwrap_or(stored.replication_factor));
         let defaults = preflight::defaults(cluster, name, replication_factor).await?;
         let wanted = configs::after_loading(stored, options, &defaults);
