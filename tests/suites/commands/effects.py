@@ -60,6 +60,10 @@ def unannounced(changes: Difference, preview: str) -> Difference:
     is_erased = "__consumer_offsets" in deleted
 
     def follows(key: Key) -> bool:
+        if key.kind == "acl":
+            return re.search(r"\b[1-9]\d* ACL", preview) is not None
+        if key.kind == "transaction":
+            return "__transaction_state" in deleted
         return key.kind in PLACEMENT or (key.kind == "offset" and (is_erased or key.detail[0] in deleted))
 
     named = (key for key in changes if key.name in preview or key.name.startswith(("logbus-redrive-", "logbus-standby")) or follows(key))

@@ -49,6 +49,10 @@ class Fixtures:
         for key in (key for key in keys if key.kind == "quota"):
             entity, name = key.detail
             self.inspector.set_quota(entity, name, self._original.get(key))
+        for key in (key for key in keys if key.kind == "credential" and key not in self._original):
+            # A new password for it would not show as a change.
+            deletion = ca.UserScramCredentialDeletion(key.name, ca.ScramMechanism(key.detail))
+            results(self._oracle.admin.alter_user_scram_credentials([deletion]))
         self._add_missing(self.inspector.state() if topics else state)
         return self.inspector.state()
 

@@ -12,6 +12,8 @@ from tests.harness.wire import Response, string
 
 LIST_OFFSETS, OFFSET_FETCH, LIST_GROUPS, DESCRIBE_ACLS, DESCRIBE_CONFIGS, DESCRIBE_LOG_DIRS = 2, 9, 16, 29, 32, 35
 DESCRIBE_TOKENS, LIST_REASSIGNMENTS, DESCRIBE_QUOTAS, ALTER_QUOTAS, DESCRIBE_SCRAM = 41, 46, 48, 49, 50
+DESCRIBE_QUORUM, DESCRIBE_TRANSACTIONS = 55, 65
+COORDINATOR_LOAD_IN_PROGRESS = 14
 TOPIC, BROKER, GROUP = 2, 4, 32
 # The sources of a topic's, a broker's and a group's own configs, and of the default for all brokers.
 OWN_SOURCES = {(TOPIC, False): 1, (BROKER, False): 2, (BROKER, True): 3, (GROUP, False): 8}
@@ -112,9 +114,10 @@ class Inspector:
         topics = wire.metadata(self._brokers[1]).topics
         quotas = ((key, value) for key, value in self._quotas(1) if key.name != BARRIER)
         facts = [self._topics(topics), quotas, self._acls(), self._users(), self._tokens(), self._features()]
-        facts += [self._configs(1, TOPIC, topics), self._configs(1, BROKER, [""])]
+        facts += [self._configs(1, TOPIC, topics), self._configs(1, BROKER, [""]), self._voters()]
         for broker in self._brokers:
             facts += [self._groups(broker), self._configs(broker, BROKER, [str(broker)]), self._log_dirs(broker)]
+            facts += [self._transaction(broker)]
         state = dict(itertools.chain(*facts))
         return state | dict(self._configs(1, GROUP, ["billing", "audit"]))
 
@@ -221,6 +224,27 @@ class Inspector:
             _owner, times, _id = (response.string(), response.string()), response.take(24), response.string()
             yield Key("token", "", base64.b64encode(response.take(response.int32())).decode()), times
             response.array(lambda: (response.string(), response.string()))
+
+    def _voters(self) -> Facts:
+        response = self._send(1, DESCRIBE_QUORUM, 0, b"\0\2\x13__cluster_metadata\2" + bytes(7))
+        response.take(1)
+        check(response.int16())
+        _topics, _name, _partitions_and_index = response.take(1), compact_string(response), response.take(5)
+        check(response.int16())
+        response.take(16)
+        for _ in each_compact(response):
+            voter, _end_offset_and_tags = response.int32(), response.take(9)
+            yield Key("voter", str(voter)), True
+
+    def _transaction(self, broker: int) -> Facts:
+        """Yields the epoch of the fixtures' producer, if the broker is its coordinator. An abort increases it."""
+        response = self._send(broker, DESCRIBE_TRANSACTIONS, 0, b"\0\2\6payer\0")
+        response.take(6)
+        error, name, state = response.int16(), compact_string(response), compact_string(response)
+        check(error == COORDINATOR_LOAD_IN_PROGRESS or state.startswith("Prepare"))
+        response.take(20)
+        if not error:
+            yield Key("transaction", name), response.int16()
 
     def _features(self) -> Facts:
         response = self._send(1, wire.API_VERSIONS, 3, b"\0\2t\x021\0")
