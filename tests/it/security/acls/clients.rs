@@ -85,7 +85,7 @@ fn acls_explain_works_against_apache_kafka() {
     let explain =
         |operation: &str| run(&format!("acls explain --principal User:alice --topic clicks --operation {operation}"));
     assert!(wait_until(|| explain("describe").code == 0), "{:?}", explain("describe"));
-    assert_eq!(explain("describe").out, "allowed: allow User:alice Read on topic cl*\n");
+    assert_eq!(explain("describe").out, "allowed: allow User:alice Read on topics with prefix cl\n");
     let missing = explain("write");
     assert_eq!(missing.code, 5);
     // Apache Kafka treats unknown configs as sensitive, and the authorizer's configs are unknown to the broker.
