@@ -152,7 +152,7 @@ impl Log {
         Ok(())
     }
 
-    /// Performs a swap's renames, and returns those that found their file. On a full disk, a directory may have no room
+    /// Performs a swap's renames, and returns those that found their file. On a full disk, a directory may have no space
     /// for a new name. The earlier renames are then undone, through the same states that recovery knows.
     fn rename_all(
         &mut self,
