@@ -6,6 +6,7 @@ mod cold_reads;
 mod connection;
 mod connection_rate;
 mod connection_slots;
+mod context;
 mod failure_log;
 mod frames;
 mod in_process;
@@ -19,8 +20,9 @@ mod transport;
 mod unsent_range;
 
 pub use buffers::BufferPool;
+pub use context::{ConnectionLimits, ListenerLimits, NetContext};
 pub use in_process::{ClientIdentity, connect as connect_in_process, connect_for, connect_remote_for};
-pub use listener::{ConnectionLimits, Listener, ListenerLimits, NetContext};
+pub use listener::Listener;
 pub use tls::KernelTls;
 
 pub use crate::compat::net::*;

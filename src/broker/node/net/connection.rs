@@ -4,7 +4,7 @@
 //! fetch is waiting. Only the responses are ordered. A few requests are barriers: later requests wait until their work
 //! is done. The connection stops reading while the client has too much in flight.
 //!
-//! `listener` creates connections and owns their shared state.
+//! `listener` creates connections, and `context` has their shared state.
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -18,8 +18,8 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, sleep_until};
 
+use super::context::NetContext;
 use super::frames::{FrameError, Frames, SMALL_FRAME};
-use super::listener::NetContext;
 use super::outbox::{Outbox, Progress};
 use super::read_ahead::ReadAhead;
 use super::stopwatch::{RequestTiming, Stopwatch};

@@ -1,0 +1,214 @@
+//! The state that all connections share: connection quotas and request memory.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use super::buffers::BufferPool;
+use super::cold_reads::ColdReads;
+use super::connection_rate::ConnectionRateLimiter;
+use super::connection_slots::{ConnectionSlot, ConnectionSlots};
+use super::ip_limits::{IpLimits, LimitReached};
+use crate::api::log_limit::limited;
+use crate::runtime::metrics::Metrics;
+use crate::runtime::page_cache::PageCacheBound;
+use logbus_model::TimestampMs;
+use logbus_state::quotas::Span;
+
+/// Broker-wide connection limits.
+#[derive(Clone, Debug)]
+pub struct ConnectionLimits {
+    /// `socket.request.max.bytes`.
+    pub max_frame_bytes: i32,
+    /// `max.connections`, over all listeners.
+    pub max_connections: usize,
+    /// `max.connections.per.ip`.
+    pub max_connections_per_ip: usize,
+    /// `max.connection.creation.rate`, over all listeners. `None` means unlimited.
+    pub max_creation_rate: Option<u32>,
+    /// Per-listener limits.
+    pub listeners: Vec<ListenerLimits>,
+    /// The quota window for the connection creation rate.
+    pub span: Span,
+    /// `connections.max.idle.ms`.
+    pub max_idle: Duration,
+    /// Maximum memory held by requests, from their first byte until the response (`queued.max.request.bytes`).
+    pub request_memory: usize,
+}
+
+/// Connection limits of one listener.
+#[derive(Clone, Debug)]
+pub struct ListenerLimits {
+    /// The listener name.
+    pub name: String,
+    /// The listener's `max.connections`.
+    pub max_connections: usize,
+    /// The listener's `max.connection.creation.rate`. `None` means unlimited.
+    pub max_creation_rate: Option<u32>,
+    /// Whether only other nodes use the listener. If so, it is exempt from the broker-wide connection count and rate
+    /// limits.
+    pub is_for_nodes: bool,
+}
+
+/// State shared by all connections.
+#[derive(Debug)]
+pub struct NetContext {
+    pub(super) limits: ConnectionLimits,
+    pub(super) buffers: BufferPool,
+    /// Memory for large frames, one permit per KiB.
+    pub(super) request_memory: Arc<Semaphore>,
+    pub(super) frame_memory_kib: u32,
+    pub(super) cold_reads: ColdReads,
+    pub(super) metrics: Arc<Metrics>,
+    /// Slots for the broker-wide `max.connections`.
+    pub(super) slots: ConnectionSlots,
+    pub(crate) per_ip: IpLimits,
+    rate_limiter: Mutex<ConnectionRateLimiter>,
+    listeners: HashMap<String, ListenerQuota>,
+}
+
+/// Quota state shared by the connections of one listener.
+#[derive(Debug)]
+struct ListenerQuota {
+    slots: ConnectionSlots,
+    rate_limiter: Mutex<ConnectionRateLimiter>,
+    is_for_nodes: bool,
+}
+
+impl NetContext {
+    /// Updates `max.connections`, `max.connections.per.ip` and `max.connection.creation.rate`, including the
+    /// per-listener values. Open connections are not closed.
+    pub fn set_connections(&self, limits: &ConnectionLimits) {
+        self.rate_limiter.lock().set_rate(limits.max_creation_rate);
+        self.slots.resize(limits.max_connections);
+        self.per_ip.set_default(limits.max_connections_per_ip);
+        for per_listener in &limits.listeners {
+            if let Some(bounds) = self.listeners.get(&*per_listener.name) {
+                bounds.rate_limiter.lock().set_rate(per_listener.max_creation_rate);
+                bounds.slots.resize(per_listener.max_connections);
+            }
+        }
+    }
+
+    /// Creates a context that enforces `limits`.
+    ///
+    /// Request memory is split in two, so that connections cannot deadlock on it:
+    ///
+    /// - A quarter is for receive buffers. No connection waits for one; without a buffer it reads less at a time.
+    /// - The rest is for large frames. A connection reserves the whole frame before it receives more of it, and holds
+    ///   nothing else that others wait for. It then needs no more memory to receive, handle and respond to the request.
+    ///
+    /// Waiting connections are served in FIFO order and do not read, which applies backpressure to their clients. All
+    /// other memory is bounded per connection: a partial small frame, and little more than 64 KiB of responses.
+    pub fn new(limits: ConnectionLimits, metrics: Arc<Metrics>, page_cache: Option<Arc<PageCacheBound>>) -> NetContext {
+        let for_buffers = limits.request_memory / 4;
+        let largest = usize::try_from(limits.max_frame_bytes).unwrap_or(0) + 4;
+        let for_frames = (limits.request_memory - for_buffers).max(largest).div_ceil(1024);
+        let frame_memory_kib = u32::try_from(for_frames).unwrap_or(u32::MAX >> 4);
+        let request_memory = Arc::new(Semaphore::new(frame_memory_kib as usize));
+        let pace = |rate| Mutex::new(ConnectionRateLimiter::new(limits.span, rate));
+        let per_listener = |entry: &ListenerLimits| ListenerQuota {
+            slots: ConnectionSlots::new(entry.max_connections),
+            rate_limiter: pace(entry.max_creation_rate),
+            is_for_nodes: entry.is_for_nodes,
+        };
+        NetContext {
+            slots: ConnectionSlots::new(limits.max_connections),
+            per_ip: IpLimits::new(limits.max_connections_per_ip),
+            rate_limiter: pace(limits.max_creation_rate),
+            listeners: limits.listeners.iter().map(|entry| (entry.name.clone(), per_listener(entry))).collect(),
+            limits,
+            buffers: BufferPool::new(64, for_buffers),
+            request_memory,
+            frame_memory_kib,
+            cold_reads: ColdReads::new(page_cache),
+            metrics,
+        }
+    }
+
+    /// Returns whether only other nodes use the listener.
+    pub(super) fn is_for_nodes(&self, listener: &str) -> bool {
+        self.listeners.get(listener).is_some_and(|entry| entry.is_for_nodes)
+    }
+
+    /// Records a new connection and returns how long the creation rate quota delays it.
+    pub(super) fn throttle_time(&self, listener: &str) -> Duration {
+        let (now, per_listener) = (TimestampMs::steady(), self.listeners.get(listener));
+        let own = per_listener.map_or(Duration::ZERO, |entry| entry.rate_limiter.lock().record(now));
+        if per_listener.is_some_and(|entry| entry.is_for_nodes) {
+            own
+        } else {
+            own.max(self.rate_limiter.lock().record(now))
+        }
+    }
+
+    /// Acquires a slot under the listener's and the broker's `max.connections`. Waits if none is free, like Kafka's
+    /// `ConnectionQuotas.waitForConnectionSlot`.
+    pub(super) async fn acquire_slots(&self, peer: SocketAddr, listener: &str) -> Option<HeldSlots> {
+        let per_listener = self.listeners.get(listener);
+        let full =
+            || limited!(info, %peer, listener, "max.connections reached; new connections must wait for a free slot");
+        let wait = async |slots: &ConnectionSlots| match slots.try_acquire() {
+            Some(slot) => Some(slot),
+            None => {
+                full();
+                slots.acquire().await
+            }
+        };
+        let listener_slot = match per_listener {
+            Some(entry) => Some(wait(&entry.slots).await?),
+            None => None,
+        };
+        let slot = match per_listener {
+            Some(entry) if entry.is_for_nodes => self.slots.try_acquire(),
+            _ => Some(wait(&self.slots).await?),
+        };
+        Some(HeldSlots { broker_slot: slot, listener_slot })
+    }
+
+    pub(super) fn admit(
+        self: &Arc<Self>,
+        ip: IpAddr,
+        listener: &Arc<str>,
+        slots: HeldSlots,
+    ) -> Result<Admitted, LimitReached> {
+        self.per_ip.acquire(ip)?;
+        self.metrics.connection_opened(listener);
+        Ok(Admitted { context: Arc::clone(self), ip, listener: Arc::clone(listener), slots })
+    }
+}
+
+/// The slots that a connection holds.
+#[derive(Debug, Default)]
+pub(super) struct HeldSlots {
+    /// The broker-wide slot. A connection from another node may have none.
+    broker_slot: Option<ConnectionSlot>,
+    /// The listener's slot.
+    listener_slot: Option<ConnectionSlot>,
+}
+
+/// Guard that counts a connection against the limits until it is dropped.
+pub(super) struct Admitted {
+    context: Arc<NetContext>,
+    ip: IpAddr,
+    listener: Arc<str>,
+    slots: HeldSlots,
+}
+
+impl Drop for Admitted {
+    fn drop(&mut self) {
+        self.context.metrics.connection_closed(&self.listener);
+        let HeldSlots { broker_slot: place, listener_slot: own } = std::mem::take(&mut self.slots);
+        if let Some(place) = place {
+            self.context.slots.release(place);
+        }
+        if let (Some(own), Some(entry)) = (own, self.context.listeners.get(&*self.listener)) {
+            entry.slots.release(own);
+        }
+        self.context.per_ip.release(self.ip);
+    }
+}
