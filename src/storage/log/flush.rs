@@ -143,7 +143,8 @@ impl Log {
     /// Syncs the directory, so that no later change of it can survive a power cut without the earlier ones.
     pub(super) fn sync_entries_now(&mut self) -> Result<(), LogError> {
         let sync = self.directory_sync();
-        sync.sync().map(|()| self.directory_synced(&sync))
+        // Callers put up with a full disk, but a failed sync must never be repeated.
+        self.fence_on_error(sync.sync()).map(|()| self.directory_synced(&sync))
     }
 
     /// Records the result of a ticket's sync.

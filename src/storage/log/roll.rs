@@ -64,9 +64,9 @@ impl Log {
         if self.recovery_point < offset.min(self.end) {
             let first = self.segment_index(self.recovery_point);
             let mut unsynced = self.segments[first..].iter_mut().take_while(|segment| segment.base < offset);
-            let synced = unsynced.try_for_each(Segment::sync_files).and_then(|()| self.sync_entries_now());
-            // Callers put up with a full disk, but a failed sync must never be repeated.
+            let synced = unsynced.try_for_each(Segment::sync_files);
             self.fence_on_error(synced)?;
+            self.sync_entries_now()?;
         }
         self.markers.set(&self.dir, Marker::CompactedTo, offset)
     }

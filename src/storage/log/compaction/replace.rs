@@ -180,8 +180,6 @@ impl Log {
     }
 
     fn sync_between_phases(&mut self, was_old: &mut bool, step: &Rename) -> Result<(), LogError> {
-        let synced =
-            if std::mem::replace(was_old, step.is_old) == step.is_old { Ok(()) } else { self.sync_entries_now() };
-        self.fence_on_error(synced)
+        if std::mem::replace(was_old, step.is_old) == step.is_old { Ok(()) } else { self.sync_entries_now() }
     }
 }

@@ -276,6 +276,16 @@ fn a_failed_sync_fences_the_log_and_is_not_tried_again() {
 }
 
 #[test]
+fn a_failed_sync_of_the_directory_fences_the_log_whatever_its_caller_does() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    append(&mut log, &batch(1, 1));
+    drop(dir);
+    assert!(log.sync_entries_now().is_err());
+    assert!(matches!(try_append(&mut log, &batch(1, 1)), Err(AppendError::Log(LogError::Fenced { .. }))));
+}
+
+#[test]
 fn a_successful_sync_does_not_hide_a_concurrent_failure() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
