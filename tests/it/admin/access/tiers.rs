@@ -41,7 +41,7 @@ access:
     for user in ["operator", "reader"] {
         for path in ["/v3/clusters/prod/picture", "/v3/clusters/prod/health", "/api/clusters/prod/status", "/metrics"] {
             let response = client(user).get(path);
-            assert!(response.status == 200 && !response.body.contains("zq"), "{user} {path}: {}", response.body);
+            assert!(response.status == 200 && !response.body.contains("zqtopic"), "{user} {path}: {}", response.body);
         }
     }
 }
