@@ -9,11 +9,14 @@ Difference = dict[Key, tuple[Any, Any]]
 
 # These follow from other changes, and an undo does not restore them.
 PLACEMENT = ("leader", "directory")
+# Brokers also change these on their own. They can confirm that a command made a change, but cannot prove it.
+VOLATILE = ("group", "lazy directory")
 
 
 def difference(before: State, after: State) -> Difference:
     # Kafka deletes the directory of a removed replica a moment after the reassignment has ended.
     keys = {key for key in before.keys() | after.keys() if key.kind != "directory" or key in after}
+    keys = {key for key in keys if key.kind not in VOLATILE}
     return {key: (before.get(key), after.get(key)) for key in keys if before.get(key) != after.get(key)}
 
 

@@ -7,7 +7,7 @@ from confluent_kafka import admin as ca
 from tests.harness import Cluster
 from tests.suites.versions.oracle import Oracle, Record, results
 
-from .state import BROKER, GROUP, Inspector, Key, State
+from .state import BROKER, GROUP, SECRET, Inspector, Key, State
 
 TOPICS = {"orders": [[1, 2], [2, 3]], "table": [[3, 1], [1, 2]], "spare": [[2, 1], [3, 2]]}
 GROUPS = {"billing": ("orders", [4, 6]), "audit": ("table", [2])}
@@ -32,8 +32,6 @@ CONFIGS = {
 class Fixtures:
     def __init__(self, cluster: Cluster) -> None:
         self._oracle, self.inspector = Oracle(cluster), Inspector(cluster)
-        self._oracle.create_topic("payments", [[1]])
-        self._producer = self._oracle.open_transaction("payer", "payments", [Record(0, None, "pending")])
         self._add_missing({})
         self._original = self.inspector.state()
 
@@ -53,11 +51,17 @@ class Fixtures:
             # A new password for it would not show as a change.
             deletion = ca.UserScramCredentialDeletion(key.name, ca.ScramMechanism(key.detail))
             results(self._oracle.admin.alter_user_scram_credentials([deletion]))
+        for key in (key for key in keys if state.get(key) == SECRET and key.detail[0] == BROKER):
+            # Nor would a new secret.
+            self.inspector.delete_broker_config(key.name, key.detail[1])
         self._add_missing(self.inspector.state() if topics else state)
         return self.inspector.state()
 
     def _add_missing(self, state: State) -> None:
         admin, now_ms = self._oracle.admin, int(time.time() * 1000)
+        if Key("partitions", "payments") not in state:
+            self._oracle.create_topic("payments", [[1]])
+            self._producer = self._oracle.open_transaction("payer", "payments", [Record(0, None, "pending")])
         for topic in (topic for topic in TOPICS if Key("partitions", topic) not in state):
             configs = {"orders": {"retention.ms": "-1"}, "table": {"cleanup.policy": "compact"}}.get(topic, {})
             results(admin.create_topics([ca.NewTopic(topic, 2, replica_assignment=TOPICS[topic], config=configs)]))

@@ -12,13 +12,15 @@ from tests.harness.wire import Response, string
 
 LIST_OFFSETS, OFFSET_FETCH, LIST_GROUPS, DESCRIBE_ACLS, DESCRIBE_CONFIGS, DESCRIBE_LOG_DIRS = 2, 9, 16, 29, 32, 35
 DESCRIBE_TOKENS, LIST_REASSIGNMENTS, DESCRIBE_QUOTAS, ALTER_QUOTAS, DESCRIBE_SCRAM = 41, 46, 48, 49, 50
-DESCRIBE_QUORUM, DESCRIBE_TRANSACTIONS = 55, 65
+INCREMENTAL_ALTER_CONFIGS, DESCRIBE_QUORUM, DESCRIBE_TRANSACTIONS = 44, 55, 65
 COORDINATOR_LOAD_IN_PROGRESS = 14
 TOPIC, BROKER, GROUP = 2, 4, 32
 # The sources of a topic's, a broker's and a group's own configs, and of the default for all brokers.
 OWN_SOURCES = {(TOPIC, False): 1, (BROKER, False): 2, (BROKER, True): 3, (GROUP, False): 8}
 NULL, NULL_ARRAY = struct.pack(">h", -1), struct.pack(">i", -1)
 BARRIER = "barrier"
+# Stands for the value of a sensitive config, which no broker returns.
+SECRET = "(secret)"
 
 
 class Key(NamedTuple):
@@ -93,6 +95,13 @@ class Inspector:
         response.take(8)
         check(response.int16())
 
+    def delete_broker_config(self, broker: str, config: str) -> None:
+        """An empty name selects the default for all brokers."""
+        resource = bytes([BROKER]) + string(broker) + array([string(config) + b"\1" + NULL])
+        response = self._send(int(broker or 1), INCREMENTAL_ALTER_CONFIGS, 0, array([resource]) + b"\0")
+        response.take(8)
+        check(response.int16())
+
     def _send(self, broker: int, key: int, version: int, body: bytes = b"") -> Response:
         return Response(wire.exchange(self._brokers[broker], key, version, body))
 
@@ -154,12 +163,13 @@ class Inspector:
             for _ in each(response):
                 config, value, flags, _synonyms = response.string(), response.string(), response.take(3), each(response)
                 if flags[1] == OWN_SOURCES[kind, name == ""]:
-                    yield Key("config", name, (kind, config)), value
+                    yield Key("config", name, (kind, config)), SECRET if flags[2] else value
 
     def _groups(self, broker: int) -> Facts:
         listed = self._send(broker, LIST_GROUPS, 0)
         check(listed.int16())
         for group, _protocol in listed.array(lambda: (listed.string(), listed.string())):
+            yield Key("group", group), True
             response = self._send(broker, OFFSET_FETCH, 2, string(group) + NULL_ARRAY)
             for _ in each(response):
                 topic = response.string()
@@ -180,8 +190,8 @@ class Inspector:
                     index, _size_and_lag, is_future = response.int32(), response.take(16), response.take(1)[0]
                     check(is_future)
                     # logbus creates the directory of a partition with its first record.
-                    if topic in ("orders", "table"):
-                        yield Key("directory", topic, (index, broker)), directory
+                    kind = "directory" if topic in ("orders", "table") else "lazy directory"
+                    yield Key(kind, topic, (index, broker)), directory
 
     def _quotas(self, broker: int) -> Facts:
         response = self._send(broker, DESCRIBE_QUOTAS, 0, array([]) + b"\0")

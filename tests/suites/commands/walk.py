@@ -144,20 +144,22 @@ class Walk:
             require(not (lost and has_terminal), f"it lost {lost} on a terminal without asking")
         elif case.command.confirmation:
             result, changes = self.step(confirmed, profile)
-        self.check_run(case, preview, result, changes, effects.losses(changes, before))
+        self.check_run(case, preview, result, before)
         last = self.last_change()
         if last["id"] == last_id:
             is_due = changes and self.has_undo and not NOT_LISTED.match(case.command.name)
             require(not is_due, f"`logbus undo` does not list the change: {describe(changes)}")
             return
-        require(changes, "`logbus undo` lists a change, but the cluster is as before")
+        require(before != self.state, "`logbus undo` lists a change, but the cluster is as before")
         if last["undo"] == "possible":
             self.undo(before)
 
-    def check_run(self, case: Case, preview: Result, result: Result, changes: Difference, lost: set[str]) -> None:
+    def check_run(self, case: Case, preview: Result, result: Result, before: effects.State) -> None:
+        changes = effects.difference(before, self.state)
+        lost = effects.losses(changes, before)
         if not changes:
-            claim = CLAIM.search(result.text)
-            require(not claim or result.code != 0, "it reports a change, but the cluster is as before")
+            claim = result.code == 0 and CLAIM.search(result.text)
+            require(not claim or before != self.state, "it reports a change, but the cluster is as before")
             self.counts["refusal"] += result.code == 1
             return
         changed = describe(changes)
@@ -196,6 +198,7 @@ class Walk:
 def cases(commands: list[Command], rounds: int, seed: int) -> Iterator[tuple[Command, Names, Random]]:
     """Each round runs a change with an ordinary name and with another kind, and a read once."""
     for number in range(rounds):
+        print(f"round {number + 1} of {rounds}", flush=True)
         for command in commands:
             rng = Random(f"{seed} {number} {command.name}")
             unusual = rng.choice(list(Names)[1:])

@@ -148,7 +148,8 @@ class Oracle:
     def open_transaction(self, transactional_id: str, topic: str, records: Sequence[Record]) -> ck.Producer:
         """Writes `records` in a transaction that stays open for a day."""
         config = {"transactional.id": transactional_id, "transaction.timeout.ms": 86_400_000}
-        producer = ck.Producer(self.config() | config)
+        # Its periodic metadata request must not bring back a topic that a command has deleted.
+        producer = ck.Producer(self.config() | config | {"allow.auto.create.topics": False})
         producer.init_transactions(TIMEOUT_S)
         producer.list_topics(topic, TIMEOUT_S)
         producer.begin_transaction()
