@@ -458,6 +458,26 @@ fn rebuilding_an_index_keeps_the_epochs_of_later_segments() {
     assert_eq!((log.leader_epochs(), report.notes.len()), (&before[..], 1), "{:?}", report.notes);
 }
 
+#[test]
+fn epochs_are_right_whichever_segments_recovery_scans() {
+    let config = LogConfig { segment_bytes: 200, ..LogConfig::default() };
+    let crashed = |at| RecoverySpec { recovery_point: Offset(at), ..RecoverySpec::default() };
+    let specs = [CLEAN, crashed(0), crashed(10), crashed(16)];
+    let cases = [0, 1, 2].into_iter().flat_map(|start| [0, 4, 12].map(|unindexed| (Offset(start), unindexed)));
+    for ((start, unindexed), spec) in cases.flat_map(|case| specs.map(|spec| (case, spec))) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path(), config.clone());
+        (1..=8).for_each(|epoch| append_in_epoch(&mut log, epoch));
+        log.delete_records(start).unwrap();
+        let before = log.leader_epochs().to_vec();
+        log.close_clean(NOW).unwrap();
+        fs::remove_file(dir.path().join(format!("{unindexed:020}.index"))).unwrap();
+        let spec = RecoverySpec { log_start_offset: start, ..spec };
+        let (log, _) = reopen(dir.path(), config.clone(), spec);
+        assert_eq!(log.leader_epochs(), before, "segment {unindexed} has no index, {spec:?}");
+    }
+}
+
 fn append_in_epoch(log: &mut Log, epoch: i32) {
     let bytes = batch(2, 10);
     let header = BatchHeader::parse(&bytes).unwrap();
