@@ -71,6 +71,17 @@ pub enum ConnectError {
 }
 
 impl ConnectError {
+    /// Returns whether a worker refused the request because of a rebalance, so that it can be repeated.
+    pub(crate) fn is_rebalancing(&self) -> bool {
+        match self {
+            // Connect also returns 409 for a name that is taken.
+            ConnectError::Refused { status: 409, message } => !message.contains("already exists"),
+            // Some endpoints do not map `RebalanceNeededException` to 409.
+            ConnectError::Refused { status: 500, message } => message.contains("because a rebalance is expected"),
+            _ => false,
+        }
+    }
+
     /// Returns whether Connect did not respond.
     pub const fn is_unreachable(&self) -> bool {
         matches!(self, ConnectError::Unreachable { .. } | ConnectError::OutcomeUnknown { .. })
@@ -99,8 +110,8 @@ impl ConnectError {
             }
             ConnectError::UnknownConnector(_) => "`logbus connect list` shows the existing connectors",
             ConnectError::Malformed { .. } => "check that the URL is that of a Connect worker, usually on port 8083",
+            _ if self.is_rebalancing() => "the workers may be rebalancing; try again",
             ConnectError::Refused { status: 500.., .. } => "see the worker's log for the cause",
-            ConnectError::Refused { status: 409, .. } => "the workers may be rebalancing; try again",
             ConnectError::Refused { status: 404 | 405, .. } => {
                 "check the name, and that the workers' Kafka version has this API"
             }

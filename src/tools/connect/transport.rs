@@ -62,17 +62,12 @@ pub async fn send(workers: &Servers, request: &Request, timeout: Duration) -> Re
     let mut backoff = FIRST_BACKOFF;
     loop {
         let result = Response(workers.send(request, deadline).await?).into_result();
-        if !result.as_ref().is_err_and(is_rebalancing) || Instant::now() + backoff * 2 > deadline {
+        if !result.as_ref().is_err_and(ConnectError::is_rebalancing) || Instant::now() + backoff * 2 > deadline {
             return result;
         }
         tokio::time::sleep(backoff).await;
         backoff = (backoff * 2).min(MAX_BACKOFF);
     }
-}
-
-/// Connect returns 409 both during a rebalance and for a name that is taken.
-fn is_rebalancing(error: &ConnectError) -> bool {
-    matches!(error, ConnectError::Refused { status: 409, message } if !message.contains("already exists"))
 }
 
 /// Percent-encodes a name as one path segment.

@@ -149,7 +149,10 @@ fn serve(mut stream: &TcpStream, state: &Mutex<MockState>) -> Option<()> {
         error(401, "User cannot access the resource.")
     } else if state.rebalances > 0 && is_change(line) {
         state.rebalances -= 1;
-        error(409, "Cannot complete request because of a conflicting operation (e.g. worker rebalance)")
+        match state.rebalances % 2 {
+            0 => error(409, "Cannot complete request because of a conflicting operation (e.g. worker rebalance)"),
+            _ => error(500, "Request cannot be completed because a rebalance is expected"),
+        }
     } else {
         state.respond(line, &serde_json::from_slice(&body).unwrap_or_default())
     };
