@@ -70,7 +70,9 @@ fn a_reassignment_respects_its_throttle_and_restores_the_previous_one() {
     // The reassignment's throttle is removed when it finishes, and the manual throttle is restored.
     let status = || cluster.tool(&format!("partitions reassign status {undo} -o json")).out;
     assert!(wait_until(|| status().contains("\"partitions\": []")));
-    assert_eq!(cluster.tool("brokers throttle").out, manual);
+    // Each broker reports its own rate, and may apply the change after the controller has acknowledged it.
+    let throttles = || cluster.tool("brokers throttle").out;
+    assert!(wait_until(|| throttles() == manual), "{}", throttles());
 }
 
 #[test]

@@ -181,8 +181,10 @@ fn run(valid: &BTreeMap<String, Vec<u8>>, count: u64, mut rng: SeededRng) -> Fuz
     let mut stats = FuzzStats::default();
     while stats.files < count {
         for entry in fs::read_dir(dir.path()).unwrap().map(Result::unwrap) {
-            // Files with the original names are overwritten below.
-            if !valid.contains_key(&*entry.file_name().to_string_lossy()) {
+            // Recovery sets data aside in directories. Files with the original names are overwritten below.
+            if entry.path().is_dir() {
+                fs::remove_dir_all(entry.path()).unwrap();
+            } else if !valid.contains_key(&*entry.file_name().to_string_lossy()) {
                 fs::remove_file(entry.path()).unwrap();
             }
         }
