@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{
     CommandResult, collect, command_result, free_port, logbus, logbus_bin, signal_term, skip_privileged, wait_for_exit,
-    wait_until,
+    wait_for_output, wait_until,
 };
 
 /// A child process that is killed on drop.
@@ -160,7 +160,8 @@ fn consumer_protocol_members_follow_the_coordinators_assignment() {
     assert!(wait_until(|| sum(&printed.lock().unwrap(), "partitions_assigned") == 6), "{}", printed.lock().unwrap());
     signal_term(first.0.id());
     assert!(wait_for_exit(&mut first.0).is_some());
-    assert_eq!(sum(&printed.lock().unwrap(), "partitions_revoked"), 6, "{}", printed.lock().unwrap());
+    let printed = wait_for_output(&printed);
+    assert_eq!(sum(&printed, "partitions_revoked"), 6, "{printed}");
 
     let command_line = "consume t -g late -X group.protocol=consumer --from-beginning -n 100 --timeout 60s -b";
     let read = tool(&format!("{command_line} {}", kafka.bootstrap()));

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 
 use crate::support::harness::{
-    Broker, CommandResult, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_until,
+    Broker, CommandResult, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_for_output, wait_until,
 };
 use crate::support::local_cluster::LocalCluster;
 
@@ -184,8 +184,8 @@ fn a_named_query_resumes_its_open_windows_and_fences_an_older_instance() {
 
     let mut third = site.start("counts", insert);
     assert_eq!(wait_for_exit(&mut second.child).unwrap().code(), Some(1));
-    assert!(wait_until(|| second.err.lock().unwrap().contains("another instance has taken over")));
-    assert!(second.err.lock().unwrap().contains("dropped 1 late record"));
+    let err = wait_for_output(&second.err);
+    assert!(err.contains("another instance has taken over") && err.contains("dropped 1 late record"), "{err}");
     site.produce("orders", &[(0, 9_000, "g", None), (1, 9_000, "h", None)]);
     site.wait_for_rows(output, &json!([[1000, 3], [2000, 2], [3000, 2], [4000, 2]]));
     signal_term(third.child.id());

@@ -22,7 +22,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::harness::{
-    Broker, CommandResult, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_until,
+    Broker, CommandResult, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_for_output, wait_until,
 };
 use crate::support::test_client::TestClient;
 
@@ -175,8 +175,9 @@ impl Site {
     }
 }
 
+/// Leaves out the directories of what an earlier recovery has set aside.
 fn copy_files(from: &Path, to: &Path) {
-    for file in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+    for file in std::fs::read_dir(from).unwrap().map(Result::unwrap).filter(|file| file.path().is_file()) {
         std::fs::copy(file.path(), to.join(file.file_name())).unwrap();
     }
 }
@@ -210,9 +211,12 @@ impl Running {
         self.wait(|| self.err().contains(text));
     }
 
+    /// Waits for the exit, and for the last of the output.
     #[track_caller]
     fn exit_code(&mut self) -> i32 {
-        wait_for_exit(&mut self.child).and_then(|status| status.code()).unwrap_or_else(|| panic!("{}", self.err()))
+        let status = wait_for_exit(&mut self.child).unwrap_or_else(|| panic!("{}", self.err()));
+        let err = wait_for_output(&self.err);
+        status.code().unwrap_or_else(|| panic!("{err}"))
     }
 
     fn signal(&self, signal: Signal) {

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use super::*;
-use crate::support::harness::{CommandResult, collect, signal_term};
+use crate::support::harness::{CommandResult, collect, signal_term, wait_for_output};
 
 const HINT: &str = "hint: the log of the partition's leader has the cause";
 /// A time between the second and the third record.
@@ -64,7 +64,7 @@ fn an_unbounded_consume_warns_while_the_bucket_is_down_and_then_resumes() {
     let has_resumed = wait_until(|| out.lock().unwrap().lines().count() == 23);
     signal_term(child.id());
     let status = child.wait().unwrap();
-    let err = err.lock().unwrap();
+    let err = wait_for_output(&err);
     assert!(has_warned && has_resumed && status.success(), "{err}");
     assert_eq!(err.matches("warning: cannot fetch t-0: Disk error").count(), 1, "{err}");
 }

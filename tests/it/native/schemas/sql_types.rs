@@ -3,7 +3,7 @@
 use std::process::Stdio;
 
 use super::Sandbox;
-use crate::support::harness::{collect, logbus, wait_until};
+use crate::support::harness::{collect, logbus, wait_for_output, wait_until};
 
 impl Sandbox {
     fn load(&self, topic: &str, options: &str, lines: &[&str]) {
@@ -389,7 +389,7 @@ fn an_insert_reports_a_time_that_it_cuts_to_milliseconds() {
     running.kill().unwrap();
     running.wait().unwrap();
     assert_eq!(written(), "1234\n");
-    assert!(err.lock().unwrap().contains("cut a time to milliseconds"));
+    assert!(wait_for_output(&err).contains("cut a time to milliseconds"));
 }
 
 #[test]
