@@ -145,8 +145,19 @@ impl ClusterSource {
     pub fn new(cluster: &Cluster) -> ClusterSource {
         let config = cluster.config().clone();
         let timeout = config.patience.map(|timeout| timeout.min(UNREACHABLE_AFTER));
+        ClusterSource::with_config(ClientConfig { patience: timeout, ..config })
+    }
+
+    /// Creates a source that waits for a slow broker as long as other commands do, because no later frame corrects a
+    /// false alarm.
+    #[doc(hidden)]
+    pub fn for_one_frame(cluster: &Cluster) -> ClusterSource {
+        ClusterSource::with_config(cluster.config().clone())
+    }
+
+    fn with_config(config: ClientConfig) -> ClusterSource {
         ClusterSource {
-            cluster: Cluster::new(ClientConfig { patience: timeout, ..config }).for_polling(),
+            cluster: Cluster::new(config).for_polling(),
             metadata: Shared::default(),
             groups: Shared::default(),
             waiting: tokio::sync::Mutex::default(),

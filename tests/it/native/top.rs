@@ -2,6 +2,7 @@
 
 use std::process::{Command, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::support::harness::{command_result, logbus, run_with_stdin, signal_term, wait_for_exit, wait_until};
@@ -235,4 +236,18 @@ fn recording_needs_no_terminal_and_finishes_cleanly() {
     assert!(again.code == 1 && again.err.contains("recordings are never overwritten"), "{}", again.err);
     let beyond = command_result(replay(&["--at", "1999-01-01"]).output().unwrap());
     assert!(beyond.code == 2 && beyond.err.contains("the recording covers "), "{}", beyond.err);
+}
+
+#[test]
+fn a_single_frame_waits_for_a_paused_broker_as_long_as_the_timeout_allows() {
+    let broker = crate::support::harness::Broker::with(&["broker.session.timeout.ms=60000"]);
+    let signal = |signal| kill_process(Pid::from_raw(broker.pid() as i32).unwrap(), signal).unwrap();
+    signal(Signal::STOP);
+    let mut top = logbus(["top", "--once", "--timeout", "60s", "-b", &broker.bootstrap()]);
+    let top = top.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // The live view gives up on its only broker sooner.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    signal(Signal::CONT);
+    let shown = command_result(top.wait_with_output().unwrap());
+    assert!(shown.code == 0 && !shown.out.contains("unreachable"), "{shown:?}");
 }

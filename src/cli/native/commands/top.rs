@@ -188,7 +188,8 @@ impl Args {
         let kept = [format!("--interval={}ms", options.interval.as_millis()), format!("--throttle={}", self.throttle)];
         let runner = actions::Dialogs::new(context, self.throttle, Arc::clone(&switch));
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.clients().to_vec());
-        let source = ClusterSource::new(&cluster).with_connect_clients(connect.unwrap_or_default());
+        let source = if self.once { ClusterSource::for_one_frame(&cluster) } else { ClusterSource::new(&cluster) };
+        let source = source.with_connect_clients(connect.unwrap_or_default());
         let source =
             source.with_decoder(self.decoding.decoder(&self.connect)?).with_lag_policy(self.connect.lag_policy()?);
         let result = match self.output {
