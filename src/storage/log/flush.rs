@@ -147,6 +147,13 @@ impl Log {
         self.fence_on_error(sync.sync()).map(|()| self.directory_synced(&sync))
     }
 
+    /// Writes a marker durably, and then removes its earlier file. A failed sync fences the log, even on a full disk.
+    pub(super) fn set_marker(&mut self, marker: Marker, offset: Offset) -> Result<(), LogError> {
+        self.markers.add(&self.dir, marker, offset)?;
+        self.fence_on_error(sync_dir(&self.dir))?;
+        self.markers.remove_earlier(&self.dir, marker, offset)
+    }
+
     /// Records the result of a ticket's sync.
     ///
     /// The tickets of one log must be synced one at a time. The kernel reports a failed write only once, so one of two
@@ -270,7 +277,7 @@ impl Log {
         if let Some(offset) =
             gaps_below.filter(|offset| *offset > self.markers.get(Marker::GapsBelow).unwrap_or(self.start))
         {
-            ignore_disk_full(self.markers.set(&self.dir, Marker::GapsBelow, offset))?;
+            ignore_disk_full(self.set_marker(Marker::GapsBelow, offset))?;
         }
         self.markers.clear(&self.dir, Marker::CompactedTo)?;
         RetiredFiles(std::mem::take(&mut self.retired).into_iter().map(|(_, path)| path).collect()).remove()?;

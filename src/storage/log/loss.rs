@@ -24,7 +24,7 @@ impl Log {
         if offset <= self.committed_to().map_or(self.end, |known| known.max(self.end)) {
             return Ok(());
         }
-        let written = self.ensure_dir().and_then(|()| self.markers.set(&self.dir, Marker::CommittedTo, offset));
+        let written = self.ensure_dir().and_then(|()| self.set_marker(Marker::CommittedTo, offset));
         ignore_disk_full(written.inspect_err(|_| self.markers.remember(Marker::CommittedTo, offset)))
     }
 
@@ -63,7 +63,7 @@ impl Log {
             if !self.record_loss(Conclusion::Missing, *hole, now)? {
                 break;
             }
-            ignore_disk_full(self.markers.set(&self.dir, Marker::LostTo, Offset(hole.end)))?;
+            ignore_disk_full(self.set_marker(Marker::LostTo, Offset(hole.end)))?;
         }
         Ok(holes)
     }

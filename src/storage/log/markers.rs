@@ -89,11 +89,11 @@ impl Markers {
         self.0.push((marker, offset));
     }
 
-    /// Writes a marker durably, and then removes its earlier file.
+    /// Like `Log::set_marker`, for a log that is not open.
     pub(crate) fn set(&mut self, dir: &Path, marker: Marker, offset: Offset) -> Result<(), LogError> {
         self.add(dir, marker, offset)?;
         sync_dir(dir)?;
-        self.remove_where(dir, |other| other.0 == marker && other.1 != offset)
+        self.remove_earlier(dir, marker, offset)
     }
 
     /// Writes a marker that only has to survive a kill.
@@ -110,6 +110,11 @@ impl Markers {
     /// Removes a marker, without a sync.
     pub(crate) fn clear(&mut self, dir: &Path, marker: Marker) -> Result<(), LogError> {
         self.remove_where(dir, |other| other.0 == marker)
+    }
+
+    /// Removes a marker's other files, once the one for `current` is durable.
+    pub(crate) fn remove_earlier(&mut self, dir: &Path, marker: Marker, current: Offset) -> Result<(), LogError> {
+        self.remove_where(dir, |other| other.0 == marker && other.1 != current)
     }
 
     fn remove_where(&mut self, dir: &Path, is_old: impl Fn(&(Marker, Offset)) -> bool) -> Result<(), LogError> {

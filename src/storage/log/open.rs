@@ -263,7 +263,7 @@ impl Log {
             self.sync_entries_now()?;
             if self.markers.get(Marker::CompactedTo).is_some_and(|offset| offset > self.end) {
                 // The log was restored, with whatever holes it has.
-                ignore_disk_full(self.markers.set(&self.dir, Marker::LostTo, self.end))?;
+                ignore_disk_full(self.set_marker(Marker::LostTo, self.end))?;
                 self.lower_markers()?;
             }
             self.markers.clear(&self.dir, Marker::RebuildingFrom)?;

@@ -68,7 +68,7 @@ impl Log {
             self.fence_on_error(synced)?;
             self.sync_entries_now()?;
         }
-        self.markers.set(&self.dir, Marker::CompactedTo, offset)
+        self.set_marker(Marker::CompactedTo, offset)
     }
 
     /// Creates the files of the empty active segment.

@@ -63,7 +63,7 @@ impl Log {
         if !self.has_dir || self.markers.get(Marker::TieredFrom).is_some() {
             return Ok(());
         }
-        ignore_disk_full(self.markers.set(&self.dir, Marker::TieredFrom, self.start))
+        ignore_disk_full(self.set_marker(Marker::TieredFrom, self.start))
     }
 
     /// Returns the first offset that can be read from disk.

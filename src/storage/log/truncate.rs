@@ -114,7 +114,7 @@ impl Log {
         self.rebuild_producers(now)?;
         if self.active().next_offset()? < self.end {
             // The log was truncated inside a gap, so only the name of a new segment can hold its end.
-            ignore_disk_full(self.markers.set(&self.dir, Marker::LostTo, self.end))?;
+            ignore_disk_full(self.set_marker(Marker::LostTo, self.end))?;
             let rolled = self.roll(self.end, now).and_then(|()| self.create_active(None));
             ignore_disk_full(rolled.and_then(|()| self.sync_entries_now()))?;
         }
@@ -263,8 +263,9 @@ impl Log {
     /// [`LogError`] if that fails too.
     #[doc(hidden)]
     pub fn store_start_offset(&mut self) -> Result<(), LogError> {
+        self.check_fence()?;
         let is_stored = !self.has_dir || self.markers.get(Marker::StartsAt).unwrap_or_default() >= self.start;
-        if is_stored { Ok(()) } else { self.markers.set(&self.dir, Marker::StartsAt, self.start) }
+        if is_stored { Ok(()) } else { self.set_marker(Marker::StartsAt, self.start) }
     }
 
     pub(super) fn advance_start_offset(&mut self, start: Offset) -> Result<(), LogError> {

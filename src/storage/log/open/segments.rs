@@ -106,7 +106,7 @@ impl Log {
             }
             // Once the missing index is written, nothing else would show that the transaction index is incomplete.
             if base < trust.indexed && self.markers.get(Marker::RebuildingFrom).is_none_or(|from| base < from) {
-                ignore_disk_full(self.markers.set(&self.dir, Marker::RebuildingFrom, base))?;
+                ignore_disk_full(self.set_marker(Marker::RebuildingFrom, base))?;
             }
             return Ok(Some(base));
         }
@@ -225,7 +225,7 @@ impl Log {
         }
         let end = manifest.truncated_to.map_or(self.segments[i].base, Offset);
         // If this is interrupted, the next recovery must not trust the checkpoints above the cut.
-        ignore_disk_full(self.markers.set(&self.dir, Marker::TruncatingTo, end))?;
+        ignore_disk_full(self.set_marker(Marker::TruncatingTo, end))?;
         let disposal = self.disposal_for(manifest, bytes)?;
         let has_no_space = matches!(&disposal, Disposal::SetAside(tail) if tail.dir().is_none());
         if has_no_space && may_be_only_copy && self.segments[i + 1..].iter().any(|later| later.size > 0) {

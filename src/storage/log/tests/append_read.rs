@@ -286,6 +286,19 @@ fn a_failed_sync_of_the_directory_fences_the_log_whatever_its_caller_does() {
 }
 
 #[test]
+fn a_start_offset_whose_marker_failed_to_sync_does_not_count_as_stored() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    append(&mut log, &batch(2, 1));
+    log.delete_records(Offset(1)).unwrap();
+    let marker = crate::markers::Marker::StartsAt;
+    log.markers.add(dir.path(), marker, Offset(1)).unwrap();
+    drop(dir);
+    assert!(matches!(log.set_marker(marker, Offset(1)), Err(LogError::Io { action: "sync", .. })));
+    assert!(matches!(log.store_start_offset(), Err(LogError::Fenced { .. })));
+}
+
+#[test]
 fn a_successful_sync_does_not_hide_a_concurrent_failure() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
