@@ -13,9 +13,10 @@ pub use delete_offsets::DeleteOffsets;
 pub use reset::{Reset, ResetOffsets};
 pub use restore::{OffsetsSource, RestoreOffsets};
 
-use crate::Result;
+use crate::{ActionError, Result};
 use logbus_client::Cluster;
-use logbus_model::SuggestedCommand;
+use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_ops::groups::saved;
 use logbus_text::display;
 
 /// A topic with some of its partitions, or with `None` for all.
@@ -36,6 +37,15 @@ fn offsets_hint(group: &str) -> String {
 fn members_hint(group: &str) -> String {
     let members = SuggestedCommand::new("groups describe").arg(group).flag("--members");
     format!("stop the group's consumers first; `{members}` lists them")
+}
+
+/// Refuses to create the group with the empty name. Kafka accepts its commits for old clients, but no consumer can join it.
+async fn check_group_name(cluster: &Cluster, group: &str) -> Result<()> {
+    if group.is_empty() && saved::save(cluster, group, None).await?.offsets.is_empty() {
+        let error = ActionError::failed("the group's name is empty").with_code(ErrorCode::InvalidGroupId);
+        return Err(error.with_hint("name the group; if a script passes a variable, check that it is set"));
+    }
+    Ok(())
 }
 
 /// Returns a warning if ACLs may hide some of a group's offsets, which the coordinator leaves out without an error.

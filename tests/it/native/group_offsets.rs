@@ -135,6 +135,16 @@ fn a_clone_has_the_offsets_of_its_source_group() {
 }
 
 #[test]
+fn an_unset_variable_creates_no_group_with_an_empty_name() {
+    let (broker, unset) = (with_orders(1), "");
+    done(&broker, "groups reset-offsets g --topic orders --to-offset 5 --execute");
+    for command in ["groups clone g", "groups reset-offsets --topic orders --to-latest"] {
+        let refused = run(&broker, &format!("{command} {unset} --execute"));
+        assert!(refused.code == 1 && refused.err.contains("the group's name is empty"), "{command}: {}", refused.err);
+    }
+}
+
+#[test]
 fn one_partition_that_cannot_be_read_does_not_hide_the_others() {
     let broker = with_orders(1);
     done(&broker, "topics create gone -p 1");

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use super::{OffsetChange, OffsetChanges, hidden_offsets, with_topics};
+use super::{OffsetChange, OffsetChanges, check_group_name, hidden_offsets, with_topics};
 use crate::{Action, Context, Purpose, Report, Resources, Result, Role, Undo, list};
 use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
@@ -119,6 +119,7 @@ impl Action for ResetOffsets {
 
     async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Reset> {
         let group = &self.group;
+        check_group_name(cluster, group).await?;
         let plan = offset_reset::plan(cluster, group, &self.scope, &self.to).await?;
         let offsets = |m: &OffsetReset| Restored {
             topic: m.topic.clone(),

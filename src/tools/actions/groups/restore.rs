@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{OffsetChanges, Selection, hidden_offsets, offsets_hint, with_topics};
+use super::{OffsetChanges, Selection, check_group_name, hidden_offsets, offsets_hint, with_topics};
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_grants::Resource;
@@ -206,6 +206,7 @@ impl OffsetsSource {
                 Err(ActionError::usage("the source and destination groups must be different"))
             }
             OffsetsSource::Clone(from, to, topics) => {
+                check_group_name(cluster, to).await?;
                 let mut saved = saved::save(cluster, from, None).await?.for_group(to);
                 let selects = |(topic, partitions): &Selection, offset: &SavedOffset| {
                     *topic == offset.topic && partitions.as_ref().is_none_or(|all| all.contains(&offset.partition))
