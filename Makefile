@@ -81,8 +81,10 @@ setup-quick: ## Install only the tools of the quick tier
 test-build: ## Build the tests and target/quick/logbus
 	MAKEFLAGS= MFLAGS= cargo test --profile quick --no-run
 
-# The parity cases need little CPU time. Chromium and Kafka need too much to start before the Rust tests have ended.
-test-suites: parity-stored commands-quick after-rust-sql-quick after-rust-test-console after-rust-versions-smoke
+# The parity cases need little CPU time. Chromium needs too much to start before the Rust tests have ended.
+# Kafka runs last: beside Chromium it stalls for seconds, and the commands then report a broker as unreachable.
+test-suites: parity-stored commands-quick after-rust-sql-quick after-rust-test-console
+	$(MAKE) --no-print-directory versions-smoke
 
 test-rust: ## Run the quick tier's Rust tests
 	MAKEFLAGS= MFLAGS= cargo test --profile quick
