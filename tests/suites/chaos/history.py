@@ -31,6 +31,7 @@ def options() -> argparse.Namespace:
 
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", default=f"{ROOT}/target/quick/logbus", type=os.path.abspath, help="the binary")
+    parser.add_argument("--kafka", action="store_true", help="run the nodes on Apache Kafka instead of that binary")
     parser.add_argument("--seed", type=int, default=int(time.time()), help="the first seed (default: the time)")
     parser.add_argument("--histories", type=int, default=1, help="the number of consecutive seeds (default: 1)")
     parser.add_argument("--jobs", type=int, default=1, help="the number of histories that run at once (default: 1)")
@@ -40,7 +41,7 @@ def options() -> argparse.Namespace:
         "--ignore",
         action="append",
         default=[],
-        choices=("leftover", "destroyed", "silent-loss", "false-alarm"),
+        choices=("leftover", "destroyed", "silent-loss", "false-alarm", "needless-warning", "broken-producer"),
         help="continue after this kind of failure, to see what it leads to; may be repeated",
     )
     parser.add_argument("--verbose", action="store_true", help="also print the histories that pass")
@@ -53,15 +54,18 @@ def play_inside(given: argparse.Namespace) -> int:
     """Plays one history in the namespaces that `play_isolated` has created."""
     from tests.suites.chaos.histories.oracle import Violation
     from tests.suites.chaos.histories.play import play
-    from tests.suites.chaos.histories.world import World
+    from tests.suites.chaos.histories.world import Options, World
+    from tests.suites.chaos.segments import CorruptBatch
 
-    world = World(given.seed, given.logbus, given.inside, given.file_system, given.ignore)
+    world = World(Options(given.seed, given.logbus, given.inside, given.file_system, given.ignore, given.kafka))
     has_failed = True
     try:
         play(world, given.outages)
         has_failed = False
     except Violation as violation:
         print(f"FAILED: {violation}")
+    except CorruptBatch as error:
+        print(f"FAILED: corrupt-record: {error}")
     finally:
         (given.inside / "effects.json").write_text(json.dumps(world.effects))
         world.close(keep_disks=has_failed)
@@ -73,13 +77,17 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     home, began = Path(tempfile.mkdtemp(prefix=f"logbus-history-{seed}-")), time.monotonic()
     words = ["--logbus", given.logbus, "--seed", str(seed), "--outages", str(given.outages)]
     words += ["--file-system", given.file_system, *(word for kind in given.ignore for word in ("--ignore", kind))]
+    words += ["--kafka"] if given.kafka else []
     command = [*NAMESPACES, sys.executable, os.path.abspath(__file__), *words, "--inside", str(home)]
     environment = {**os.environ, "AWS_EC2_METADATA_DISABLED": "true"}
     with open(home / "history.txt", "w") as output:
-        code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment)
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment)
+    _, status, usage = os.wait4(process.pid, 0)
+    code = process.returncode = os.waitstatus_to_exitcode(status)
     counted = home / "effects.json"
     effects = Counter[str](json.loads(counted.read_text()) if counted.exists() else {})
-    report = f"seed {seed}: {'FAILED' if code else 'passed'} in {time.monotonic() - began:.1f}s\n"
+    times = f"{time.monotonic() - began:.1f}s, with {usage.ru_utime + usage.ru_stime:.1f}s of CPU time"
+    report = f"seed {seed}: {'FAILED' if code else 'passed'} in {times}\n"
     if code or given.verbose:
         report += (home / "history.txt").read_text()
     if code:
@@ -97,6 +105,7 @@ def main() -> int:
             return CANNOT
         os.execv(python, [str(python), os.path.abspath(__file__), *sys.argv[1:]])
     from tests.suites.chaos.histories.play import EFFECTS
+    from tests.suites.chaos.histories.servers import kafka_class_path
 
     given = options()
     if given.inside:
@@ -107,6 +116,9 @@ def main() -> int:
     if problem := missing_file_system(given.file_system):
         print(f"history: {problem}", file=sys.stderr)
         return CANNOT
+    if given.kafka:
+        # Maven cannot fetch the jars from inside the namespaces.
+        kafka_class_path()
     seeds = range(given.seed, given.seed + given.histories)
     with ThreadPoolExecutor(given.jobs) as pool:
         results = list(pool.map(lambda seed: play_isolated(given, seed), seeds))

@@ -9,23 +9,28 @@ import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
-from tests.harness.isolated.nodes import Node
 from tests.suites.chaos.segments import CorruptBatch, Record, batches, committed, read_log
 
 from . import wire
 from .oracle import Expected, Violation, describe
-from .world import Topic, World, data, disks_with
+from .servers import Server
+from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, Topic, World, data, disks_with
 
-# For what the broker does in the background, and needs no election for.
-SOON_SECONDS = 8
 FINDING = "records-lost"
+# The kinds of finding that the test's own clients and assignments cause, or the load of the machine.
+EXPLAINED_FINDINGS = re.compile(
+    "group-.*|unread-.*|high-lag|fewer-replicas|leader-imbalance|under-min-isr|slow-requests|isr-flapping|uploads-slow"
+)
 
 
 def read_leader(world: World, partition: Expected) -> tuple[int, int, list[Record]]:
     """Returns the leader, its log start offset, and what it serves to a `read_committed` consumer."""
     leader = world.leader(partition.key)
     position = start = wire.log_start(leader, partition.key)
+    # Doubted records can only be decided once the leader has committed all that it has.
+    end = wire.log_end(leader, partition.key) if partition.doubted else 0
     records: list[Record] = []
     empty_responses = 0
     while True:
@@ -33,6 +38,8 @@ def read_leader(world: World, partition: Expected) -> tuple[int, int, list[Recor
         records += fetched.records
         if fetched.last_stable < fetched.high_watermark:
             raise Violation("stuck", f"a transaction stays open in {partition} at offset {fetched.last_stable}")
+        if fetched.high_watermark < end:
+            raise Violation("stuck", f"the high watermark of {partition} stays at {fetched.high_watermark}, not {end}")
         if fetched.next >= fetched.high_watermark:
             break
         # A remote read goes on in the background, and a later fetch gets its result.
@@ -48,7 +55,7 @@ def read_leader(world: World, partition: Expected) -> tuple[int, int, list[Recor
 
 def check_leader(world: World, partition: Expected) -> int:
     """Checks the first complete read, so that a wrong one cannot heal unseen. Returns the log start offset."""
-    leader, start, served = world.retry(f"read {partition}", lambda: read_leader(world, partition), SOON_SECONDS)
+    leader, start, served = world.retry(f"read {partition}", lambda: read_leader(world, partition))
     where = f"on leader {leader}"
     partition.check_allowed(served, where)
     if lost := partition.adopt(served):
@@ -62,14 +69,14 @@ def check_leader(world: World, partition: Expected) -> int:
 def remote_segments(world: World, partition: Expected) -> list[list[Record]]:
     """Returns the records of each complete segment in the bucket, aborted ones included."""
     found = []
-    for manifest in world.bucket.glob(f"{partition.topic}-*/{partition.index}/*.rsm-manifest"):
+    for path in world.server.uploaded_segments(world.bucket, partition.topic, partition.index):
         with contextlib.suppress(FileNotFoundError):
-            segment = manifest.with_suffix(".log").read_bytes()
+            segment = path.read_bytes()
             found.append([record for batch in batches(segment) for record in batch.records()])
     return found
 
 
-def check_replica(world: World, partition: Expected, node: Node, leader_start: int) -> None:
+def check_replica(world: World, partition: Expected, node: Server, leader_start: int) -> None:
     where = f"in the files of broker {node.id}"
     if (start := wire.log_start(node.id, partition.key)) < partition.start and not partition.has_lost:
         raise Violation("undone-deletion", f"{partition} starts at {start} on broker {node.id}, not {partition.start}")
@@ -77,7 +84,7 @@ def check_replica(world: World, partition: Expected, node: Node, leader_start: i
         # A replica without records needs no directory.
         logs = [read_log(data(disk) / str(partition)) for disk in disks_with(node, partition)] or [[]]
     except CorruptBatch as error:
-        raise Violation("lost-record", str(error)) from None
+        raise Violation("corrupt-record", str(error)) from None
     if len(logs) > 1:
         raise Violation("leftover", f"broker {node.id} has two live directories of {partition}")
     local = [record for record in committed(logs[0]) if record.offset >= max(start, leader_start)]
@@ -89,13 +96,69 @@ def check_replica(world: World, partition: Expected, node: Node, leader_start: i
         partition.check_keys(local, where)
 
 
-def check_directories(world: World, node: Node) -> None:
+def check_directories(world: World, node: Server) -> None:
     """Requires that a broker has no live directory of a partition that is not assigned to it."""
     assigned = {str(partition) for partition in world.partitions() if node.id in partition.replicas}
     for disk in node.log_disks:
         for name in os.listdir(data(disk)):
             if re.fullmatch(r"[a-z]+-\d+", name) and name not in assigned:
                 raise Violation("leftover", f"broker {node.id} keeps {name}, which is not assigned to it")
+
+
+def check_retry_is_recognized(world: World, partition: Expected) -> None:
+    """Sends the idempotent producer's last batch again, as if its response had been lost."""
+    producer = partition.producer
+    # A replica that was copied after a trim knows nothing of the producers before it.
+    if not producer or not producer.last_batch or producer.last_batch[0].offset < partition.start:
+        return
+    original = producer.last_batch[0].offset
+    pairs = [(record.key or b"", record.value) for record in producer.last_batch]
+    sender = wire.Producer(None, producer.id, producer.epoch)
+
+    def resend() -> int:
+        try:
+            return wire.produce(
+                world.leader(partition.key), partition.key, pairs, sender, producer.sequence - len(pairs)
+            )
+        except wire.Refused as refusal:
+            if refusal.code == wire.DUPLICATE_SEQUENCE:
+                return original
+            raise
+
+    if (offset := world.retry(f"resend a batch to {partition}", resend)) != original:
+        raise Violation("broken-producer", f"{partition} has appended the batch at offset {original} again at {offset}")
+    world.effects["retry checked"] += 1
+
+
+def check_group_offsets(world: World) -> None:
+    for group in sorted({group for partition in world.partitions() for group in partition.commits}):
+        fetch = functools.partial(wire.committed_offsets, world.any_broker(), group)
+        offsets = world.retry(f"fetch the offsets of group {group}", fetch)
+        for partition in world.partitions():
+            if commits := partition.commits.get(group):
+                commits.check(offsets.get(partition.key, -1), f"the offset of group {group} in {partition}")
+                world.effects["group offset checked"] += 1
+
+
+def check_transactional_id(world: World) -> None:
+    """Requires that the coordinator remembers a transactional ID, so that it fences the previous instance."""
+    earlier = world.transactional_producer
+    now = world.retry("InitProducerId", lambda: wire.init_producer(world.any_broker(), "restarted"))
+    if earlier and (now.id != earlier.id or now.epoch <= earlier.epoch):
+        raise Violation("broken-producer", f"InitProducerId returns {now} after {earlier}")
+    world.transactional_producer = now
+
+
+def read_as_client(world: World, partition: Expected) -> None:
+    """Makes the leader read its whole log, and checks the result. Only its coordinator reads a coordinator's log."""
+    if partition.topic == OFFSETS:
+        check_group_offsets(world)
+    elif partition.topic == TRANSACTIONS:
+        check_transactional_id(world)
+    elif partition.topic == REMOTE_METADATA:
+        world.retry(f"read {partition}", lambda: read_leader(world, partition))
+    else:
+        check_leader(world, partition)
 
 
 def check_everything(world: World) -> None:
@@ -106,11 +169,15 @@ def check_everything(world: World) -> None:
         for number in partition.replicas:
             check = functools.partial(check_replica, world, partition, world.node(number), start)
             with world.unless_ignored():
-                world.retry(f"check {partition} on broker {number}", check, SOON_SECONDS)
+                world.retry(f"check {partition} on broker {number}", check)
             world.effects["replica checked"] += 1
+        check_retry_is_recognized(world, partition)
+    check_group_offsets(world)
+    check_transactional_id(world)
     for node in world.brokers:
         with world.unless_ignored():
-            world.retry("list the directories", functools.partial(check_directories, world, node), SOON_SECONDS)
+            world.retry("list the directories", functools.partial(check_directories, world, node))
+    for node in world.nodes:
         if panics := node.panics():
             raise Violation("crash", f"node {node.id}: {panics[0]}")
 
@@ -124,10 +191,16 @@ def segment_files(root: Path) -> Iterator[tuple[Path, bytes]]:
                 yield path, path.read_bytes()
 
 
+def intact_records(segment: bytes) -> Iterator[Record]:
+    """Returns the records before the first corrupt batch."""
+    with contextlib.suppress(CorruptBatch):
+        for batch in batches(segment):
+            yield from batch.records()
+
+
 def stored_values(roots: list[Path]) -> set[bytes | None]:
     """Returns the values that an operator could still recover from these directories."""
-    segments = [segment for root in roots for _, segment in segment_files(root)]
-    return {record.value for segment in segments for batch in batches(segment) for record in batch.records()}
+    return {record.value for root in roots for _, segment in segment_files(root) for record in intact_records(segment)}
 
 
 def check_erased(world: World, topic: Topic, roots: list[Path]) -> None:
@@ -136,7 +209,9 @@ def check_erased(world: World, topic: Topic, roots: list[Path]) -> None:
     def check() -> None:
         for root in roots:
             for path, segment in segment_files(root):
-                if topic.stamp in segment:
+                # Apache Kafka keeps stray logs until an operator removes them.
+                is_exempt = world.options.on_kafka and path.parent.name.endswith("-stray")
+                if topic.stamp in segment and not is_exempt:
                     raise Violation("leftover", f"{path.relative_to(world.home)} outlives its topic")
 
     with world.unless_ignored():
@@ -155,39 +230,51 @@ def check_bucket_is_trimmed(world: World) -> None:
         world.retry("list the bucket", check)
 
 
-def reported_losses(world: World) -> list[str]:
-    """Returns each failing finding about lost records, as JSON."""
-    done = world.tool("health", "-o", "json")
+def findings(world: World) -> list[dict[str, Any]]:
+    """Returns the findings of `health`."""
+    done = world.tool("health", "--sample", "0", "-o", "json")
     try:
-        findings = [finding for check in json.loads(done.stdout)["data"] for finding in check.get("findings", [])]
+        return [finding for check in json.loads(done.stdout)["data"] for finding in check.get("findings", [])]
     except (ValueError, KeyError):
         raise Violation("stuck", f"`health` exits with {done.returncode}: {done.stderr.strip()}") from None
-    return [json.dumps(finding) for finding in findings if finding["id"].startswith(FINDING) and finding["level"] == "fail"]
 
 
-def check_losses_are_reported(world: World, log_sizes: dict[int, int]) -> None:
+def _check_losses_are_reported(world: World, log_sizes: dict[int, int]) -> None:
     """Requires a finding, and an error in a broker's log after the given positions, for each loss of the last step."""
 
     def check(partition: Expected) -> None:
-        if not any(partition.topic in finding for finding in reported_losses(world)):
+        if not any(found["id"] == f"{FINDING}:{partition}" and found["level"] == "fail" for found in findings(world)):
             raise Violation("silent-loss", f"`health` has no failing finding {FINDING} for {partition}")
-        logs = "".join(node.log_since(log_sizes[node.id]) for node in world.brokers)
+        logs = "".join(node.log_since(log_sizes.get(node.id, 0)) for node in world.brokers)
         if not re.search(rf"ERROR.*\b{partition}\b", logs):
             raise Violation("silent-loss", f"no broker logs an error for {partition}")
 
     for partition in world.unreported:
         if partition in world.partitions():
             with world.unless_ignored():
-                world.retry("run `health`", functools.partial(check, partition), SOON_SECONDS)
+                world.retry("run `health`", functools.partial(check, partition))
             world.effects["loss report checked"] += 1
     world.unreported.clear()
 
 
-def check_no_loss_is_reported(world: World) -> None:
-    with world.unless_ignored():
-        findings = [] if world.may_report_loss else world.retry("run `health`", lambda: reported_losses(world))
-        # The history does not follow the internal topics, whose unsynced records a power cut may really lose.
-        if any("power cut" in effect for effect, count in world.effects.items() if count):
-            findings = [finding for finding in findings if f'"{FINDING}:__' not in finding]
-        if findings:
-            raise Violation("false-alarm", findings[0])
+def _lasting_findings(world: World) -> list[dict[str, Any]]:
+    """Waits until all findings that describe a recovery have ended. Returns those that last for days."""
+    found = [finding for finding in findings(world) if not EXPLAINED_FINDINGS.fullmatch(finding["id"].split(":")[0])]
+    if passing := [finding for finding in found if not finding["id"].startswith((FINDING, "records-set-aside"))]:
+        raise Violation("stuck", f"`health` keeps reporting {json.dumps(passing[0])}")
+    return found
+
+
+def check_health(world: World, log_sizes: dict[int, int]) -> None:
+    """Requires that `health` reports each real loss and nothing else. Apache Kafka has no reports of that kind."""
+    if world.options.on_kafka:
+        return
+    _check_losses_are_reported(world, log_sizes)
+    real_losses = {f"{FINDING}:{partition}" for partition in world.all_partitions() if partition.has_lost}
+    for finding in world.retry("run `health`", lambda: _lasting_findings(world)):
+        with world.unless_ignored():
+            if not finding["id"].startswith(FINDING):
+                if not world.has_damaged_files:
+                    raise Violation("needless-warning", json.dumps(finding))
+            elif finding["id"] not in real_losses:
+                raise Violation("false-alarm", json.dumps(finding))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
+from typing import NamedTuple
 
 from tests.suites.chaos.red import Red
 from tests.suites.chaos.segments import Record
@@ -15,10 +16,15 @@ KINDS = {
     "aborted-record": "a record of an aborted transaction is visible",
     "undone-deletion": "records are back after DeleteRecords",
     "foreign-record": "a record is not at its acknowledged offset, or belongs to a deleted topic",
+    "diverged": "a replica has a record that its leader has discarded",
+    "corrupt-record": "a broker serves a corrupt batch, or keeps one although an intact replica is in sync",
+    "wrong-offset": "a group's committed offset is missing, or is not the latest one",
+    "broken-producer": "a running producer is rejected or forgotten, or its retry is appended twice",
     "leftover": "a directory or object stays although it is deleted, not assigned or a duplicate",
     "destroyed": "the broker removed records for good without an order",
     "silent-loss": "`health` or the log does not report an unavoidable loss",
-    "false-alarm": "`health` reports a loss although nothing was lost",
+    "false-alarm": "`health` reports a loss in a partition that has lost nothing",
+    "needless-warning": "`health` has a finding that no step explains",
     "stuck": "a request keeps failing, or the cluster does not recover",
     "crash": "a node panics or exits by itself",
 }
@@ -38,7 +44,51 @@ def describe(records: Sequence[Record]) -> str:
     return f"{len(records)} records at offsets {records[0].offset} to {records[-1].offset}"
 
 
+def _offset(record: Record) -> int:
+    return record.offset
+
+
+def _may_be_cleaned_tombstone(record: Record, served: Sequence[Record]) -> bool:
+    """Returns whether a log that lacks this record looks as if the record had deleted its key."""
+    rivals = (other for other in served if other.key == record.key or other.offset == record.offset)
+    return record.value is None and not any(other.offset <= record.offset for other in rivals)
+
+
 @dataclass
+class IdempotentProducer:
+    """A producer that keeps writing to one partition, also after its topic was recreated."""
+
+    id: int
+    epoch: int
+    sequence: int = 0
+    last_batch: list[Record] = field(default_factory=list)
+
+
+@dataclass
+class Commits:
+    """What one group has committed for one partition."""
+
+    acknowledged: int
+    # Later commits that got no response.
+    unacknowledged: set[int] = field(default_factory=set)
+
+    def check(self, found: int, what: str) -> None:
+        """Requires the offset that was found from now on."""
+        if found != self.acknowledged and found not in self.unacknowledged:
+            raise Violation("wrong-offset", f"{what} is {found}, but {self.acknowledged} was committed")
+        self.acknowledged = found
+        self.unacknowledged.clear()
+
+
+class Flip(NamedTuple):
+    """A bit that was flipped in a broker's replica."""
+
+    broker: int
+    # The whole batch, with the wrong bit.
+    batch: bytes
+
+
+@dataclass(eq=False)
 class Expected:
     """One partition of one incarnation of a topic."""
 
@@ -48,8 +98,12 @@ class Expected:
     is_compacted: bool
     # Acknowledged and committed, in the order of the log.
     required: list[Record] = field(default_factory=list)
-    # Acknowledged, but a step has taken away every copy, or may have.
+    # Acknowledged only by a leader that has crashed, or a step has taken away every copy, or may have.
     doubted: list[Record] = field(default_factory=list)
+    # Doubted records that turned out to be gone. No replica may keep them.
+    discarded: set[Record] = field(default_factory=set)
+    # Doubted records that the leader may have compacted away, so that another replica can still have them.
+    superseded: set[Record] = field(default_factory=set)
     # The keys and values of requests without an acknowledgement, which may have been appended anywhere.
     unacknowledged: set[tuple[bytes | None, bytes | None]] = field(default_factory=set)
     aborted: set[Record] = field(default_factory=set)
@@ -58,6 +112,11 @@ class Expected:
     # The offset after the latest acknowledged write, or 0 after a loss.
     end: int = 0
     has_lost: bool = False
+    producer: IdempotentProducer | None = None
+    commits: dict[str, Commits] = field(default_factory=dict)
+    # Set while the partition may need an unclean election: the first offset that a remaining replica lacks.
+    at_risk_from: int | None = None
+    flip: Flip | None = None
 
     @property
     def key(self) -> tuple[str, int]:
@@ -65,6 +124,20 @@ class Expected:
 
     def __str__(self) -> str:
         return f"{self.topic}-{self.index}"
+
+    @property
+    def is_internal(self) -> bool:
+        return self.topic.startswith("__")
+
+    @property
+    def is_damaged(self) -> bool:
+        return self.at_risk_from is not None or self.flip is not None
+
+    def note_append(self, first: int, count: int) -> None:
+        """Notes an acknowledged append. The leader's log ended at `first`, so it has no older record from there on."""
+        self.discarded.update(record for record in self.doubted if record.offset >= first)
+        self.doubted = [record for record in self.doubted if record.offset < first]
+        self.end = first + count
 
     def trim(self, before: int) -> None:
         self.trimmed += [record for record in self.required if record.offset < before]
@@ -76,6 +149,14 @@ class Expected:
         self.doubted += [record for record in self.required if record.offset >= since]
         self.required = [record for record in self.required if record.offset < since]
         self.end, self.has_lost = 0, True
+        # A producer whose records were lost may fail.
+        self.producer = None
+
+    def replace_log(self, records: list[Record]) -> None:
+        """Requires the records of an earlier log that was put back, instead of those that were written since."""
+        self.allow_loss()
+        self.required = records
+        self.doubted = []
 
     def forget_trims(self) -> None:
         """Allows trimmed records to return, because every copy that knew of the order is gone."""
@@ -86,8 +167,14 @@ class Expected:
         """Requires the doubted records that have survived from now on. Returns the others."""
         survivors = set(served) & set(self.doubted)
         lost = [record for record in self.doubted if record not in survivors]
+        if self.is_compacted:
+            survivors.update(record for record in lost if _may_be_cleaned_tombstone(record, served))
+            newest = {record.key: record.offset for record in sorted([*self.required, *survivors], key=_offset)}
+            self.superseded.update(record for record in lost if newest.get(record.key, -1) > record.offset)
+            lost = [record for record in lost if record not in survivors and record not in self.superseded]
+        self.discarded.update(lost)
         if survivors:
-            self.required = sorted([*self.required, *survivors], key=lambda record: record.offset)
+            self.required = sorted([*self.required, *survivors], key=_offset)
         self.doubted = []
         return lost
 
@@ -104,12 +191,14 @@ class Expected:
             raise Violation("lost-record", f"{self} lacks {describe(missing)} {where}; it has {len(found)} records")
 
     def check_allowed(self, found: Sequence[Record], where: str) -> None:
-        known = {*self.required, *self.doubted}
+        known = {*self.required, *self.doubted, *self.superseded}
         others = [record for record in found if record not in known]
         if wrong := [record for record in others if record in self.aborted]:
             raise Violation("aborted-record", f"{self} has {describe(wrong)} {where}")
         if wrong := [record for record in others if record in self.trimmed]:
             raise Violation("undone-deletion", f"{self} has {describe(wrong)} {where}, below the start {self.start}")
+        if wrong := [record for record in others if record in self.discarded]:
+            raise Violation("diverged", f"{self} has {describe(wrong)} {where}, which the leader has discarded")
         if wrong := [record for record in others if (record.key, record.value) not in self.unacknowledged]:
             raise Violation("foreign-record", f"{self} has {describe(wrong)} {where}: {wrong[0].value!r:.40}")
         if any(earlier.offset >= later.offset for earlier, later in pairwise(found)):

@@ -12,61 +12,68 @@ import time
 from pathlib import Path
 
 from tests.harness.isolated.disks import Disk
-from tests.harness.isolated.nodes import Node
 from tests.harness.isolated.shell import run
 from tests.harness.waits import holds_within
 
 from . import online, wire
-from .checks import check_leader, stored_values
+from .checks import read_as_client, stored_values
 from .online import Step, meanwhile, write_to
 from .oracle import Expected, Violation
-from .world import World, data, disks_with
+from .servers import Server
+from .world import REMOTE_METADATA, World, data, disks_with
 
 MOVE_THROTTLE = "replica.alter.log.dirs.io.max.bytes.per.second"
 # Longer than any timer after which a broker could take the absence of a topic for its deletion.
 LINGER_SECONDS = 65
 
 
-def _take_down(world: World, node: Node, how: str | None = None) -> None:
+def halt(world: World, node: Server, how: str | None = None) -> None:
+    """Stops or kills a node, and does not wait for the others to notice."""
     how = how or world.dice.choice(("stop", "stop", "kill"))
-    if how == "stop":
+    # A controlled shutdown would wait for a quorum.
+    if how == "stop" and world.has_quorum():
         world.stop(node)
+        world.did("stop", f"node {node.id}")
     else:
         node.kill()
-    world.did(how, f"node {node.id}")
-    if world.has_quorum_without(node) and world.running():
-        online.wait_for_ejection(world, node, world.partitions())
+        world.did("kill", f"node {node.id}")
 
 
-def _bring_up(world: World, *nodes: Node) -> None:
+def take_down(world: World, node: Server, how: str | None = None) -> None:
+    halt(world, node, how)
+    if world.has_quorum() and world.running():
+        online.wait_for_ejection(world, node, world.all_partitions())
+
+
+def bring_up(world: World, *nodes: Server) -> None:
     world.say(f"start node {', '.join(str(node.id) for node in nodes)}")
     world.start(*nodes)
 
 
-def _victim(world: World) -> tuple[Node, Disk]:
+def _victim(world: World) -> tuple[Server, Disk]:
     """Chooses a log directory. A single broker has its internal topics in the first, so that one is spared."""
     node = world.dice.choice(world.brokers)
     return node, world.dice.choice(node.log_disks[len(world.brokers) == 1 :])
 
 
-def _stored_on(world: World, node: Node, disk: Disk) -> list[Expected]:
+def _stored_on(world: World, node: Server, disk: Disk) -> list[Expected]:
     return [p for p in world.partitions() if node.id in p.replicas and disk in disks_with(node, p)]
 
 
-def _only_on(world: World, node: Node, disk: Disk) -> list[Expected]:
+def _only_on(world: World, node: Server, disk: Disk) -> list[Expected]:
     return [partition for partition in _stored_on(world, node, disk) if partition.replicas == [node.id]]
 
 
-def _allow_loss(world: World, partition: Expected, since: int = 0, is_evident: bool = True) -> None:
+def allow_loss(world: World, partition: Expected, since: int = 0, is_evident: bool = True) -> None:
     """Allows a loss. It is evident if some broker or the controller can still tell that there were more records."""
     if is_evident and any(record.offset >= since for record in partition.required):
         world.unreported.append(partition)
-    world.may_report_loss = True
     partition.allow_loss(since)
 
 
-def _elect_unclean(world: World, partition: Expected) -> None:
-    """Runs an unclean election unless the partition is served. Its leader may only just have found out that it cannot."""
+def elect_unclean(world: World, partition: Expected) -> bool:
+    """Runs an unclean election unless the partition is served, and returns whether it ran one."""
+    elections = world.effects["unclean election"]
 
     def is_served() -> None:
         if world.state(partition.key).leader < 0:
@@ -75,15 +82,17 @@ def _elect_unclean(world: World, partition: Expected) -> None:
                 raise Violation("stuck", f"the unclean election for {partition} fails: {done.stdout}{done.stderr}")
             world.did("unclean election", str(partition))
             world.wait(f"{partition} has a leader", lambda: world.state(partition.key).leader > 0)
+        # A leader may only just have found out that it cannot serve the partition.
         wire.log_end(world.leader(partition.key), partition.key)
 
     world.retry(f"give {partition} a leader", is_served)
+    return world.effects["unclean election"] > elections
 
 
 def _accept_loss(world: World, partitions: list[Expected]) -> None:
     """Gets partitions back into service after their only copy was taken away, as docs/broker/README.md describes."""
     for partition in partitions:
-        _elect_unclean(world, partition)
+        elect_unclean(world, partition)
         write_to(world, partition, world.dice.randint(1, 4))
 
 
@@ -93,7 +102,7 @@ def _fail(disk: Disk) -> None:
     disk.fail()
 
 
-def _discard(world: World, node: Node, disk: Disk) -> None:
+def _discard(world: World, node: Server, disk: Disk) -> None:
     """Replaces a stopped node's disk with an empty one, or only removes it from `log.dirs` until `_add_disk`."""
     disk.wipe()
     if world.dice.random() < 0.5:
@@ -104,13 +113,13 @@ def _discard(world: World, node: Node, disk: Disk) -> None:
         world.did("remove a disk from log.dirs", f"{disk.name} of broker {node.id}")
 
 
-def _add_disk(world: World, node: Node) -> None:
+def _add_disk(world: World, node: Server) -> None:
     if world.unlisted:
         world.settle()
-        _take_down(world, node, "stop")
+        take_down(world, node, "stop")
         world.format(node)
         world.say("add an empty disk")
-        _bring_up(world, node)
+        bring_up(world, node)
 
 
 def _copy(world: World, directory: Path) -> Path:
@@ -120,10 +129,9 @@ def _copy(world: World, directory: Path) -> Path:
     return copy
 
 
-def _hot_copy(world: World, node: Node, directory: Path) -> Path:
+def _hot_copy(world: World, node: Server, directory: Path) -> Path:
     """Copies a directory of a running node at one instant, as a snapshot of its volume would."""
-    node.signal(signal.SIGSTOP)
-    world.wait(f"node {node.id} is paused", lambda: node.state() == "T")
+    world.pause(node)
     copy = _copy(world, directory)
     node.signal(signal.SIGCONT)
     return copy
@@ -134,12 +142,12 @@ def _put_back(copy: Path, directory: Path) -> None:
     run(["cp", "-a", copy, directory])
 
 
-def restart(world: World, node: Node | None = None) -> None:
+def restart(world: World, node: Server | None = None) -> None:
     node = node or world.dice.choice(world.nodes)
-    _take_down(world, node)
+    take_down(world, node)
     if world.has_quorum_without(node):
         meanwhile(world, 0)
-    _bring_up(world, node)
+    bring_up(world, node)
 
 
 def restart_all(world: World) -> None:
@@ -152,7 +160,7 @@ def restart_all(world: World) -> None:
         for node in world.nodes:
             node.kill()
         world.did("kill all")
-    _bring_up(world, *world.nodes)
+    bring_up(world, *world.nodes)
 
 
 def cut_power(world: World) -> None:
@@ -173,7 +181,10 @@ def cut_power(world: World) -> None:
         for disk in node.disks:
             disk.reboot()
     world.did("power cut of all")
-    _bring_up(world, *world.nodes)
+    if REMOTE_METADATA in world.internal:
+        # This topic alone is not synced.
+        world.internal[REMOTE_METADATA].allow_loss()
+    bring_up(world, *world.nodes)
 
 
 def drain_and_undo(world: World) -> None:
@@ -203,7 +214,7 @@ def drain_while_down(world: World) -> None:
     if len(world.brokers) < 2 or not candidates:
         return
     node = world.dice.choice(candidates)
-    _take_down(world, node)
+    take_down(world, node)
     undo = online.drain(world, node)
     with world.indented():
         online.delete_key(world)
@@ -212,7 +223,7 @@ def drain_while_down(world: World) -> None:
         # Decision 11 tells operators that this can bring back the deleted keys of a compacted topic.
         online.undo_drain(world, [move for move in undo if not move[0].is_compacted], "undo while the broker is down")
         undo = [move for move in undo if move[0].is_compacted]
-    _bring_up(world, node)
+    bring_up(world, node)
     world.settle()
     online.undo_drain(world, undo)
 
@@ -230,20 +241,21 @@ def link_directory(world: World) -> None:
     if not (candidates := online.movable(world)):
         return
     node, partition, disk, _ = world.dice.choice(candidates)
-    _take_down(world, node)
+    take_down(world, node)
     directory, target = data(disk) / str(partition), Path(node.disks[0].path, f"linked-{next(world.numbers)}")
     if not directory.is_symlink():
         run(["mv", directory, target])
         directory.symlink_to(target)
         run(["sync", "--file-system", target, disk.path])
         world.did("link a directory", f"{partition} of broker {node.id}")
-    _bring_up(world, node)
+    bring_up(world, node)
 
 
 def fail_disk(world: World) -> None:
     """A disk fails and later returns. In between, the operator may give up the partitions that only it has."""
     node, disk = _victim(world)
     stored, only = _stored_on(world, node, disk), _only_on(world, node, disk)
+    internal = [partition for partition in world.internal.values() if disk in disks_with(node, partition)]
     world.degraded.add(node.id)
     if stored and world.dice.random() < 0.5:
         _fail(disk)
@@ -252,35 +264,35 @@ def fail_disk(world: World) -> None:
         with contextlib.suppress(wire.Refused):
             pairs: list[wire.Pair] = [(b"probe", b"probe")]
             stored[0].unacknowledged.update(pairs)
-            wire.produce(world.leader(stored[0].key), stored[0].key, pairs, None, 0)
+            wire.produce(world.leader(stored[0].key), stored[0].key, pairs)
     else:
-        _take_down(world, node)
+        take_down(world, node)
         _fail(disk)
         world.did("start without a disk", f"{disk.name} of broker {node.id}, with {', '.join(map(str, stored))}")
-        _bring_up(world, node)
-    online.wait_for_ejection(world, node, stored)
+        bring_up(world, node)
+    online.wait_for_ejection(world, node, [*stored, *internal])
     world.settle([partition for partition in world.partitions() if partition not in stored])
     given_up = [partition for partition in only if world.dice.random() < 0.7]
     for partition in given_up:
-        _allow_loss(world, partition)
+        allow_loss(world, partition)
     _accept_loss(world, given_up)
     meanwhile(world, 0, 2)
-    _take_down(world, node)
+    take_down(world, node)
     disk.mount_again()
     world.degraded.clear()
     world.did("a failed disk returns")
-    _bring_up(world, node)
+    bring_up(world, node)
 
 
 def replace_disk(world: World) -> None:
     node, disk = _victim(world)
     only = _only_on(world, node, disk)
-    _take_down(world, node)
+    take_down(world, node)
     _discard(world, node, disk)
     for partition in only:
-        _allow_loss(world, partition)
+        allow_loss(world, partition)
         partition.forget_trims()
-    _bring_up(world, node)
+    bring_up(world, node)
     _accept_loss(world, only)
     _add_disk(world, node)
 
@@ -293,15 +305,15 @@ def restore_older_disk(world: World) -> None:
     meanwhile(world, 2, 4)
     world.settle()
     only = _only_on(world, node, disk)
-    _take_down(world, node)
+    take_down(world, node)
     _put_back(copy, data(disk))
     run(["sync", "--file-system", disk.path])
     world.did("restore an older disk")
     for partition in only:
         # The checkpoints are as old as the segments, so nothing shows what came later.
-        _allow_loss(world, partition, is_evident=False)
+        allow_loss(world, partition, is_evident=False)
         partition.forget_trims()
-    _bring_up(world, node)
+    bring_up(world, node)
     _accept_loss(world, only)
 
 
@@ -310,14 +322,33 @@ def remove_directory(world: World) -> None:
     if not (candidates := online.movable(world)):
         return
     node, partition, disk, _ = world.dice.choice(candidates)
-    _take_down(world, node, "stop")
-    run(["rm", "-rf", data(disk) / str(partition)])
+    directory = data(disk) / str(partition)
+    take_down(world, node, "stop")
+    copy = _copy(world, directory)
+    run(["rm", "-rf", directory])
     world.did("remove a directory", f"{partition} of broker {node.id}")
-    only = [partition] if partition.replicas == [node.id] else []
-    if only:
-        _allow_loss(world, partition)
-    _bring_up(world, node)
-    _accept_loss(world, only)
+    if partition.replicas != [node.id]:
+        bring_up(world, node)
+        return
+    in_copy = partition.required
+    allow_loss(world, partition)
+    bring_up(world, node)
+    _accept_loss(world, [partition])
+    # The bucket of a tiered partition would have segments of both logs.
+    if world.topics[partition.topic].kind == "tiered" or world.dice.random() < 0.3:
+        return
+    with world.indented():
+        online.delete_records(world, spared=partition)
+    take_down(world, node)
+    for other in disks_with(node, partition):
+        run(["rm", "-rf", data(other) / str(partition)])
+    _put_back(copy, directory)
+    run(["sync", "--file-system", *(disk.path for disk in node.log_disks)])
+    world.did("put a directory back", f"{partition} of broker {node.id}")
+    partition.replace_log(in_copy)
+    if partition in world.unreported:
+        world.unreported.remove(partition)
+    bring_up(world, node)
 
 
 def interrupt_move(world: World) -> None:
@@ -346,7 +377,7 @@ def interrupt_move(world: World) -> None:
         world.stop_all()
         world.did("stop all")
     else:
-        _take_down(world, node)
+        take_down(world, node)
     stopped = [other for other in world.nodes if not other.expected_up]
     # The cleaner may run on a copy that has become the log.
     kept = partition.latest().values() if partition.is_compacted else partition.required
@@ -360,7 +391,7 @@ def interrupt_move(world: World) -> None:
         _fail(source)
     elif fate == "gone":
         _discard(world, node, source)
-    _bring_up(world, *stopped)
+    bring_up(world, *stopped)
     if fate != "intact" and partition in only:
         time.sleep(0.3)
         with world.unless_ignored():
@@ -368,12 +399,12 @@ def interrupt_move(world: World) -> None:
                 raise Violation("destroyed", f"{len(missing)} records of {partition} are gone from the unfinished copy")
     throttle(None)
     if fate == "unavailable":
-        _take_down(world, node, "stop")
+        take_down(world, node, "stop")
         source.mount_again()
-        _bring_up(world, node)
+        bring_up(world, node)
     elif fate == "gone":
         for lost in only:
-            _allow_loss(world, lost)
+            allow_loss(world, lost)
             lost.forget_trims()
         _accept_loss(world, only)
         _add_disk(world, node)
@@ -392,17 +423,17 @@ def elect_stale_replica(world: World) -> None:
     if set(partition.replicas) != {stale.id, current.id}:
         online.reassign_to(world, [(partition, [stale.id, current.id])], "reassign")
     since = partition.end
-    _take_down(world, stale)
+    take_down(world, stale)
     write_to(world, partition, 3)
-    _take_down(world, current, "stop")
-    _bring_up(world, stale)
-    _allow_loss(world, partition, since)
+    take_down(world, current, "stop")
+    bring_up(world, stale)
+    allow_loss(world, partition, since)
     _accept_loss(world, [partition])
     world.did("elect a stale replica", f"broker {stale.id} for {partition}")
-    _bring_up(world, current)
+    bring_up(world, current)
 
 
-def _metadata_log(node: Node) -> Path:
+def metadata_log(node: Server) -> Path:
     return data(node.disks[0]) / "__cluster_metadata-0"
 
 
@@ -411,15 +442,15 @@ def restore_older_metadata(world: World) -> None:
     if not (candidates := [node for node in world.nodes if world.has_quorum_without(node)]):
         return
     node = world.dice.choice(candidates)
-    copy = _hot_copy(world, node, _metadata_log(node))
+    copy = _hot_copy(world, node, metadata_log(node))
     world.say(f"copy the metadata log of node {node.id}")
     meanwhile(world, 2, 4)
     world.settle()
-    _take_down(world, node)
-    _put_back(copy, _metadata_log(node))
+    take_down(world, node)
+    _put_back(copy, metadata_log(node))
     run(["sync", "--file-system", node.disks[0].path])
     world.did("restore a node's older metadata")
-    _bring_up(world, node)
+    bring_up(world, node)
 
 
 def roll_back_metadata(world: World) -> None:
@@ -427,22 +458,21 @@ def roll_back_metadata(world: World) -> None:
     if "late" in world.topics:
         return
     world.stop_all()
-    older = [_copy(world, _metadata_log(node)) for node in world.nodes]
+    older = [_copy(world, metadata_log(node)) for node in world.nodes]
     world.say("stop all, and copy their metadata logs")
-    _bring_up(world, *world.nodes)
+    bring_up(world, *world.nodes)
     world.settle()
     with world.indented():
         topic = online.create_topic(world, "late", "tiered" if world.has_tiering else "plain")
         if world.has_tiering:
             write_to(world, topic.partitions[0], 10)
-            holds_within(lambda: any(world.bucket.glob("late-*/*/*.rsm-manifest")), online.BACKGROUND_SECONDS)
+            holds_within(lambda: world.server.uploaded_segments(world.bucket, "late", 0), online.BACKGROUND_SECONDS)
     world.stop_all()
-    current = [_copy(world, _metadata_log(node)) for node in world.nodes]
+    current = [_copy(world, metadata_log(node)) for node in world.nodes]
     for node, copy in zip(world.nodes, older, strict=True):
-        _put_back(copy, _metadata_log(node))
+        _put_back(copy, metadata_log(node))
     world.did("roll back the cluster's metadata")
-    world.may_report_loss = True
-    _bring_up(world, *world.nodes)
+    bring_up(world, *world.nodes)
     seconds = LINGER_SECONDS if world.has_tiering and world.dice.random() < 0.15 else 0.5
     world.say(f"wait {seconds} s")
     time.sleep(seconds)
@@ -457,35 +487,38 @@ def roll_back_metadata(world: World) -> None:
             for stray in (path for disk in node.log_disks for path in data(disk).glob(f"{partition}.*-stray")):
                 shutil.move(stray, stray.with_name(str(partition)))
     for node, copy in zip(world.nodes, current, strict=True):
-        _put_back(copy, _metadata_log(node))
+        _put_back(copy, metadata_log(node))
         run(["sync", "--file-system", *(disk.path for disk in node.disks)])
     world.say("stop all, put the right metadata back, and rename the topic's stray directories")
-    _bring_up(world, *world.nodes)
+    bring_up(world, *world.nodes)
 
 
 def let_every_replica_lead(world: World) -> None:
     """Reads each partition from each of its replicas, which also covers their indexes and their view of the bucket."""
-    for partition in world.partitions():
-        leader = world.leader(partition.key)
+    for partition in world.all_partitions():
+        leader = world.state(partition.key).leader
         for number in [number for number in partition.replicas if number != leader]:
             online.lead(world, partition, number)
-            check_leader(world, partition)
+            read_as_client(world, partition)
 
 
-STEPS: dict[Step, int] = {
+# These only stop or kill nodes.
+HARMLESS_STEPS: dict[Step, int] = {
     restart: 2,
     restart_all: 2,
-    cut_power: 6,
-    drain_and_undo: 5,
-    drain_while_down: 6,
+    drain_and_undo: 4,
+    drain_while_down: 5,
     span_transaction: 2,
+}
+DAMAGING_STEPS: dict[Step, int] = {
+    cut_power: 5,
     link_directory: 2,
     fail_disk: 4,
     replace_disk: 2,
     restore_older_disk: 3,
-    remove_directory: 2,
-    interrupt_move: 7,
-    elect_stale_replica: 8,
+    remove_directory: 3,
+    interrupt_move: 6,
+    elect_stale_replica: 7,
     restore_older_metadata: 3,
     roll_back_metadata: 2,
 }

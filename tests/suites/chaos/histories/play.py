@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from tests.suites.chaos.probe_requests import metadata
-
-from . import checks, online, outages, wire
-from .world import World, disks_with
+from . import checks, incidents, online, outages, replacements, wire
+from .oracle import Expected
+from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, World, disks_with
 
 # A run of many histories fails unless each of these has taken effect.
 EFFECTS = (
@@ -15,6 +14,9 @@ EFFECTS = (
     "write",
     "commit",
     "abort",
+    "commit offsets",
+    "a producer outlives its topic",
+    "compaction",
     "tombstone",
     "tombstone cleaned",
     "local segment offloaded",
@@ -50,47 +52,94 @@ EFFECTS = (
     "roll back the cluster's metadata",
     "unclean election",
     "elect a stale replica",
+    "put a directory back",
+    "unreplicated write",
+    "unreplicated commit",
+    "outages overlap",
+    "replace a disk while another node is down",
+    "flip a bit",
+    "flip a bit in a coordinator's log",
+    "flip a bit in a metadata log",
+    "flipped bit repaired",
+    "wipe a metadata log",
+    "wipe a broker",
+    "wipe a voter",
+    "format a voter with --standalone",
+    "a node never returns",
+    "replace a dead broker",
     "replica checked",
+    "retry checked",
+    "group offset checked",
     "loss report checked",
 )
+STEPS = {**outages.HARMLESS_STEPS, **outages.DAMAGING_STEPS, **incidents.STEPS, **replacements.STEPS}
+
+
+def start_cluster(world: World) -> None:
+    """Formats and starts the nodes as docs/broker/deployment.md describes."""
+    for node in world.nodes:
+        is_first_voter = world.has_dynamic_quorum and node.id == world.voters[0]
+        world.format(node, "--standalone" if is_first_voter else "--no-initial-controllers")
+    world.start(*world.nodes)
+    for number in world.voters[1:] if world.has_dynamic_quorum else []:
+        world.change_voter(world.node(number), is_voter=True)
+
+
+def follow_internal_topic(world: World, name: str) -> None:
+    world.wait(f"{name} exists", lambda: world.state((name, 0)).replicas)
+    world.internal[name] = Expected(name, 0, world.state((name, 0)).replicas, is_compacted=name != REMOTE_METADATA)
+    if name != REMOTE_METADATA:
+        configs = {"internal.segment.bytes": online.SEGMENT_BYTES, "min.cleanable.dirty.ratio": 0.01}
+        configs |= {"flush.messages": 1} if world.is_synced else {}
+        online.request(world, "change a config", lambda broker: wire.set_configs(broker, wire.TOPIC, name, configs))
 
 
 def set_up(world: World) -> None:
-    for node in world.nodes:
-        world.format(node)
-    world.start(*world.nodes)
-    online.create_topic(world, "orders", "plain")
-    online.create_topic(world, "users", "compacted")
+    start_cluster(world)
+    world.retry("FindCoordinator", lambda: wire.coordinator(world.any_broker(), wire.GROUP, "any"))
+    world.retry("FindCoordinator", lambda: wire.coordinator(world.any_broker(), wire.TRANSACTION, "any"))
+    follow_internal_topic(world, OFFSETS)
+    follow_internal_topic(world, TRANSACTIONS)
+    for name, kind in [("orders", "plain"), ("users", "compacted"), ("archive", "tiered")][: 2 + world.has_tiering]:
+        with world.own_dice():
+            online.create_topic(world, name, kind)
     if world.has_tiering:
-        online.create_topic(world, "archive", "tiered")
-        world.wait(
-            "the remote log metadata exists", lambda: ("__remote_log_metadata", 0) in metadata(world.any_broker())
-        )
-    world.retry("FindCoordinator", lambda: wire.transaction_coordinator(world.any_broker(), "any"))
+        follow_internal_topic(world, REMOTE_METADATA)
     world.settle()
-    online.transact(world)
-    online.offload(world)
+    for step in (online.transact, online.offload, online.commit_offsets, checks.check_transactional_id):
+        with world.own_dice():
+            step(world)
     if len(world.brokers) == 1:
-        # No step takes the first disk from a single broker, so the oracle need not know the internal topics.
+        # No step takes the first disk from a single broker, so the internal topics lose nothing.
         node = world.brokers[0]
-        for topic, index in metadata(node.id):
-            if topic.startswith("__") and disks_with(node, f"{topic}-{index}") != node.log_disks[:1]:
-                online.move_to(world, node, (topic, index), node.log_disks[0])
+        for partition in world.internal.values():
+            if disks_with(node, partition) != node.log_disks[:1]:
+                online.move_to(world, node, partition.key, node.log_disks[0])
+
+
+def play_outage(world: World) -> None:
+    before = world.effects.total()
+    # A step that does not apply to this cluster does nothing.
+    while world.effects.total() == before:
+        step = world.choose(STEPS)
+        with world.own_dice():
+            step(world)
+    world.has_damaged_files |= step in outages.DAMAGING_STEPS or step in replacements.STEPS
 
 
 def play(world: World, outage_count: int) -> None:
     """Raises `Violation` at the first check that fails."""
     set_up(world)
-    for _ in range(outage_count):
+    for number in range(1, outage_count + 1):
         online.meanwhile(world, 0, 2)
         world.settle()
         log_sizes = {node.id: node.log_size() for node in world.nodes}
-        before = world.effects.total()
-        # A step that does not apply to this cluster does nothing.
-        while world.effects.total() == before:
-            world.dice.choices(list(outages.STEPS), list(outages.STEPS.values()))[0](world)
+        world.say(f"--- outage {number}")
+        with world.own_dice():
+            play_outage(world)
         checks.check_everything(world)
-        checks.check_losses_are_reported(world, log_sizes)
+        checks.check_health(world, log_sizes)
     outages.let_every_replica_lead(world)
     checks.check_bucket_is_trimmed(world)
-    checks.check_no_loss_is_reported(world)
+    world.settle()
+    checks.check_health(world, {})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import struct
 import time
 from collections.abc import Iterable, Mapping
@@ -9,17 +10,24 @@ from typing import NamedTuple
 
 from crc32c import crc32c
 
-from tests.harness.wire import Response
+from tests.harness.isolated.network import address
+from tests.harness.isolated.nodes import KAFKA
+from tests.harness.wire import Response, connect
 from tests.suites.chaos.probe_requests import Partition, send
 from tests.suites.chaos.protocol import DEBUGGING_REPLICA, EARLIEST, MIB
 from tests.suites.chaos.segments import CONTROL, TRANSACTIONAL, Record, batches
 
-PRODUCE, FETCH, LIST_OFFSETS, FIND_COORDINATOR = 0, 1, 2, 10
+PRODUCE, FETCH, LIST_OFFSETS, OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR = 0, 1, 2, 8, 9, 10
+DESCRIBE_QUORUM, UNREGISTER_BROKER = 55, 64
 CREATE_TOPICS, DELETE_TOPICS, DELETE_RECORDS, INIT_PRODUCER_ID, ADD_PARTITIONS_TO_TXN, END_TXN = 19, 20, 21, 22, 24, 26
 ALTER_REPLICA_LOG_DIRS, ELECT_LEADERS, ALTER_CONFIGS, REASSIGN, ALTER_CLIENT_QUOTAS = 34, 43, 44, 45, 49
 TOPIC, BROKER = 2, 4
+GROUP, TRANSACTION = 0, 1
+ALL_REPLICAS, LEADER_ONLY = -1, 1
 TIMEOUT_MS = 5000
 LATEST = -1
+
+OUT_OF_ORDER_SEQUENCE, DUPLICATE_SEQUENCE, INVALID_PRODUCER_EPOCH, UNKNOWN_PRODUCER_ID = 45, 46, 47, 59
 
 Pair = tuple[bytes, bytes | None]
 
@@ -33,7 +41,8 @@ class Refused(Exception):
 
 
 class Producer(NamedTuple):
-    transactional_id: str
+    # None for a producer that is only idempotent.
+    transactional_id: str | None
     id: int
     epoch: int
 
@@ -100,15 +109,23 @@ def _batch(pairs: list[Pair], producer: Producer | None, sequence: int) -> bytes
         records += _varint(len(record)) + record
     now = time.time_ns() // 10**6
     sender = (producer.id, producer.epoch, sequence) if producer else (-1, -1, -1)
-    checked = struct.pack(">hiqqqhii", TRANSACTIONAL if producer else 0, len(pairs) - 1, now, now, *sender, len(pairs))
+    attributes = TRANSACTIONAL if producer and producer.transactional_id else 0
+    checked = struct.pack(">hiqqqhii", attributes, len(pairs) - 1, now, now, *sender, len(pairs))
     checked += records
     return struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
 
 
-def produce(broker: int, partition: Partition, pairs: list[Pair], producer: Producer | None, sequence: int) -> int:
-    """Appends one batch with `acks=all`, and returns its first offset."""
+def produce(
+    broker: int,
+    partition: Partition,
+    pairs: list[Pair],
+    producer: Producer | None = None,
+    sequence: int = 0,
+    acks: int = ALL_REPLICAS,
+) -> int:
+    """Appends one batch, and returns its first offset."""
     batch = _batch(pairs, producer, sequence)
-    head = _string(producer.transactional_id if producer else None) + struct.pack(">hi", -1, TIMEOUT_MS)
+    head = _string(producer.transactional_id if producer else None) + struct.pack(">hi", acks, TIMEOUT_MS)
     response = _skip_to_partition(send(broker, PRODUCE, 7, head + _one(partition, _int(len(batch)) + batch)))
     _check("Produce", response)
     return _int64(response)
@@ -201,7 +218,7 @@ def set_quotas(broker: int, clients: list[str], rate: float | None) -> None:
 
 
 def reassign(broker: int, partition: Partition, replicas: list[int]) -> None:
-    # The only flexible request: a length is one byte and one too high, and empty tags end the header and each struct.
+    # In a flexible request, a length is one byte and one too high, and empty tags end the header and each struct.
     topic, index = partition
     target = _int(index) + bytes([len(replicas) + 1]) + b"".join(map(_int, replicas))
     body = b"\0" + _int(TIMEOUT_MS) + b"\2" + bytes([len(topic) + 1]) + topic.encode() + b"\2" + target + b"\0\0\0"
@@ -223,22 +240,74 @@ def move_to_dir(broker: int, partition: Partition, directory: str) -> None:
     _check("AlterReplicaLogDirs", _skip_to_partition(_after_throttle(response)))
 
 
-def transaction_coordinator(broker: int, transactional_id: str) -> int:
-    response = _after_throttle(send(broker, FIND_COORDINATOR, 1, _string(transactional_id) + b"\1"))
+def voters(broker: int) -> list[int]:
+    """Returns the IDs of the quorum's voters."""
+    topic = b"__cluster_metadata"
+    body = b"\0\2" + bytes([len(topic) + 1]) + topic + b"\2" + _int(0) + b"\0\0\0"
+    response = send(broker, DESCRIBE_QUORUM, 0, body)
+    _tags = response.take(1)
+    _check("DescribeQuorum", response)
+    _topic_and_partition = response.take(2 + len(topic) + 5)
+    _check("DescribeQuorum", response)
+    _leader_epoch_and_high_watermark = response.take(16)
+    # Each voter has an ID, a log end offset and empty tags.
+    return [Response(response.take(13)).int32() for _ in range(response.take(1)[0] - 1)]
+
+
+def unregister(broker: int, gone: int) -> None:
+    response = send(broker, UNREGISTER_BROKER, 0, b"\0" + _int(gone) + b"\0")
+    _tags_and_throttle = response.take(5)
+    _check("UnregisterBroker", response)
+
+
+def coordinator(broker: int, kind: int, key: str | None) -> int:
+    """Returns the coordinator of a `GROUP` or a `TRANSACTION`."""
+    response = _after_throttle(send(broker, FIND_COORDINATOR, 1, _string(key) + bytes([kind])))
     _check("FindCoordinator", response, has_message=True)
     return response.int32()
 
 
-def init_producer(broker: int, transactional_id: str) -> Producer:
-    coordinator = transaction_coordinator(broker, transactional_id)
-    response = _after_throttle(send(coordinator, INIT_PRODUCER_ID, 1, _string(transactional_id) + _int(900_000)))
+def _commit(group: str, partition: Partition, offset: int) -> bytes:
+    return _string(group) + _int(-1) + _string("") + _one(partition, struct.pack(">q", offset) + _string(""))
+
+
+def commit_offset(broker: int, group: str, partition: Partition, offset: int) -> None:
+    """Commits an offset for a group without members."""
+    response = send(coordinator(broker, GROUP, group), OFFSET_COMMIT, 5, _commit(group, partition, offset))
+    _check("OffsetCommit", _skip_to_partition(_after_throttle(response)))
+
+
+def start_commit(broker: int, group: str, partition: Partition, offset: int) -> socket.socket:
+    """Sends a commit to this very broker, and returns the connection without waiting for the response."""
+    request = struct.pack(">hhih", OFFSET_COMMIT, 5, 7, -1) + _commit(group, partition, offset)
+    connection = connect(f"{address(broker)}:{KAFKA}")
+    connection.sendall(_int(len(request)) + request)
+    return connection
+
+
+def committed_offsets(broker: int, group: str) -> dict[Partition, int]:
+    response = _after_throttle(send(coordinator(broker, GROUP, group), OFFSET_FETCH, 3, _string(group) + _int(-1)))
+    offsets = {}
+    for _ in range(response.int32()):
+        topic = response.string()
+        for _ in range(response.int32()):
+            index, offset, _metadata = response.int32(), _int64(response), response.string()
+            _check("OffsetFetch", response)
+            offsets[topic, index] = offset
+    _check("OffsetFetch", response)
+    return offsets
+
+
+def init_producer(broker: int, transactional_id: str | None) -> Producer:
+    target = coordinator(broker, TRANSACTION, transactional_id) if transactional_id else broker
+    response = _after_throttle(send(target, INIT_PRODUCER_ID, 1, _string(transactional_id) + _int(900_000)))
     _check("InitProducerId", response)
     return Producer(transactional_id, _int64(response), response.int16())
 
 
 def _to_coordinator(broker: int, api: int, producer: Producer, fields: bytes) -> Response:
     body = _string(producer.transactional_id) + struct.pack(">qh", producer.id, producer.epoch) + fields
-    return _after_throttle(send(transaction_coordinator(broker, producer.transactional_id), api, 1, body))
+    return _after_throttle(send(coordinator(broker, TRANSACTION, producer.transactional_id), api, 1, body))
 
 
 def add_to_transaction(broker: int, producer: Producer, partition: Partition) -> None:

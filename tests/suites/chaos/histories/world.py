@@ -9,41 +9,42 @@ import signal
 import subprocess
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
 from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.network import Network, address
-from tests.harness.isolated.nodes import CONTROLLER, KAFKA, Node
+from tests.harness.isolated.nodes import CONTROLLER, KAFKA
 from tests.harness.isolated.shell import run
 from tests.harness.waits import holds_within
 from tests.suites.chaos.probe_requests import Partition, PartitionState, metadata
 
 from .oracle import Expected, Violation
-from .wire import Refused
+from .servers import KafkaServer, Server
+from .wire import Producer, Refused, voters
 
 T = TypeVar("T")
 
-WAIT_SECONDS = 20
-POLL_SECONDS = 0.04
-CLUSTER_ID = "aGlzdG9yeS1vZi1hbi1vcA"
+# Only a failure waits this long. The time passes more slowly while the machine is overloaded.
+WAIT_SECONDS = 45
+POLL_SECONDS = 0.03
+MAX_POLL_SECONDS = 0.5
 HOUR_MS = 3_600_000
 # The roles of the nodes: `c` is a controller, `b` a broker.
-SHAPES = ("cb", "cb", "c b", "c b b", "c b b", "c b b", "cb b", "c b b b", "cb cb cb")
+SHAPES = ("cb", "c b", "c b b", "c b b", "c b b", "cb b", "c b b b", "c b b b", "cb cb cb", "cb cb cb", "cb cb cb")
+OFFSETS, TRANSACTIONS, REMOTE_METADATA = "__consumer_offsets", "__transaction_state", "__remote_log_metadata"
 SETTINGS = {
     "auto.create.topics.enable": "false",
     "auto.leader.rebalance.enable": "false",
     "broker.heartbeat.interval.ms": 150,
-    "broker.session.timeout.ms": 6000,
-    "controller.quorum.election.timeout.ms": 600,
     "log.cleaner.backoff.ms": 100,
     "log.cleaner.dedupe.buffer.size": 1 << 21,
     "log.flush.start.offset.checkpoint.interval.ms": 500,
     "log.initial.task.delay.ms": 0,
     "log.retention.check.interval.ms": 200,
-    "logbus.remote.storage.request.timeout.ms": 3000,
+    "offsets.topic.num.partitions": 1,
     "remote.log.manager.task.interval.ms": 100,
     "replica.fetch.backoff.ms": 50,
     "replica.fetch.wait.max.ms": 200,
@@ -70,68 +71,129 @@ class Topic:
     partitions: list[Expected]
 
 
+@dataclass(frozen=True)
+class Options:
+    seed: int
+    binary: str
+    home: Path
+    file_system: str
+    # The kinds of failure after which the history continues.
+    ignored: Collection[str]
+    on_kafka: bool
+
+
 class World:
-    def __init__(self, seed: int, binary: str, home: Path, file_system: str, ignored: Collection[str]) -> None:
-        self.dice = dice = random.Random(seed)
-        self.binary, self.home, self.ignored = binary, home, ignored
+    def __init__(self, options: Options) -> None:
+        self.dice = dice = random.Random(options.seed)
+        self.options = options
+        self.home = options.home
+        self.server = KafkaServer if options.on_kafka else Server
         self.began = time.monotonic()
         self.effects: Counter[str] = Counter()
         self.topics: dict[str, Topic] = {}
+        # The oracle follows their replicas, but not their records.
+        self.internal: dict[str, Expected] = {}
         self.numbers = itertools.count()
         # Brokers with a log directory that has failed.
         self.degraded: set[int] = set()
         # Disks that the operator has taken out of `log.dirs`.
         self.unlisted: set[Disk] = set()
+        # Nodes that are down after a clean shutdown.
+        self.stopped_cleanly: set[int] = set()
+        # The broker that never returns. It is no longer in `nodes`, `brokers` or `voters`.
+        self.dead: Server | None = None
         self.has_open_transaction = False
+        # The last response for a transactional ID that is initialized again after each outage.
+        self.transactional_producer: Producer | None = None
         # The partitions whose loss must be reported after the current step.
         self.unreported: list[Expected] = []
-        self.may_report_loss = False
+        # Whether a step has done more to a node than to stop or kill it, so that it may have set records aside.
+        self.has_damaged_files = False
         self._depth = 0
+        self._configs: dict[int, str] = {}
+        self._servers: dict[int, Server] = {}
 
         shape = dice.choice(SHAPES)
         roles = dict(enumerate(shape.split(), start=1))
         self.voters = [number for number, role in roles.items() if "c" in role]
         count = sum("b" in role for role in roles.values())
         self.min_isr = min(count, dice.choice((1, 1, 2)))
-        self.has_tiering, self.is_synced = dice.random() < 0.5, dice.random() < 0.5
+        self.has_tiering = dice.random() < 0.4
+        self.is_synced = dice.random() < 0.5
+        self.has_dynamic_quorum = dice.random() < 0.6
         # The probability that more than 1 MiB of metadata follows a step.
-        self.churn = dice.choice((0, 0.3, 0.7))
-        self.bucket, images = home / "bucket", home / "images"
+        self.churn = dice.choice((0, 0, 0.2, 0.5))
+        self.bucket = self.home / "bucket"
         self.bucket.mkdir()
-        images.mkdir()
-        run(["mount", "-t", "tmpfs", "tmpfs", images])
-        Network(len(roles))
-        common = {
+        (self.home / "images").mkdir()
+        run(["mount", "-t", "tmpfs", "tmpfs", self.home / "images"])
+        # The last address is for a broker that replaces a dead one.
+        Network(len(roles) + 1)
+        controllers = {number: f"{address(number)}:{CONTROLLER}" for number in self.voters}
+        if self.has_dynamic_quorum:
+            quorum = {"controller.quorum.bootstrap.servers": ",".join(controllers.values())}
+        else:
+            quorum = {"controller.quorum.voters": ",".join(f"{n}@{place}" for n, place in controllers.items())}
+        self._settings = {
             **SETTINGS,
-            "controller.quorum.voters": ",".join(f"{n}@{address(n)}:{CONTROLLER}" for n in self.voters),
+            **self.server.settings(self.bucket),
+            **quorum,
             "min.insync.replicas": self.min_isr,
+            "offsets.topic.replication.factor": count,
             "transaction.state.log.min.isr": self.min_isr,
             "transaction.state.log.replication.factor": count,
             "rlmm.config.remote.log.metadata.topic.min.isr": self.min_isr,
             "rlmm.config.remote.log.metadata.topic.replication.factor": count,
             "remote.log.storage.system.enable": str(self.has_tiering).lower(),
-            "logbus.remote.storage.url": self.bucket.as_uri(),
         }
-        self.nodes: list[Node] = []
-        for number, role in roles.items():
-            listeners = {
-                "c": f"CONTROLLER://{address(number)}:{CONTROLLER}",
-                "b": f"PLAINTEXT://{address(number)}:{KAFKA}",
-            }
-            own = {
-                "process.roles": ",".join("controller" if letter == "c" else "broker" for letter in role),
-                "listeners": ",".join(listeners[letter] for letter in role),
-            }
-            layout = "three-disks" if "b" in role else "one-dir"
-            place = str(home / f"node-{number}")
-            node = Node(
-                number, len(roles), place, images, binary, {**common, **own}, 64, layout, file_system=file_system
-            )
-            self.nodes.append(node)
-        self.brokers = [node for node in self.nodes if "b" in roles[node.id]]
-        self._configs = {node.id: Path(node.config).read_text() for node in self.nodes}
-        synced = ", flush.messages=1" if self.is_synced else ""
-        self.say(f"nodes 1 to {len(roles)} with the roles {shape}, min.insync.replicas={self.min_isr}{synced}")
+        self.nodes: list[Server] = []
+        self.brokers: list[Server] = []
+        for role in roles.values():
+            self.add_node(role)
+        kind = "dynamic" if self.has_dynamic_quorum else "static"
+        configs = f"min.insync.replicas={self.min_isr}{', flush.messages=1' if self.is_synced else ''}"
+        self.say(f"nodes 1 to {len(roles)} with the roles {shape}, a {kind} quorum, {configs}")
+
+    def add_node(self, role: str) -> Server:
+        """Creates a node with the next ID and empty disks."""
+        number = len(self._servers) + 1
+        listeners = {
+            "c": f"CONTROLLER://{address(number)}:{CONTROLLER}",
+            "b": f"PLAINTEXT://{address(number)}:{KAFKA}",
+        }
+        settings = {
+            **self._settings,
+            "process.roles": ",".join("controller" if letter == "c" else "broker" for letter in role),
+            "listeners": ",".join(listeners[letter] for letter in role),
+        }
+        node = self.server(
+            number,
+            count=len(self.voters),
+            home=str(self.home / f"node-{number}"),
+            images=self.home / "images",
+            binary=self.options.binary,
+            settings=settings,
+            mib=64,
+            layout="three-disks" if "b" in role else "one-dir",
+            file_system=self.options.file_system,
+        )
+        self._servers[number] = node
+        self._configs[number] = Path(node.config).read_text()
+        self.nodes.append(node)
+        if "b" in role:
+            self.brokers.append(node)
+        return node
+
+    @contextlib.contextmanager
+    def own_dice(self) -> Iterator[None]:
+        """Gives a step its own random numbers. How many it draws can depend on timing, and must not affect the next."""
+        outer = self.dice
+        self.dice = random.Random(outer.getrandbits(64))
+        yield
+        self.dice = outer
+
+    def choose(self, weights: Mapping[T, int]) -> T:
+        return self.dice.choices(list(weights), list(weights.values()))[0]
 
     def say(self, text: str) -> None:
         print(f"{time.monotonic() - self.began:6.1f}s  {'  ' * self._depth}{text}", flush=True)
@@ -151,6 +213,7 @@ class World:
         """Repeats a request or a check until it passes, and otherwise raises its last failure."""
         results: list[T] = []
         failures: list[Exception] = []
+        began = time.monotonic()
 
         def passes() -> bool:
             self.watch()
@@ -158,7 +221,11 @@ class World:
                 results.append(attempt())
             except (OSError, Refused, Violation) as failure:
                 failures[:] = [failure]
-                return isinstance(failure, Violation) and failure.kind in self.ignored
+                if isinstance(failure, Violation) and failure.kind in self.options.ignored:
+                    return True
+                # Polls become rarer, so that a long wait costs little CPU time.
+                time.sleep(min(MAX_POLL_SECONDS, (time.monotonic() - began) / 6))
+                return False
             return True
 
         holds_within(passes, seconds, pause=POLL_SECONDS)
@@ -178,8 +245,13 @@ class World:
         try:
             yield
         except Violation as violation:
-            if violation.kind not in self.ignored:
+            if violation.kind not in self.options.ignored:
                 raise
+            self.say(f"IGNORED: {violation}")
+
+    def linger(self, seconds: float) -> None:
+        """Leaves the nodes alone, so that their timers can fire."""
+        holds_within(self.watch, seconds, pause=MAX_POLL_SECONDS)
 
     def watch(self) -> None:
         for node in self.nodes:
@@ -189,7 +261,10 @@ class World:
     def partitions(self) -> list[Expected]:
         return [partition for topic in self.topics.values() for partition in topic.partitions]
 
-    def running(self) -> list[Node]:
+    def all_partitions(self) -> list[Expected]:
+        return [*self.partitions(), *self.internal.values()]
+
+    def running(self) -> list[Server]:
         return [node for node in self.brokers if node.expected_up]
 
     def healthy(self) -> list[int]:
@@ -198,27 +273,38 @@ class World:
     def any_broker(self) -> int:
         return int(self.running()[0].id)
 
-    def node(self, number: int) -> Node:
-        return self.nodes[number - 1]
+    def node(self, number: int) -> Server:
+        return self._servers[number]
 
-    def has_quorum_without(self, node: Node) -> bool:
-        return node.id not in self.voters or len(self.voters) >= 3
+    def down(self) -> list[Server]:
+        return [node for node in self.nodes if not node.expected_up]
+
+    def has_quorum(self) -> bool:
+        return 2 * sum(self.node(number).expected_up for number in self.voters) > len(self.voters)
+
+    def has_quorum_without(self, node: Server) -> bool:
+        others = [number for number in self.voters if number != node.id and self.node(number).expected_up]
+        return 2 * len(others) > len(self.voters)
+
+    def states(self) -> dict[Partition, PartitionState]:
+        return self.retry("Metadata", lambda: metadata(self.any_broker())) if self.running() else {}
 
     def state(self, key: Partition) -> PartitionState:
-        return metadata(self.any_broker()).get(key, PartitionState(-1, [], []))
+        return self.states().get(key, PartitionState(-1, [], []))
 
     def leader(self, key: Partition) -> int:
         if (leader := self.state(key).leader) < 0:
             raise Violation("stuck", f"{key[0]}-{key[1]} has no leader")
         return leader
 
-    def available(self) -> list[Expected]:
-        """Returns the partitions that accept writes, and that no reassignment is waiting for."""
-        states = metadata(self.any_broker()) if self.running() else {}
+    def available(self, partitions: Collection[Expected] | None = None) -> list[Expected]:
+        """Returns the partitions that accept writes, have no damage, and that no reassignment is waiting for."""
+        states = self.states()
         return [
             partition
-            for partition in self.partitions()
+            for partition in (self.partitions() if partitions is None else partitions)
             if (state := states.get(partition.key))
+            and not partition.is_damaged
             and state.leader > 0
             and state.replicas == partition.replicas
             and len(state.isr) >= min(self.min_isr, len(state.replicas))
@@ -229,7 +315,7 @@ class World:
 
         def check() -> None:
             views = [metadata(node.id) for node in self.running()]
-            assigned = {p.key: p.replicas for p in (self.partitions() if partitions is None else partitions)}
+            assigned = {p.key: p.replicas for p in (self.all_partitions() if partitions is None else partitions)}
             if partitions is None:
                 assigned = {key: state.replicas for view in views for key, state in view.items()} | assigned
             for (key, replicas), view in itertools.product(assigned.items(), views):
@@ -241,28 +327,45 @@ class World:
 
         self.retry("the cluster settles", check)
 
-    def start(self, *nodes: Node) -> None:
-        for node in nodes:
-            drawn = {name: self.dice.choice(values) for name, values in INTERVALS.items()}
-            lines = "".join(f"{name}={value}\n" for name, value in drawn.items())
-            lines += f"log.dirs={','.join(str(data(disk)) for disk in node.log_disks if disk not in self.unlisted)}\n"
-            Path(node.config).write_text(self._configs[node.id] + lines)
-            with open(node.log_path, "a") as log:
-                log.write(f"--- start at {time.monotonic() - self.began:.1f}s with {drawn}\n")
-            node.start()
-        for node in nodes:
-            self.wait(f"node {node.id} is ready", node.is_ready)
+    def launch(self, node: Server) -> None:
+        """Starts a node, and does not wait for it."""
+        drawn = {name: self.dice.choice(values) for name, values in INTERVALS.items()}
+        lines = "".join(f"{name}={value}\n" for name, value in drawn.items())
+        lines += f"log.dirs={','.join(str(data(disk)) for disk in node.log_disks if disk not in self.unlisted)}\n"
+        Path(node.config).write_text(self._configs[node.id] + lines)
+        with open(node.log_path, "a") as log:
+            log.write(f"--- start at {time.monotonic() - self.began:.1f}s with {drawn}\n")
+        self.stopped_cleanly.discard(node.id)
+        node.start()
 
-    def format(self, node: Node) -> None:
+    def start(self, *nodes: Server) -> None:
+        """Starts nodes. If there is a quorum, it waits until they and those that lacked one before are ready."""
+        for node in nodes:
+            self.launch(node)
+        for node in self.nodes:
+            if node.expected_up and self.has_quorum():
+                self.wait(f"node {node.id} is ready", node.is_ready)
+
+    def format(self, node: Server, quorum: str = "--no-initial-controllers") -> None:
         """Formats a stopped node's empty disks, and lists all of them in `log.dirs`."""
         self.unlisted.difference_update(node.disks)
         Path(node.config).write_text(self._configs[node.id])
-        node.format(CLUSTER_ID)
+        if (done := node.try_format(quorum, "--ignore-formatted")).returncode != 0:
+            raise Violation("stuck", f"node {node.id} cannot be formatted: {done.stdout}{done.stderr}")
 
-    def stop(self, node: Node) -> None:
+    def stop(self, node: Server) -> None:
         has_failed_disk = any(disk.has_failed for disk in node.disks)
-        if (code := node.stop()) is None or (code != 0 and not has_failed_disk):
+        node.expected_up = False
+        node.signal(signal.SIGTERM)
+        self.wait(f"node {node.id} has shut down", lambda: not node.runs())
+        if (code := node.process.returncode) == node.clean_exit_code:
+            self.stopped_cleanly.add(node.id)
+        elif not has_failed_disk:
             raise Violation("crash", f"node {node.id} ended its shutdown with {code}\n{node.log_tail(5)}")
+
+    def pause(self, node: Server) -> None:
+        node.signal(signal.SIGSTOP)
+        self.wait(f"node {node.id} is paused", lambda: node.state() == "T")
 
     def stop_all(self) -> None:
         """Stops the brokers one after another, and then the controllers."""
@@ -277,11 +380,24 @@ class World:
 
     def tool(self, *words: str) -> subprocess.CompletedProcess[str]:
         servers = ",".join(node.bootstrap for node in self.running())
-        command = [self.binary, *words, "--bootstrap-server", servers]
+        command = [self.options.binary, *words, "--bootstrap-server", servers]
         return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
 
+    def change_voter(self, node: Server, is_voter: bool) -> None:
+        """Adds a node to a dynamic quorum, or removes it."""
+        words = ["add", "--config", node.config] if is_voter else ["remove", str(node.id)]
+
+        def attempt() -> None:
+            if (node.id in voters(self.any_broker())) != is_voter:
+                done = self.tool("quorum", *words, "--execute")
+                if done.returncode != 0:
+                    raise Violation("stuck", f"`quorum {words[0]}` fails for node {node.id}: {done.stderr}")
+
+        self.retry("DescribeQuorum", attempt)
+        self.say(f"{words[0]} voter {node.id}")
+
     def close(self, keep_disks: bool) -> None:
-        for node in self.nodes:
+        for node in self._servers.values():
             if node.runs():
                 node.kill()
             for disk in node.disks:
@@ -297,6 +413,6 @@ def data(disk: Disk) -> Path:
     return Path(disk.path, "data")
 
 
-def disks_with(node: Node, name: object) -> list[Disk]:
+def disks_with(node: Server, name: object) -> list[Disk]:
     """Returns the working disks that have the live directory of a partition."""
     return [disk for disk in node.log_disks if not disk.has_failed and (data(disk) / str(name)).is_dir()]
