@@ -260,6 +260,9 @@ def _check_losses_are_reported(world: World, log_sizes: dict[int, int]) -> None:
 def _lasting_findings(world: World) -> list[dict[str, Any]]:
     """Waits until all findings that describe a recovery have ended. Returns those that last for days."""
     found = [finding for finding in findings(world) if not EXPLAINED_FINDINGS.fullmatch(finding["id"].split(":")[0])]
+    if world.dead and not world.has_dynamic_quorum:
+        # A voter cannot be removed from a static quorum.
+        found = [finding for finding in found if finding["id"] != "quorum-degraded"]
     if passing := [finding for finding in found if not finding["id"].startswith((FINDING, "records-set-aside"))]:
         raise Violation("stuck", f"`health` keeps reporting {json.dumps(passing[0])}")
     return found

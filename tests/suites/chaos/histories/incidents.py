@@ -29,7 +29,7 @@ Move = Callable[[World, Expected], None]
 
 BROKER_ID_NOT_REGISTERED = 102
 # Longer than `replica.fetch.wait.max.ms`, so that a paused follower has no fetch waiting at its leader.
-FETCH_EXPIRY_SECONDS = 0.3
+FETCH_EXPIRY_SECONDS = 0.5
 # The positions of fields in a batch. No checksum covers the base offset or the leader epoch.
 BASE_OFFSET, LEADER_EPOCH = range(8), range(12, 16)
 
@@ -181,7 +181,7 @@ def _is_available(world: World, partition: Expected) -> bool:
 
 def _pick(world: World, focus: Expected, nodes: list[Server]) -> Server | None:
     """Chooses one of these nodes, most often a replica of the focus."""
-    weights = {node: 6 if node.id in focus.replicas else 1 for node in nodes}
+    weights = {node: 12 if node.id in focus.replicas else 1 for node in nodes}
     return world.choose(weights) if nodes else None
 
 
@@ -193,11 +193,24 @@ def _down_brokers(world: World) -> list[Server]:
     return [node for node in world.brokers if not node.expected_up]
 
 
+def _halt(world: World, node: Server) -> None:
+    world.effects["outages overlap"] += bool(world.down())
+    halt(world, node)
+
+
 def take_down(world: World, focus: Expected) -> None:
     if node := _pick(world, focus, _up(world)):
-        is_overlap = bool(world.down())
-        halt(world, node)
-        world.effects["outages overlap"] += is_overlap
+        _halt(world, node)
+
+
+def take_down_replicas(world: World, focus: Expected) -> None:
+    """Takes down all replicas of the focus, one after another. Those that are left may still get writes."""
+    for number in world.dice.sample(focus.replicas, len(focus.replicas)):
+        if world.node(number).expected_up:
+            _halt(world, world.node(number))
+            converge(world)
+            if _is_available(world, focus) and world.dice.random() < 0.3:
+                online.write_to(world, focus, 2)
 
 
 def bring_back(world: World, focus: Expected) -> None:
@@ -208,9 +221,7 @@ def bring_back(world: World, focus: Expected) -> None:
 def bounce(world: World, focus: Expected) -> None:
     """Restarts a node at once."""
     if node := _pick(world, focus, _up(world)):
-        is_overlap = bool(world.down())
-        halt(world, node)
-        world.effects["outages overlap"] += is_overlap
+        _halt(world, node)
         bring_up(world, node)
 
 
@@ -230,13 +241,16 @@ def write(world: World, focus: Expected) -> None:
     online.commit_offsets(world)
 
 
+def write_a_little(world: World, focus: Expected) -> None:
+    if _is_available(world, focus):
+        online.write_to(world, focus, world.dice.randint(1, 3))
+
+
 def change_leader(world: World, focus: Expected) -> None:
-    """Makes another replica the leader, and gives its epoch some records."""
     if _is_available(world, focus):
         leader = world.state(focus.key).leader
         if others := [number for number in focus.replicas if number in world.healthy() and number != leader]:
             online.lead(world, focus, world.dice.choice(others))
-            online.write_to(world, focus, world.dice.randint(1, 3))
 
 
 def replace_replica(world: World, focus: Expected) -> None:
@@ -257,19 +271,17 @@ def reassign_and_undo(world: World, focus: Expected) -> None:
     if len(world.healthy()) < 2 or not set(focus.replicas) <= set(world.healthy()) or not _is_available(world, focus):
         return
     original = focus.replicas
-    drained = world.dice.choice(original)
-    others = [number for number in world.healthy() if number != drained]
+    node = world.node(world.dice.choice(original))
+    former_disks = disks_with(node, focus)
+    others = [number for number in world.healthy() if number != node.id]
     online.reassign_to(world, [(focus, world.dice.sample(others, min(len(others), len(original))))], "drain")
     online.write_to(world, focus, world.dice.randint(1, 3))
     online.reassign_to(world, [(focus, original)], "undo")
-    if world.dice.random() < 0.6:
-        _move_to_other_disk(world, focus, world.node(drained))
-
-
-def _move_to_other_disk(world: World, focus: Expected, node: Server) -> None:
-    target = next(disk for disk in node.log_disks if disk not in disks_with(node, focus)[:1])
-    online.move_to(world, node, focus.key, target)
-    world.did("move between disks", f"{focus} of broker {node.id} to {target.name}")
+    if world.dice.random() < 0.8:
+        # A broker with more partitions would often choose another disk by itself.
+        target = next(disk for disk in node.log_disks if disk not in former_disks[:1])
+        online.move_to(world, node, focus.key, target)
+        world.say(f"{focus} of broker {node.id} is now in {target.name}")
 
 
 def _append_unreplicated(world: World, partition: Expected, leader: int) -> None:
@@ -313,9 +325,12 @@ def crash_leader(world: World, focus: Expected) -> None:
         node.signal(signal.SIGCONT)
 
 
-def lose_disk(world: World, focus: Expected, node: Server | None = None) -> None:
-    """Replaces a stopped broker's disk with an empty one."""
-    if not (node := node or _pick(world, focus, _down_brokers(world))):
+def lose_disk(world: World, focus: Expected) -> None:
+    """Replaces a stopped broker's disk with an empty one. The broker that went down last has the most to lose."""
+    nodes = _down_brokers(world)
+    if world.last_halted in nodes and world.dice.random() < 0.7:
+        nodes = [world.last_halted]
+    if not (node := _pick(world, focus, nodes)):
         return
     disks = disks_with(node, focus)[:1] or [world.dice.choice(node.log_disks)]
     if can_lose(world, node, disks):
@@ -410,8 +425,8 @@ def _choose_topic(world: World, min_replicas: int) -> str:
     focus = world.topics[name].partitions[0]
     world.say(f"an incident around {focus}")
     spare = [number for number in world.healthy() if number not in focus.replicas]
-    if len(focus.replicas) < min_replicas and spare:
-        online.reassign_to(world, [(focus, [*focus.replicas, world.dice.choice(spare)])], "reassign")
+    if added := world.dice.sample(spare, len(spare))[: max(0, min_replicas - len(focus.replicas))]:
+        online.reassign_to(world, [(focus, [*focus.replicas, *added])], "reassign")
     return name
 
 
@@ -424,22 +439,24 @@ def end(world: World) -> None:
 
 
 # What operators and clients do on any day.
-ROUTINE: dict[Move, int] = {write: 2, change_leader: 3, reassign_and_undo: 1, work: 1}
+ROUTINE: dict[Move, int] = {write: 1, change_leader: 4, reassign_and_undo: 1, work: 1}
 # What goes on while a replica is away.
-DURING_ABSENCE: dict[Move, int] = {write: 3, bounce: 4, replace_replica: 4, change_leader: 1, work: 1}
+DURING_ABSENCE: dict[Move, int] = {write: 1, bounce: 4, replace_replica: 4, change_leader: 1, work: 1}
 DAMAGE: dict[Move, int] = {lose_disk: 3, lose_directory: 2, lose_node: 2, flip_bit: 2}
-ANY: dict[Move, int] = {take_down: 5, bring_back: 3, crash_leader: 2, bounce: 2, write: 3, work: 2, **DAMAGE}
+OUTAGES: dict[Move, int] = {take_down: 4, take_down_replicas: 1, crash_leader: 2, bounce: 2}
+ANY: dict[Move, int] = {**OUTAGES, **DAMAGE, bring_back: 3, write: 3, work: 2}
 
 
 def absent_replica(world: World) -> None:
     """A replica stops, or its leader crashes with unreplicated records. The others go on, compact and restart."""
     if len(world.brokers) < 2:
         return
-    topic = _choose_topic(world, 2)
-    _play(world, topic, ROUTINE, 1, 2)
+    topic = _choose_topic(world, world.min_isr + 1)
+    _play(world, topic, ROUTINE, 0, 2)
+    _play(world, topic, {write_a_little: 1})
     _play(world, topic, {crash_leader: 2, take_down: 1})
     _play(world, topic, {write: 1})
-    _play(world, topic, DURING_ABSENCE, 1, 3)
+    _play(world, topic, DURING_ABSENCE, 2, 3)
     end(world)
 
 
@@ -460,8 +477,7 @@ def damage_after_reassignments(world: World) -> None:
     topic = _choose_topic(world, 1)
     _play(world, topic, {reassign_and_undo: 4, replace_replica: 1}, 1, 2)
     _play(world, topic, {write: 1})
-    _play(world, topic, {take_down: 1}, 1, 2)
-    _play(world, topic, {take_down: 2, write: 1}, 0, 1)
+    _play(world, topic, {take_down_replicas: 3, take_down: 1})
     _play(world, topic, {**DAMAGE, lose_disk: 16})
     _play(world, topic, DAMAGE, 0, 1)
     end(world)

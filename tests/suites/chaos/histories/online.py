@@ -104,7 +104,10 @@ def _send_idempotently(world: World, partition: Expected, pairs: list[wire.Pair]
 
 def write_to(world: World, partition: Expected, batches: int) -> None:
     send = world.dice.choice((_send, _send_idempotently))
-    written = [record for _ in range(batches) for record in send(world, partition, _random_pairs(world, partition))]
+    # A key that is written only once keeps compaction from emptying this leader epoch.
+    once = [make_pairs(world, partition, [b"once-%d" % next(world.numbers)], 0)] if world.dice.random() < 0.5 else []
+    contents = [*once, *(_random_pairs(world, partition) for _ in range(batches))]
+    written = [record for pairs in contents for record in send(world, partition, pairs)]
     partition.required += written
     how = " idempotently" if send is _send_idempotently else ""
     world.did("write", f"{partition}{how}, offsets {written[0].offset} to {written[-1].offset}")

@@ -30,6 +30,7 @@ LINGER_SECONDS = 65
 def halt(world: World, node: Server, how: str | None = None) -> None:
     """Stops or kills a node, and does not wait for the others to notice."""
     how = how or world.dice.choice(("stop", "stop", "kill"))
+    world.last_halted = node
     # A controlled shutdown would wait for a quorum.
     if how == "stop" and world.has_quorum():
         world.stop(node)
@@ -273,8 +274,12 @@ def fail_disk(world: World) -> None:
     online.wait_for_ejection(world, node, [*stored, *internal])
     world.settle([partition for partition in world.partitions() if partition not in stored])
     given_up = [partition for partition in only if world.dice.random() < 0.7]
+    if world.options.on_kafka:
+        # Apache Kafka elects no replica whose disk has failed.
+        given_up.clear()
     for partition in given_up:
         allow_loss(world, partition)
+        partition.forget_trims()
     _accept_loss(world, given_up)
     meanwhile(world, 0, 2)
     take_down(world, node)
@@ -307,7 +312,8 @@ def restore_older_disk(world: World) -> None:
     only = _only_on(world, node, disk)
     take_down(world, node)
     _put_back(copy, data(disk))
-    run(["sync", "--file-system", disk.path])
+    # A restored volume is a new mount. Decision 11 excludes a copy that replaces the files within one.
+    disk.mount_again()
     world.did("restore an older disk")
     for partition in only:
         # The checkpoints are as old as the segments, so nothing shows what came later.

@@ -9,18 +9,20 @@ from pathlib import Path
 
 from tests.harness.isolated.network import namespace
 from tests.harness.isolated.nodes import Node
-from tests.harness.jars import LATEST_RELEASE, TIERED_STORAGE_JARS, Release
+from tests.harness.jars import LATEST_RELEASE, Release
 from tests.harness.java import java
 from tests.harness.node import NO_VERIFICATION
 
 CLUSTER_ID = "aGlzdG9yeS1vZi1hbi1vcA"
 RELEASE = Release(LATEST_RELEASE)
+# The jars that have LocalTieredStorage in that release.
+TIERED_STORAGE_FIXTURES = [f"org.apache.kafka:kafka-{name}:{{}}:test-fixtures" for name in ("storage", "clients")]
 
 
 @functools.cache
 def kafka_class_path() -> str:
     """Fetches the jars that are missing, so the first call must be made outside the namespaces."""
-    return RELEASE.class_path(TIERED_STORAGE_JARS)
+    return RELEASE.class_path(TIERED_STORAGE_FIXTURES)
 
 
 class Server(Node):
@@ -33,7 +35,6 @@ class Server(Node):
         """Returns the configs that differ between the two kinds of node."""
         return {
             "broker.session.timeout.ms": 6000,
-            "controller.quorum.election.timeout.ms": 600,
             "logbus.remote.storage.request.timeout.ms": 3000,
             "logbus.remote.storage.url": bucket.as_uri(),
         }

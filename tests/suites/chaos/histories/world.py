@@ -27,10 +27,11 @@ from .wire import Producer, Refused, voters
 
 T = TypeVar("T")
 
-# Only a failure waits this long. The time passes more slowly while the machine is overloaded.
+# Only a failure waits this long. The time passes more slowly while the machine is overloaded, up to the maximum.
 WAIT_SECONDS = 45
+MAX_WAIT_SECONDS = 240
 POLL_SECONDS = 0.03
-MAX_POLL_SECONDS = 0.5
+MAX_POLL_SECONDS = 2
 HOUR_MS = 3_600_000
 # The roles of the nodes: `c` is a controller, `b` a broker.
 SHAPES = ("cb", "c b", "c b b", "c b b", "c b b", "cb b", "c b b b", "c b b b", "cb cb cb", "cb cb cb", "cb cb cb")
@@ -38,16 +39,16 @@ OFFSETS, TRANSACTIONS, REMOTE_METADATA = "__consumer_offsets", "__transaction_st
 SETTINGS = {
     "auto.create.topics.enable": "false",
     "auto.leader.rebalance.enable": "false",
-    "broker.heartbeat.interval.ms": 150,
-    "log.cleaner.backoff.ms": 100,
+    "broker.heartbeat.interval.ms": 500,
+    "log.cleaner.backoff.ms": 150,
     "log.cleaner.dedupe.buffer.size": 1 << 21,
     "log.flush.start.offset.checkpoint.interval.ms": 500,
     "log.initial.task.delay.ms": 0,
-    "log.retention.check.interval.ms": 200,
+    "log.retention.check.interval.ms": 300,
     "offsets.topic.num.partitions": 1,
-    "remote.log.manager.task.interval.ms": 100,
+    "remote.log.manager.task.interval.ms": 250,
     "replica.fetch.backoff.ms": 50,
-    "replica.fetch.wait.max.ms": 200,
+    "replica.fetch.wait.max.ms": 400,
     "rlmm.config.remote.log.metadata.topic.num.partitions": 1,
     "transaction.state.log.num.partitions": 1,
 }
@@ -100,6 +101,8 @@ class World:
         self.unlisted: set[Disk] = set()
         # Nodes that are down after a clean shutdown.
         self.stopped_cleanly: set[int] = set()
+        # The node that was stopped or killed most recently.
+        self.last_halted: Server | None = None
         # The broker that never returns. It is no longer in `nodes`, `brokers` or `voters`.
         self.dead: Server | None = None
         self.has_open_transaction = False
@@ -209,7 +212,7 @@ class World:
         yield
         self._depth -= 1
 
-    def retry(self, what: str, attempt: Callable[[], T], seconds: float = WAIT_SECONDS) -> T:
+    def retry(self, what: str, attempt: Callable[[], T]) -> T:
         """Repeats a request or a check until it passes, and otherwise raises its last failure."""
         results: list[T] = []
         failures: list[Exception] = []
@@ -223,12 +226,13 @@ class World:
                 failures[:] = [failure]
                 if isinstance(failure, Violation) and failure.kind in self.options.ignored:
                     return True
+                waited = time.monotonic() - began
                 # Polls become rarer, so that a long wait costs little CPU time.
-                time.sleep(min(MAX_POLL_SECONDS, (time.monotonic() - began) / 6))
-                return False
+                time.sleep(min(MAX_POLL_SECONDS, waited / 6))
+                return waited > MAX_WAIT_SECONDS
             return True
 
-        holds_within(passes, seconds, pause=POLL_SECONDS)
+        holds_within(passes, WAIT_SECONDS, pause=POLL_SECONDS)
         if results:
             return results[0]
         raise failures[0] if isinstance(failures[0], Violation) else Violation("stuck", f"{what}: {failures[0]}")
@@ -251,7 +255,8 @@ class World:
 
     def linger(self, seconds: float) -> None:
         """Leaves the nodes alone, so that their timers can fire."""
-        holds_within(self.watch, seconds, pause=MAX_POLL_SECONDS)
+        time.sleep(seconds)
+        self.watch()
 
     def watch(self) -> None:
         for node in self.nodes:
