@@ -10,6 +10,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use super::call::Call;
+use super::vote::{Replica, catch_up_with_epoch};
 use crate::runtime::broker::Broker;
 use crate::runtime::quorum::{FollowerFetch, MetadataFetchResult};
 use logbus_log::LogError;
@@ -28,25 +29,12 @@ use logbus_wire::messages::fetch_snapshot::{
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Maximum number of bytes in one response.
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
-/// A fetcher whose epoch is further ahead than this has the log of another quorum, which elections would not fix.
-const MAX_EPOCHS_AHEAD: i32 = 10;
 
 /// Returns the quorum leader, and its host and port on the listener of the request.
 pub(super) fn leader_endpoint(broker: &Broker, call: &Call) -> Option<(BrokerId, String, i32)> {
     let (id, address) = broker.controller.quorum().leader_endpoint(&call.origin.listener)?;
     let (host, port) = address.rsplit_once(':')?;
     Some((id, host.to_owned(), port.parse().ok()?))
-}
-
-/// Causes an election if this node is the leader and another replica has a higher epoch.
-///
-/// A voter that runs Apache Kafka increases its epoch when it resigns. From then on it ignores leaders of lower epochs,
-/// as do the observers that have fetched from it.
-pub(super) async fn catch_up_with_epoch(broker: &Broker, replica_epoch: i32) {
-    let now = *broker.controller.leadership().borrow();
-    if now.active && (1..=MAX_EPOCHS_AHEAD).contains(&replica_epoch.saturating_sub(now.epoch.get())) {
-        broker.controller.quorum().hand_over().await;
-    }
 }
 
 fn leader(broker: &Broker) -> LeaderIdAndEpoch {
@@ -73,7 +61,12 @@ pub async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> Fe
         data.error_code = ErrorCode::UnknownTopicOrPartition.code();
     } else if let Err(code) = check_epoch(partition, &data.current_leader) {
         data.error_code = code.code();
-        catch_up_with_epoch(&broker, partition.current_leader_epoch).await;
+        let replica = Replica {
+            id: replica_id(&request),
+            directory_id: partition.replica_directory_id,
+            epoch: partition.current_leader_epoch,
+        };
+        catch_up_with_epoch(&broker, replica).await;
     } else {
         read(&broker, &request, partition, &mut data).await;
     }
@@ -100,11 +93,13 @@ fn check_epoch(partition: &FetchPartition, leader: &LeaderIdAndEpoch) -> Result<
     Ok(())
 }
 
+fn replica_id(request: &FetchRequest) -> BrokerId {
+    BrokerId(if request.replica_state.replica_id >= 0 { request.replica_state.replica_id } else { request.replica_id })
+}
+
 async fn read(broker: &Broker, request: &FetchRequest, partition: &FetchPartition, data: &mut PartitionData) {
-    let replica =
-        if request.replica_state.replica_id >= 0 { request.replica_state.replica_id } else { request.replica_id };
     let fetch = FollowerFetch {
-        id: BrokerId(replica),
+        id: replica_id(request),
         directory_id: partition.replica_directory_id,
         from: Offset(partition.fetch_offset.max(0)),
         last_epoch: LeaderEpoch(partition.last_fetched_epoch),

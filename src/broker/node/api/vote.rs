@@ -7,33 +7,61 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::call::Call;
-use super::metadata_log::{catch_up_with_epoch, leader_endpoint};
+use super::metadata_log::leader_endpoint;
 use crate::runtime::broker::Broker;
-use logbus_model::{BrokerId, ErrorCode};
+use crate::runtime::quorum::is_voter;
+use logbus_model::{BrokerId, ErrorCode, Uuid};
 use logbus_wire::messages::vote::{
     NodeEndpoint, VoteRequest, VoteRequestPartitionData, VoteRequestTopicData, VoteResponse, VoteResponsePartitionData,
     VoteResponseTopicData,
 };
 
 /// A candidate gains about one epoch a second, so this allows for an hour without a leader.
-const MAX_CANDIDATE_EPOCHS_AHEAD: i32 = 3_600;
+const MAX_EPOCHS_AHEAD: i32 = 3_600;
 /// How long a candidate's request waits for elections. Kafka gives up on a request after two seconds.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// The sender of a Vote or Fetch request, and its epoch.
+#[derive(Clone, Copy)]
+pub(super) struct Replica {
+    pub(super) id: BrokerId,
+    pub(super) directory_id: Uuid,
+    pub(super) epoch: i32,
+}
+
+impl Replica {
+    /// Returns whether the quorum holds elections to reach this replica's epoch. It does so only for a voter.
+    fn may_cause_elections(self, broker: &Broker) -> bool {
+        let epochs_ahead = self.epoch.saturating_sub(broker.controller.leadership().borrow().epoch.get());
+        let voters = broker.controller.quorum().voters();
+        let is_known = is_voter(voters.borrow().as_deref().unwrap_or_default(), self.id, self.directory_id);
+        is_known && epochs_ahead <= MAX_EPOCHS_AHEAD
+    }
+}
+
+/// Causes an election if this node is the leader and a voter has a higher epoch.
+///
+/// A voter that runs Apache Kafka increases its epoch when it resigns. From then on it ignores leaders of lower epochs.
+pub(super) async fn catch_up_with_epoch(broker: &Broker, replica: Replica) {
+    let now = *broker.controller.leadership().borrow();
+    if now.active && replica.epoch > now.epoch.get() && replica.may_cause_elections(broker) {
+        broker.controller.quorum().hand_over().await;
+    }
+}
 
 /// Passes the leadership on until the quorum has a leader in the candidate's epoch. One election per request would never
 /// get there, because the candidate increases its epoch after each rejection. The other voters get the same request, so
 /// whichever of them is elected continues.
-async fn catch_up_with_candidate(broker: &Broker, candidate_epoch: i32) {
+async fn catch_up_with_candidate(broker: &Broker, candidate: Replica) {
     let mut leadership = broker.controller.leadership();
     let first = *leadership.borrow();
-    let is_in_reach = candidate_epoch.saturating_sub(first.epoch.get()) <= MAX_CANDIDATE_EPOCHS_AHEAD;
-    if !(is_in_reach && first.leader.is_some() && broker.controller.quorum().votes()) {
+    if !(candidate.may_cause_elections(broker) && first.leader.is_some() && broker.controller.quorum().votes()) {
         return;
     }
     let elections = async {
         loop {
             let now = *leadership.borrow_and_update();
-            if now.epoch.get() >= candidate_epoch && now.working_leader(broker.id).is_some() {
+            if now.epoch.get() >= candidate.epoch && now.working_leader(broker.id).is_some() {
                 return;
             }
             if now.active {
@@ -57,13 +85,16 @@ pub async fn reject(broker: Arc<Broker>, call: Call, request: VoteRequest) -> Vo
     let [VoteRequestTopicData { topic_name, partitions }] = &request.topics[..] else {
         return refuse(ErrorCode::InvalidRequest);
     };
-    let [VoteRequestPartitionData { partition_index, replica_epoch, pre_vote, .. }] = partitions[..] else {
+    let [VoteRequestPartitionData { partition_index, replica_epoch, replica_id, replica_directory_id, pre_vote, .. }] =
+        partitions[..]
+    else {
         return refuse(ErrorCode::InvalidRequest);
     };
+    let replica = Replica { id: BrokerId(replica_id), directory_id: replica_directory_id, epoch: replica_epoch };
     if pre_vote {
-        catch_up_with_epoch(&broker, replica_epoch).await;
+        catch_up_with_epoch(&broker, replica).await;
     } else {
-        catch_up_with_candidate(&broker, replica_epoch).await;
+        catch_up_with_candidate(&broker, replica).await;
     }
     let now = *broker.controller.leadership().borrow();
     // A node that follows Kafka's leader may name one that has stopped, and must not hold up the election of the next.

@@ -10,6 +10,7 @@ mod disk;
 mod entries;
 #[cfg(test)]
 mod flipped_bits;
+mod identity;
 mod kafka_voters;
 mod leadership;
 mod machine;
@@ -42,6 +43,7 @@ pub use crate::compat::outbound::{observe, start, take_part};
 pub(crate) use adaptive::start_controller_with;
 pub use adaptive::{AdaptiveQuorum, start_controller};
 pub(crate) use disk::MetadataDisk;
+pub(crate) use identity::is_voter;
 pub(crate) use kafka_voters::{OnKafkaVoters, refuse_kafka_voters};
 pub(crate) use observer::start_observer_with;
 pub use observer::{ObserverQuorum, start_observer};
@@ -55,6 +57,9 @@ use logbus_log::storage::{CheckpointName, VoterEndpoint};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
 
 pub use crate::compat::runtime_quorum::*;
+
+/// The topic of the metadata log.
+const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The config that a node needs to join the quorum.
 #[derive(Clone, Debug)]
@@ -129,6 +134,18 @@ pub struct QuorumStatus {
     pub observers: Vec<ReplicaProgress>,
     /// The endpoints of each voter.
     pub endpoints: Vec<(BrokerId, Vec<VoterEndpoint>)>,
+}
+
+impl QuorumStatus {
+    /// Returns the voters with their endpoints.
+    pub(crate) fn voter_set(&self) -> Vec<Voter> {
+        let voter = |replica: &ReplicaProgress| {
+            let endpoints = self.endpoints.iter().find(|(id, _)| *id == replica.id);
+            let endpoints = endpoints.map(|(_, endpoints)| endpoints.clone()).unwrap_or_default();
+            Voter { id: replica.id, directory_id: replica.directory_id, endpoints }
+        };
+        self.voters.iter().map(voter).collect()
+    }
 }
 
 /// The result of reading the committed metadata log for a Fetch request.

@@ -152,16 +152,7 @@ impl ControllerLink {
     async fn known_voters(&self) -> Result<Vec<Voter>, Refusal> {
         match self.describe_quorum(describe_quorum_request()).await? {
             Some(response) => Ok(response_voters(&response)),
-            None => {
-                let status = self.quorum().status();
-                let endpoints = |id: BrokerId| {
-                    status.endpoints.iter().find(|(of, _)| *of == id).map(|(_, list)| list.clone()).unwrap_or_default()
-                };
-                let voters = status.voters.iter();
-                Ok(voters
-                    .map(|v| Voter { id: v.id, directory_id: v.directory_id, endpoints: endpoints(v.id) })
-                    .collect())
-            }
+            None => Ok(self.quorum().status().voter_set()),
         }
     }
 }

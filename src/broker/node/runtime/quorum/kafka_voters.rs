@@ -4,15 +4,16 @@
 //! the majority leads the quorum, and the other kind waits.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::identity::{Identity, NotVerified, log_outsider, verify_kafka_leader};
 use super::observer::leader_known_to;
 use super::types::Voter;
 use super::{Quorum, QuorumSettings};
 use crate::runtime::peers::security::Outbound;
 use logbus_client::{ClientConfig, Connection};
-use logbus_log::storage::VoterEndpoint;
-use logbus_model::{BrokerId, address};
+use logbus_model::address;
 use logbus_wire::api::ApiKey;
 
 /// The pause between two polls of the other voters.
@@ -59,16 +60,52 @@ impl KafkaVoters {
     }
 }
 
-/// A controller to poll. The node id of a bootstrap server is not known.
-type Target = (Option<BrokerId>, String);
+/// A controller to poll.
+#[derive(Clone, Debug)]
+pub(super) struct Target {
+    /// `None` for a bootstrap server.
+    voter: Option<Voter>,
+    pub(super) address: String,
+}
+
+/// The connection to a target, and the result of its last poll.
+struct Polled {
+    connection: Connection,
+    /// Whether the voter is at the other end, runs Apache Kafka, and reports itself as the leader.
+    is_kafka_leader: bool,
+}
 
 /// Polls other controllers, and keeps the connections between polls.
 pub(super) struct VoterPoll {
-    node_id: BrokerId,
-    cluster_id: String,
+    own: Arc<Identity>,
     listener: String,
     pub(super) client: ClientConfig,
-    connections: BTreeMap<String, Connection>,
+    connections: BTreeMap<String, Polled>,
+}
+
+/// Polls one controller. Returns `None` if it does not respond, or is not the voter that it should be.
+async fn poll_one(target: &Target, last: Option<Polled>, own: &Identity, client: &ClientConfig) -> Option<Polled> {
+    let (connection, is_verified) = match last.filter(|last| !last.connection.is_closed()) {
+        Some(last) => (last.connection, last.is_kafka_leader),
+        None => {
+            let opening = Connection::open(&target.address, client);
+            (tokio::time::timeout(client.connect_timeout, opening).await.ok()?.ok()?, false)
+        }
+    };
+    if !is_apache_kafka(&connection) {
+        return Some(Polled { connection, is_kafka_leader: false });
+    }
+    let leader = leader_known_to(&connection, &own.cluster_id, client.request_timeout).await.ok()?;
+    let Some((voter, (_, epoch))) = target.voter.as_ref().zip(leader).filter(|(voter, (id, _))| voter.id == *id) else {
+        return Some(Polled { connection, is_kafka_leader: false });
+    };
+    if !is_verified && let Err(error) = verify_kafka_leader(&connection, own, voter, epoch).await {
+        if let NotVerified::Outsider { .. } = error {
+            log_outsider(voter.id, &error);
+        }
+        return None;
+    }
+    Some(Polled { connection, is_kafka_leader: true })
 }
 
 impl VoterPoll {
@@ -82,55 +119,40 @@ impl VoterPoll {
             ..ClientConfig::new(Vec::new())
         };
         VoterPoll {
-            node_id: settings.node_id,
-            cluster_id: settings.cluster_id.clone(),
+            own: Arc::new(Identity::of(settings)),
             listener: outbound.listener.clone(),
             client,
             connections: BTreeMap::new(),
         }
     }
 
-    /// Returns the addresses of the voters other than this node.
-    pub(super) fn targets<'a>(&self, voters: impl Iterator<Item = (BrokerId, &'a [VoterEndpoint])>) -> Vec<Target> {
-        let target = |(id, endpoints): (BrokerId, &[VoterEndpoint])| {
-            let at = endpoints.iter().find(|at| at.listener == self.listener).or(endpoints.first())?;
-            Some((Some(id), address(&at.host, at.port)))
+    /// Returns the voters other than this node.
+    pub(super) fn targets(&self, voters: &[Voter]) -> Vec<Target> {
+        let target = |voter: &Voter| {
+            let at = voter.endpoint(&self.listener)?;
+            Some(Target { voter: Some(voter.clone()), address: address(&at.host, at.port) })
         };
-        voters.filter(|(id, _)| *id != self.node_id).filter_map(target).collect()
-    }
-
-    fn targets_among(&self, voters: &[Voter]) -> Vec<Target> {
-        self.targets(voters.iter().map(|voter| (voter.id, &voter.endpoints[..])))
+        voters.iter().filter(|voter| voter.id != self.own.node_id).filter_map(target).collect()
     }
 
     async fn poll(&mut self, targets: &[Target]) -> KafkaVoters {
         let mut polls = tokio::task::JoinSet::new();
-        for (id, address) in targets.iter().cloned() {
-            let open = self.connections.remove(&address).filter(|connection| !connection.is_closed());
-            let (client, cluster_id) = (self.client.clone(), self.cluster_id.clone());
+        for target in targets.iter().cloned() {
+            let last = self.connections.remove(&target.address);
+            let own = Arc::clone(&self.own);
+            let client = self.client.clone();
             polls.spawn(async move {
-                let connection = match open {
-                    Some(connection) => connection,
-                    None => {
-                        let opening = Connection::open(&address, &client);
-                        tokio::time::timeout(client.connect_timeout, opening).await.ok()?.ok()?
-                    }
-                };
-                let mut leads = false;
-                if is_apache_kafka(&connection) {
-                    let leader = leader_known_to(&connection, &cluster_id, client.request_timeout).await.ok()?;
-                    leads = leader.is_some() && leader == id;
-                }
-                Some((address, connection, leads))
+                let polled = poll_one(&target, last, &own, &client).await?;
+                Some((target.address, polled))
             });
         }
         let mut found = KafkaVoters::default();
-        for (address, connection, leads) in polls.join_all().await.into_iter().flatten() {
-            if is_apache_kafka(&connection) {
+        for (address, polled) in polls.join_all().await.into_iter().flatten() {
+            if is_apache_kafka(&polled.connection) {
                 found.addresses.push(address.clone());
-                found.has_leader |= leads;
+                found.has_leader |= polled.is_kafka_leader;
             }
-            self.connections.insert(address, connection);
+            self.connections.insert(address, polled);
         }
         found.addresses.sort();
         found
@@ -148,16 +170,15 @@ impl VoterPoll {
     ) -> Result<OtherVoters, String> {
         let mut leadership = voter.leadership();
         loop {
-            if leadership.borrow().working_leader(self.node_id).is_some() {
+            if leadership.borrow().working_leader(self.own.node_id).is_some() {
                 // A node that is serving must not exit because Kafka was started on another one.
                 policy = OnKafkaVoters::HandOver;
                 self.connections.clear();
-                if leadership.wait_for(|now| now.working_leader(self.node_id).is_none()).await.is_err() {
+                if leadership.wait_for(|now| now.working_leader(self.own.node_id).is_none()).await.is_err() {
                     return std::future::pending().await;
                 }
             }
-            let endpoints = voter.status().endpoints;
-            let targets = self.targets(endpoints.iter().map(|(id, endpoints)| (*id, &endpoints[..])));
+            let targets = self.targets(&voter.status().voter_set());
             let found = self.poll(&targets).await;
             if let (OnKafkaVoters::Exit, Some(error)) = (policy, found.startup_error()) {
                 return Err(error);
@@ -173,7 +194,7 @@ impl VoterPoll {
     pub(super) async fn wait_for_kafka_minority(mut self, observer: &dyn Quorum, OtherVoters(mut others): OtherVoters) {
         loop {
             if let Some(voters) = observer.voters().borrow().as_deref().filter(|voters| !voters.is_empty()) {
-                others = self.targets_among(voters);
+                others = self.targets(voters);
             }
             if !self.poll(&others).await.control_quorum_of(others.len() + 1) {
                 return;
@@ -189,7 +210,7 @@ pub(super) struct OtherVoters(pub(super) Vec<Target>);
 
 impl OtherVoters {
     pub(super) fn addresses(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|(_, address)| address.clone())
+        self.0.iter().map(|target| target.address.clone())
     }
 }
 
@@ -204,9 +225,9 @@ pub(crate) async fn refuse_kafka_voters(
     bootstrap: &[String],
 ) -> Result<(), String> {
     let mut poll = VoterPoll::new(settings, outbound);
-    let mut targets = poll.targets_among(&settings.static_voters);
+    let mut targets = poll.targets(&settings.static_voters);
     if settings.static_voters.is_empty() {
-        targets.extend(bootstrap.iter().map(|address| (None, address.clone())));
+        targets.extend(bootstrap.iter().map(|address| Target { voter: None, address: address.clone() }));
     }
     poll.poll(&targets).await.startup_error().map_or(Ok(()), Err)
 }

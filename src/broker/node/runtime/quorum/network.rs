@@ -1,6 +1,6 @@
 //! Requests to the other voters, sent to their controller listeners.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::future::Future;
 use std::os::unix::fs::FileExt as _;
@@ -19,9 +19,9 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::kafka_voters::is_apache_kafka;
+use super::identity::{NotVerified, log_outsider, verify};
 use super::machine::CheckpointFile;
-use super::rpc::{NOT_A_VOTER, PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, SnapshotChunk};
+use super::rpc::{PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{Member, Membership, Types, Vote, Voter, voters_of};
 
 use logbus_client::{ClientConfig, Connection};
@@ -47,6 +47,8 @@ pub(super) struct Peers {
     pub(super) addresses: Arc<Addresses>,
     /// The time of each voter's last heartbeat response.
     pub(super) last_heartbeats: Arc<Mutex<BTreeMap<i32, Instant>>>,
+    /// The voters at whose address an outsider was found and logged.
+    pub(super) outsiders: Arc<Mutex<BTreeSet<i32>>>,
 }
 
 impl Peers {
@@ -54,22 +56,9 @@ impl Peers {
     /// this endpoint, so a voter with a wrong one would never count towards a majority.
     pub(super) async fn verify_endpoint(&self, voter: &Voter) -> Result<(), String> {
         let at = voter.endpoint(&self.listener).ok_or("it has no listener")?;
-        // A pre-vote for epoch 0 changes nothing at the receiver.
-        let probe = PeerRequest::PreVote(VoteRequest::new(Vote::new(0, voter.id.get()), None));
-        let body = probe.write(&self.cluster_id, voter.id.get(), voter.directory_id).map_err(|e| e.to_string())?;
         let address = logbus_model::address(&at.host, at.port);
         let connection = Connection::open(&address, &self.config).await.map_err(|e| e.to_string())?;
-        if is_apache_kafka(&connection) {
-            return Err(format!("{address} runs Apache Kafka"));
-        }
-        let response =
-            connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, self.config.connect_timeout).await;
-        match PeerResponse::read(response.map_err(|e| e.to_string())?).map_err(|e| e.to_string())? {
-            PeerResponse::Rejected(reason) if reason != NOT_A_VOTER => {
-                Err(format!("{address} is a different node ({reason})"))
-            }
-            _ => Ok(()),
-        }
+        verify(&connection, &self.cluster_id, voter, self.config.connect_timeout).await.map_err(|e| e.to_string())
     }
 
     /// Resolves once `target` has not responded to a heartbeat for an election timeout.
@@ -102,7 +91,14 @@ impl RaftNetworkFactory<Types> for Peers {
     type Network = Peer;
 
     async fn new_client(&mut self, target: i32, member: &Member) -> Peer {
-        Peer { peers: self.clone(), target, voter: member.voter(target), connection: None, is_for_heartbeats: false }
+        Peer {
+            peers: self.clone(),
+            target,
+            voter: member.voter(target),
+            connection: None,
+            is_verified: false,
+            is_for_heartbeats: false,
+        }
     }
 
     async fn new_heartbeat_client(&mut self, target: i32, member: &Member) -> Peer {
@@ -117,6 +113,8 @@ pub(super) struct Peer {
     /// The voter as of this client's creation.
     voter: Voter,
     connection: Option<Connection>,
+    /// Whether the voter is at the other end of `connection`.
+    is_verified: bool,
     is_for_heartbeats: bool,
 }
 
@@ -153,7 +151,31 @@ impl Peer {
         inspect(voters.get(&self.target).unwrap_or(&self.voter))
     }
 
+    /// Returns a connection to the voter itself. Whatever an outsider at its address responded, the Raft engine would
+    /// take for the voter's epoch, vote or acknowledgement.
     async fn connection(&mut self, timeout: Duration) -> Result<Connection, SendFailure> {
+        let connection = self.connect(timeout).await?;
+        if self.is_verified {
+            return Ok(connection);
+        }
+        let voter = self.with_voter(Voter::clone);
+        if let Err(error) = verify(&connection, &self.peers.cluster_id, &voter, timeout).await {
+            match &error {
+                NotVerified::Unreachable(_) => self.connection = None,
+                NotVerified::Outsider { .. } if self.peers.outsiders.lock().insert(self.target) => {
+                    log_outsider(voter.id, &error);
+                }
+                NotVerified::Outsider { .. } | NotVerified::ApacheKafka(_) => {}
+            }
+            return Err(SendFailure::Unreachable(format!("voter {}: {error}", self.target)));
+        }
+        self.peers.outsiders.lock().remove(&self.target);
+        self.is_verified = true;
+        Ok(connection)
+    }
+
+    /// Returns a connection to the voter's address.
+    async fn connect(&mut self, timeout: Duration) -> Result<Connection, SendFailure> {
         if let Some(connection) = self.connection.as_ref().filter(|c| !c.is_closed()) {
             return Ok(connection.clone());
         }
@@ -168,6 +190,7 @@ impl Peer {
             })?
             .map_err(|e| SendFailure::Unreachable(format!("voter {}: {e}", self.target)))?;
         self.connection = Some(connection.clone());
+        self.is_verified = false;
         Ok(connection)
     }
 
@@ -177,10 +200,6 @@ impl Peer {
         let directory_id = self.with_voter(|voter| voter.directory_id);
         let body = request.write(&self.peers.cluster_id, target, directory_id).map_err(|e| network(&e))?;
         let connection = self.connection(timeout).await?;
-        if is_apache_kafka(&connection) {
-            // It would log an error for each request. It fetches the log instead.
-            return Err(SendFailure::Unreachable(format!("voter {target} runs Apache Kafka")));
-        }
         let response = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, timeout).await;
         let response = match response {
             Ok(response) => PeerResponse::read(response).map_err(|e| network(&e)),

@@ -18,16 +18,16 @@ use tokio::task::JoinHandle;
 pub(super) use self::follow::leader_known_to;
 use self::follow::{Follower, KnownControllers};
 use self::local_log::LocalLog;
+use super::identity::Identity;
 use super::machine::Publish;
 use super::rpc::{NOT_A_VOTER, PeerRequest, PeerResponse};
-use super::types::directory_id_matches;
 use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
     QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
 use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 
 /// A quorum that this node follows as an observer.
@@ -40,9 +40,7 @@ pub struct ObserverQuorum {
     voters: watch::Receiver<Option<Vec<Voter>>>,
     local_log: Arc<Mutex<LocalLog>>,
     summoned: watch::Sender<bool>,
-    cluster_id: String,
-    node_id: BrokerId,
-    directory_id: Uuid,
+    identity: Identity,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -104,9 +102,7 @@ pub(super) fn start_observer_as(
         voters,
         local_log,
         summoned: watch::channel(false).0,
-        cluster_id: settings.cluster_id.clone(),
-        node_id: settings.node_id,
-        directory_id: settings.directory_id,
+        identity: Identity::of(settings),
         task: Mutex::new(Some(task)),
     };
     Ok((Arc::new(quorum), image))
@@ -155,18 +151,15 @@ impl Quorum for ObserverQuorum {
     }
 
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
-        let reason = match PeerRequest::read(request, &self.cluster_id, self.node_id.get()) {
-            // A request for this node's previous directory id does not apply to its current directory.
-            Ok((voter, _)) if !directory_id_matches(voter, self.directory_id) => {
-                format!("the request is for directory id {voter}, but this node has {}", self.directory_id)
-            }
-            Ok((_, request)) => {
+        let admitted = self.identity.admit(request, self.voters.borrow().as_deref().unwrap_or_default());
+        let reason = match admitted {
+            Ok(request) => {
                 if matches!(request, PeerRequest::Append(_) | PeerRequest::Heartbeat(_)) {
                     self.summoned.send_replace(true);
                 }
                 NOT_A_VOTER.to_owned()
             }
-            Err(error) => error.to_string(),
+            Err(reason) => reason,
         };
         let response = PeerResponse::Rejected(reason);
         Box::pin(std::future::ready(response.write().into()))

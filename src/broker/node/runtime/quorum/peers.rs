@@ -10,21 +10,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteResponse};
 use openraft::storage::Snapshot;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
+use super::identity::{Identity, PROBE_EPOCH};
 use super::leadership::LeaderContact;
 use super::machine::{CheckpointFile, StateMachine, read_checkpoint_voters};
 use super::rpc::{PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{
-    LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, directory_id_matches, effective_voters, epoch_of,
-    offset_of,
+    LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, Voter, effective_voters, epoch_of, offset_of,
 };
 use super::{MetadataDisk, QuorumError};
 use logbus_log::LogError;
 use logbus_log::storage::CheckpointName;
-use logbus_model::Uuid;
 
 /// How long a heartbeat waits for openraft's response.
 const HEARTBEAT_WAIT: Duration = Duration::from_millis(10);
@@ -32,10 +31,11 @@ const HEARTBEAT_WAIT: Duration = Duration::from_millis(10);
 /// Serves the requests of other voters.
 pub(super) struct PeerHandler {
     pub(super) raft: Raft<Types, StateMachine>,
-    pub(super) cluster_id: String,
-    pub(super) node_id: i32,
-    /// The id of this node's metadata directory.
-    pub(super) directory_id: Uuid,
+    pub(super) identity: Identity,
+    /// The committed voter set, once the Raft engine has reported it.
+    pub(super) voters: watch::Receiver<Option<Vec<Voter>>>,
+    /// The committed voter set until then, from the snapshot or the config.
+    pub(super) initial_voters: Vec<Voter>,
     /// The static voter set from the config.
     pub(super) static_voters: Membership,
     /// The directory that snapshots are written to.
@@ -59,22 +59,13 @@ pub(super) struct IncomingSnapshot {
 impl PeerHandler {
     /// Handles one request.
     pub(super) async fn handle(&self, raw: Bytes) -> Bytes {
-        let response = match PeerRequest::read(raw, &self.cluster_id, self.node_id) {
-            // The voter's earlier votes were lost with its previous directory, so this node must not vote in its place.
-            // It still accepts appends, which carry the current voter set.
-            Ok((voter, PeerRequest::Vote(_) | PeerRequest::PreVote(_)))
-                if !directory_id_matches(voter, self.directory_id) =>
-            {
-                PeerResponse::Rejected(format!(
-                    "the vote request is for directory id {voter}, but this node has {}",
-                    self.directory_id
-                ))
-            }
-            Ok((_, request)) => self.serve(request).await,
-            Err(e) => PeerResponse::Rejected(e.to_string()),
+        let admitted = self.identity.admit(raw, self.voters.borrow().as_deref().unwrap_or(&self.initial_voters));
+        let response = match admitted {
+            Ok(request) => self.serve(request).await,
+            Err(reason) => return PeerResponse::Rejected(reason).write().into(),
         };
         if let PeerResponse::Rejected(reason) = &response {
-            tracing::warn!("rejected a request from another voter: {reason}");
+            tracing::warn!("failed to serve a request from another voter: {reason}");
         }
         response.write().into()
     }
@@ -86,6 +77,10 @@ impl PeerHandler {
             PeerRequest::Heartbeat(request) => self.heartbeat(request).await,
             PeerRequest::Vote(request) => {
                 self.raft.vote(request).await.map_or_else(|e| refused(&e), PeerResponse::Vote)
+            }
+            // The Raft engine may be waiting for the disk, which must not delay a connection for heartbeats.
+            PeerRequest::PreVote(probe) if probe.vote.leader_id.term == PROBE_EPOCH => {
+                PeerResponse::Vote(VoteResponse::new(probe.vote, None, false))
             }
             PeerRequest::PreVote(request) => {
                 self.raft.pre_vote(request).await.map_or_else(|e| refused(&e), PeerResponse::Vote)

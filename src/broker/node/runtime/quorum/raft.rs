@@ -16,15 +16,13 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use super::identity::{Identity, is_voter};
 use super::leadership::{self, LeaderContact, watch_leadership};
 use super::machine::{ApplyProgress, Publish, StateMachine};
 use super::network::{Addresses, Peers};
 use super::peers::PeerHandler;
 use super::store::{Closer, LogStore};
-use super::types::{
-    Membership, Types, Value, Voter, directory_id_matches, is_in_voter_set, kraft_version_of, membership_of, offset_of,
-    voters_of,
-};
+use super::types::{Types, Value, Voter, is_in_voter_set, kraft_version_of, membership_of, offset_of, voters_of};
 use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
     QuorumSettings, QuorumStatus, ReplicaProgress, VoterChange, VoterRefusal, voters,
@@ -33,7 +31,7 @@ use crate::runtime::peers::security::Outbound;
 use logbus_client::ClientConfig;
 use logbus_log::LogError;
 use logbus_log::storage::METADATA_DIR;
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 use logbus_state::voters::ReplicaKey;
 
@@ -110,6 +108,7 @@ pub(super) async fn start_in_mode(
     if !is_in_voter_set(&voters_of(&members), settings) && mode == StartMode::ListedInLog {
         return Err(QuorumError::NotAVoter { node, voters });
     }
+    let initial_voters = voters_of(machine.membership());
     let (image, apply_progress) = (machine.image(), machine.progress());
     let engine_error = |e: &dyn fmt::Display| QuorumError::Engine(e.to_string());
     let timeout = settings.election_timeout_ms.max(200);
@@ -150,6 +149,7 @@ pub(super) async fn start_in_mode(
         listener: outbound.listener.as_str().into(),
         config: Arc::new(client),
         last_heartbeats: Arc::default(),
+        outsiders: Arc::default(),
         addresses: Arc::clone(&addresses),
     };
     let log = store.shared();
@@ -170,9 +170,9 @@ pub(super) async fn start_in_mode(
     ];
     let peer_handler = PeerHandler {
         raft: raft.clone(),
-        cluster_id: settings.cluster_id.clone(),
-        node_id: node,
-        directory_id: settings.directory_id,
+        identity: Identity::of(settings),
+        voters: voters.clone(),
+        initial_voters,
         static_voters: membership_of(&settings.static_voters),
         dir: settings.metadata_dir.join(METADATA_DIR),
         leader_contact,
@@ -196,12 +196,6 @@ pub(super) async fn start_in_mode(
         progress: apply_progress,
     };
     Ok((Arc::new(quorum), image))
-}
-
-/// Returns whether a replica is a voter. With another directory, a voter's node is an observer (KIP-853).
-fn is_voter(membership: &Membership, id: BrokerId, directory_id: Uuid) -> bool {
-    let member = membership.get_node(&id.get());
-    member.is_some_and(|member| directory_id_matches(member.voter(id.get()).directory_id, directory_id))
 }
 
 /// The observers that have fetched from this leader.
@@ -410,7 +404,8 @@ impl Quorum for RaftQuorum {
             // Leave out observers that have just become voters.
             observers: {
                 let observers = self.observers.lock().current(now);
-                observers.into_iter().filter(|o| !is_voter(membership, o.id, o.directory_id)).collect()
+                let voters = voters_of(membership);
+                observers.into_iter().filter(|o| !is_voter(&voters, o.id, o.directory_id)).collect()
             },
             endpoints: membership.nodes().map(|(id, member)| (BrokerId(*id), member.voter(*id).endpoints)).collect(),
         }
@@ -456,7 +451,8 @@ impl Quorum for RaftQuorum {
         let metrics = self.raft.metrics();
         let applied = metrics.borrow_watched().last_applied.as_ref().map_or(Offset::ZERO, |id| offset_of(id).next());
         let result = self.log.read_committed(fetch, applied).inspect_err(|error| self.disk.fail_if_broken(error))?;
-        let votes = is_voter(metrics.borrow_watched().membership_config.membership(), fetch.id, fetch.directory_id);
+        let voters = voters_of(metrics.borrow_watched().membership_config.membership());
+        let votes = is_voter(&voters, fetch.id, fetch.directory_id);
         if fetch.id != BrokerId::NONE && !votes && matches!(result, MetadataFetchResult::Batches { .. }) {
             self.observers.lock().record_fetch(fetch, applied, TimestampMs::now());
         }

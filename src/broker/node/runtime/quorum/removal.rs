@@ -5,9 +5,10 @@
 
 use std::time::Duration;
 
+use super::identity::is_same_quorum;
 use super::kafka_voters::{OtherVoters, VoterPoll, is_apache_kafka};
 use super::observer::leader_known_to;
-use super::types::{directory_id_matches, is_in_voter_set};
+use super::types::{Voter, is_in_voter_set};
 use super::{Quorum, QuorumSettings};
 use crate::runtime::peers::security::Outbound;
 use logbus_client::{ClientConfig, Connection, describe_quorum_request};
@@ -16,7 +17,7 @@ use logbus_model::{BrokerId, ErrorCode};
 /// The time without a leader before each check. A leader contacts its voters much sooner.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Resolves with the other voters once one of them leads a voter set without this node.
+/// Resolves with the other voters once one of them reports that their leader's voter set lacks this node.
 pub(super) async fn wait_for_removal(
     voter: &dyn Quorum,
     settings: &QuorumSettings,
@@ -25,11 +26,15 @@ pub(super) async fn wait_for_removal(
     let poll = VoterPoll::new(settings, outbound);
     loop {
         wait_until_leaderless(voter, settings.node_id).await;
-        let endpoints = voter.status().endpoints;
-        let targets = poll.targets(endpoints.iter().map(|(id, endpoints)| (*id, &endpoints[..])));
-        for (id, address) in &targets {
-            let listed = is_listed_by_leader(*id, address, &poll.client, settings);
-            if tokio::time::timeout(CHECK_INTERVAL, listed).await == Ok(Some(false)) {
+        let known = voter.status().voter_set();
+        let targets = poll.targets(&known);
+        for target in &targets {
+            let reported =
+                tokio::time::timeout(CHECK_INTERVAL, voters_of_leader(&target.address, &poll.client, settings)).await;
+            if let Ok(Some(reported)) = reported
+                && is_same_quorum(&known, &reported)
+                && !is_in_voter_set(&reported, settings)
+            {
                 return OtherVoters(targets);
             }
         }
@@ -67,20 +72,17 @@ async fn wait_until_leaderless(quorum: &dyn Quorum, node: BrokerId) {
     std::future::pending().await
 }
 
-/// Returns whether a controller lists this node as a voter, or `None` unless it responds as this cluster's leader.
-async fn is_listed_by_leader(
-    id: Option<BrokerId>,
-    address: &str,
-    client: &ClientConfig,
-    settings: &QuorumSettings,
-) -> Option<bool> {
+/// Returns the voter set of a controller's leader, without endpoints, or `None` if it has no leader in this cluster.
+async fn voters_of_leader(address: &str, client: &ClientConfig, settings: &QuorumSettings) -> Option<Vec<Voter>> {
     let connection = Connection::open(address, client).await.ok().filter(|connection| !is_apache_kafka(connection))?;
-    if leader_known_to(&connection, &settings.cluster_id, client.request_timeout).await.ok()? != id {
-        return None;
-    }
+    // DescribeQuorum does not check the cluster ID.
+    leader_known_to(&connection, &settings.cluster_id, client.request_timeout).await.ok()??;
     let response = connection.send(&describe_quorum_request()).await.ok()?;
     let quorum = response.topics.first()?.partitions.first()?;
-    let mut own = quorum.current_voters.iter().filter(|voter| voter.replica_id == settings.node_id.get());
-    let is_listed = own.any(|voter| directory_id_matches(voter.replica_directory_id, settings.directory_id));
-    (quorum.error_code == ErrorCode::None.code()).then_some(is_listed)
+    let voters = quorum.current_voters.iter().map(|voter| Voter {
+        id: BrokerId(voter.replica_id),
+        directory_id: voter.replica_directory_id,
+        endpoints: Vec::new(),
+    });
+    (quorum.error_code == ErrorCode::None.code()).then(|| voters.collect())
 }

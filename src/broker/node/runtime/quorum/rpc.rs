@@ -10,7 +10,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeader
 
 use super::entries::{from_batch, to_batches};
 use super::types::{Entry, LogId, Membership, Types, Vote, log_id};
-use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
+use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_wire::batch::{batches, validate_crc};
 use logbus_wire::codec::{DecodeError, Put as _, Reader, Writer};
 
@@ -155,6 +155,17 @@ fn read_entries(raw: &Bytes) -> Result<Vec<Entry>, PeerError> {
 }
 
 impl PeerRequest {
+    /// Returns the leader or candidate that sent this request.
+    pub(super) fn sender(&self) -> BrokerId {
+        let vote = match self {
+            PeerRequest::Append(request) | PeerRequest::Heartbeat(request) => &request.vote,
+            PeerRequest::Vote(request) | PeerRequest::PreVote(request) => &request.vote,
+            PeerRequest::TransferLeader(request) => request.from_leader(),
+            PeerRequest::Snapshot(chunk) => &chunk.vote,
+        };
+        BrokerId(vote.leader_id.voted_for)
+    }
+
     /// Encodes this request for the voter with node id `target` and `directory_id`.
     pub(super) fn write(&self, cluster_id: &str, target: i32, directory_id: Uuid) -> Result<Vec<u8>, std::io::Error> {
         let mut out = Writer::new();

@@ -6,7 +6,7 @@ use openraft::impls::leader_id_std;
 use openraft::vote::RaftLeaderId as _;
 use serde::{Deserialize, Serialize};
 
-use super::QuorumSettings;
+use super::{QuorumSettings, is_voter};
 use logbus_log::storage::VoterEndpoint;
 use logbus_model::{BrokerId, LeaderEpoch, Offset, Uuid};
 
@@ -125,17 +125,9 @@ pub(super) fn effective_voters(log: Membership, static_voters: &Membership) -> M
     if is_static { static_voters.clone() } else { log }
 }
 
-/// Returns whether a voter's directory id `given` matches this node's `own`. A voter's identity is lost with its
-/// directory (KIP-853). Static voters have no directory id and match any.
-pub(super) fn directory_id_matches(given: Uuid, own: Uuid) -> bool {
-    given.is_zero() || given == own
-}
-
 /// Returns whether this node, with its current directory id, is in the voter set.
 pub(super) fn is_in_voter_set(voters: &[Voter], settings: &QuorumSettings) -> bool {
-    voters
-        .iter()
-        .any(|voter| voter.id == settings.node_id && directory_id_matches(voter.directory_id, settings.directory_id))
+    is_voter(voters, settings.node_id, settings.directory_id)
 }
 
 pub(super) fn voters_of(membership: &Membership) -> Vec<Voter> {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::super::{Leadership, MetadataDisk, QuorumError, QuorumSettings};
+use super::super::{Leadership, METADATA_TOPIC, MetadataDisk, QuorumError, QuorumSettings};
 use super::ObserverKind;
 use super::local_log::LocalLog;
 use crate::runtime::peers::security::Outbound;
@@ -25,8 +25,6 @@ use logbus_wire::messages::fetch_snapshot::{
     FetchSnapshotRequestTopicSnapshot,
 };
 
-/// The topic of the metadata log.
-const METADATA_TOPIC: &str = "__cluster_metadata";
 /// `MaxFetchWaitMs` of KRaft.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 /// Maximum bytes per fetch. KRaft's `MAX_FETCH_SIZE` is 1 MiB, but batches here are read whole.
@@ -200,6 +198,31 @@ impl Follower {
         self.leadership.send_if_modified(|now| now.leader.take().is_some());
     }
 
+    /// Forgets an epoch that may have no leader in this quorum. It would hide every leader of a lower epoch.
+    fn forget_epoch(&self) {
+        self.controllers.send_modify(|known| known.epoch = LeaderEpoch::NONE);
+    }
+
+    /// Refuses a leader whose response would discard applied records. They were committed, so it leads another quorum.
+    fn check_keeps_applied(&self, address: &str, data: &PartitionData) -> Result<(), FollowError> {
+        let local_log = self.local_log.lock();
+        let kept = if data.snapshot_id.end_offset >= 0 {
+            Offset(data.snapshot_id.end_offset)
+        } else if let Some((epoch, end)) = divergence(data) {
+            local_log.truncation_offset(epoch, end)
+        } else {
+            return Ok(());
+        };
+        if kept >= local_log.applied() {
+            return Ok(());
+        }
+        self.forget_epoch();
+        Err(FollowError::Remote(format!(
+            "{address} leads a metadata log that lacks committed records, so this node does not follow it. Keep this \
+             node's copy, and check whether that controller was formatted again: see docs/broker/replace-a-node.md"
+        )))
+    }
+
     /// Updates the known leader from a response, unless the response has an older epoch.
     fn update_leader(&self, response: &FetchResponse, data: &PartitionData) {
         let current_leader = &data.current_leader;
@@ -284,8 +307,11 @@ impl Follower {
                 }
                 return Ok(());
             }
-            // This controller has not heard of the latest election yet.
+            // This controller has not heard of the latest election yet, or that election had no winner.
             ErrorCode::UnknownLeaderEpoch => {
+                if data.current_leader.leader_id >= 0 {
+                    self.forget_epoch();
+                }
                 self.connection = None;
                 self.forget_leader();
                 tokio::time::sleep(RETRY_BACKOFF).await;
@@ -293,6 +319,7 @@ impl Follower {
             }
             code => return Err(refused("Fetch of the metadata log", code.code())),
         }
+        self.check_keeps_applied(connection.address(), data)?;
         let Leadership { leader, epoch, .. } = *self.leadership.borrow();
         self.with_local_log(move |local_log| local_log.record_leader(leader, epoch)).await?;
         if data.snapshot_id.end_offset >= 0 {
@@ -300,8 +327,7 @@ impl Follower {
                 CheckpointName { end: Offset(data.snapshot_id.end_offset), epoch: LeaderEpoch(data.snapshot_id.epoch) };
             return self.fetch_snapshot(&connection, name).await;
         }
-        if data.diverging_epoch.epoch >= 0 || data.diverging_epoch.end_offset >= 0 {
-            let (epoch, end) = (LeaderEpoch(data.diverging_epoch.epoch), Offset(data.diverging_epoch.end_offset));
+        if let Some((epoch, end)) = divergence(data) {
             return self.with_local_log(move |local_log| local_log.truncate(epoch, end)).await;
         }
         let (records, high_watermark) = (data.records.clone(), Offset(data.high_watermark));
@@ -380,6 +406,13 @@ impl Follower {
     }
 }
 
+/// Returns the last epoch that both logs have and its end in the leader's, if the logs diverge.
+fn divergence(data: &PartitionData) -> Option<(LeaderEpoch, Offset)> {
+    let diverging = &data.diverging_epoch;
+    (diverging.epoch >= 0 || diverging.end_offset >= 0)
+        .then_some((LeaderEpoch(diverging.epoch), Offset(diverging.end_offset)))
+}
+
 fn metadata_fetch(cluster_id: &str, replica: BrokerId, max_wait: Duration, partition: FetchPartition) -> FetchRequest {
     let partition =
         FetchPartition { partition: 0, log_start_offset: -1, partition_max_bytes: FETCH_BYTES, ..partition };
@@ -402,17 +435,18 @@ fn fetch_version(connection: &Connection) -> Result<i16, String> {
     version.ok_or_else(|| format!("{} is not a controller: it does not support Fetch", connection.address()))
 }
 
-/// Returns the leader that a controller knows. It sends a Fetch with a stale epoch, because DescribeQuorum needs an ACL
+/// Returns the leader that a controller knows, and its epoch. It sends a Fetch with a stale epoch, because DescribeQuorum needs an ACL
 /// that nodes may not have.
 pub(in super::super) async fn leader_known_to(
     connection: &Connection,
     cluster_id: &str,
     timeout: Duration,
-) -> Result<Option<BrokerId>, String> {
+) -> Result<Option<(BrokerId, LeaderEpoch)>, String> {
     let partition = FetchPartition { current_leader_epoch: 0, last_fetched_epoch: 0, ..FetchPartition::default() };
     let request = metadata_fetch(cluster_id, BrokerId::NONE, Duration::ZERO, partition);
     let response =
         connection.send_in(&request, fetch_version(connection)?, timeout).await.map_err(|e| e.to_string())?;
     let partition = response.responses.first().and_then(|topic| topic.partitions.first());
-    Ok(partition.map(|data| BrokerId(data.current_leader.leader_id)).filter(|id| id.get() >= 0))
+    let leader = partition.map(|data| &data.current_leader).filter(|leader| leader.leader_id >= 0);
+    Ok(leader.map(|leader| (BrokerId(leader.leader_id), LeaderEpoch(leader.leader_epoch))))
 }

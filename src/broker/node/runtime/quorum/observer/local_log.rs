@@ -180,17 +180,20 @@ impl LocalLog {
         })
     }
 
-    /// Truncates the records that the leader does not have, from `end` on. Never truncates committed records.
-    pub(super) fn truncate(&mut self, epoch: LeaderEpoch, end: Offset) -> Result<(), LogError> {
+    /// Returns the first offset that is not applied to the image.
+    pub(super) const fn applied(&self) -> Offset {
+        self.applied
+    }
+
+    /// Returns the first offset that the leader may not have, given that `epoch` ends at `end` in its log.
+    pub(super) fn truncation_offset(&self, epoch: LeaderEpoch, end: Offset) -> Offset {
         let (own_epoch, own_end) = self.log.end_offset_for_epoch(epoch);
-        let to = if own_epoch == epoch { own_end.min(end) } else { own_end.max(self.snapshot_end()) };
-        if to < self.applied {
-            let applied = self.applied;
-            return Err(corrupt(
-                &self.dir,
-                format!("the leader's log diverges at offset {to}, below the applied offset {applied}"),
-            ));
-        }
+        if own_epoch == epoch { own_end.min(end) } else { own_end.max(self.snapshot_end()) }
+    }
+
+    /// Truncates the records that the leader does not have. The caller has checked that none of them is applied.
+    pub(super) fn truncate(&mut self, epoch: LeaderEpoch, end: Offset) -> Result<(), LogError> {
+        let to = self.truncation_offset(epoch, end);
         tracing::info!(offset = to.get(), "truncating the metadata log to where it diverges from the leader's");
         truncation::truncate(&mut self.log, to)
     }
