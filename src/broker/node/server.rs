@@ -39,7 +39,7 @@ use self::listeners::Listeners;
 use self::metadata_plane::MetadataPlane;
 pub use self::registration::host_name;
 use self::registration::{advertised, broker_registration};
-use self::sockets::{Address, addresses_of, bind};
+use self::sockets::{Address, Bound, Listening, addresses_of, bind, listen};
 use self::supervisor::Supervisor;
 use super::runtime::audit::Audit;
 use super::runtime::broker::Broker;
@@ -78,7 +78,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// The metadata directory has no cluster id.
-    #[error("{} is not formatted: run `logbus storage format --config FILE --cluster-id $(logbus storage random-uuid)`", .0.display())]
+    #[error("{} is not formatted: mount its disk, or format it with the ID of this node's cluster", .0.display())]
     NotFormatted(PathBuf),
     /// The config is invalid or needs a feature that this version does not support.
     #[error("{0}")]
@@ -140,7 +140,6 @@ impl Server {
         let (controller_sockets, sockets) = bind(&config).await?;
         let (controller_addresses, addresses) = (addresses_of(&controller_sockets)?, addresses_of(&sockets)?);
         let control_plane = ControlPlane::start()?;
-        let controller_sockets = control_plane.adopt(controller_sockets)?;
         let joining = MetadataPlane::start(&config, quorum_settings, &to_controllers, &controller_addresses);
         let (metadata_plane, history) = control_plane.enter_async(joining).await?;
 
@@ -153,15 +152,16 @@ impl Server {
 
         // Other voters and brokers need the controller listeners before this node can become ready.
         let mut listeners = Listeners::new(&broker, certificates);
+        let controller_sockets = control_plane.enter(|| listen(controller_sockets, &config))?;
         control_plane.enter(|| listeners.serve(controller_sockets, None));
         metadata_plane.register_controller(&config);
         let lifecycle = incarnation.map(|id| control_plane.enter(|| start_lifecycle(&broker, &addresses, id)));
         control_plane.enter(|| Supervisor::start(&broker, lifecycle.clone(), &health))?;
-        tokio::select! {
-            () = join_cluster(&broker, lifecycle.as_deref()) => {}
+        let sockets = tokio::select! {
+            sockets = join_cluster(&broker, lifecycle.as_deref(), sockets) => sockets?,
             reason = health.failed() => return Err(io::Error::other(reason).into()),
             reason = metadata_plane.quorum.failed() => return Err(QuorumError::Engine(reason).into()),
-        }
+        };
 
         let task_group = broker.replication.task_group();
         let has_spare_workers = tokio::runtime::Handle::current().metrics().num_workers() > 1;
@@ -299,17 +299,22 @@ fn start_lifecycle(broker: &Broker, addresses: &[Address], incarnation: Uuid) ->
     Lifecycle::start(settings, broker.controller.clone(), metadata, Some(replicas)).0
 }
 
-/// Waits until a broker is unfenced, and starts its replication. A dedicated controller only waits for a quorum leader.
-async fn join_cluster(broker: &Broker, lifecycle: Option<&Lifecycle>) {
+/// Waits until a broker is unfenced, and starts its replication. Returns its sockets, which listen by then. A dedicated
+/// controller only waits for a quorum leader.
+async fn join_cluster(broker: &Broker, lifecycle: Option<&Lifecycle>, sockets: Bound) -> Result<Listening, StartError> {
     let Some(lifecycle) = lifecycle else {
         _ = broker.controller.leadership().wait_for(|now| now.leader.is_some()).await;
-        return;
+        return Ok(Listening::new());
     };
     let (reports, metadata) = (Arc::clone(&broker.directories), Arc::clone(&broker.metadata));
     tokio::spawn(directory_reports::run(reports, broker.id, metadata, broker.controller.clone()));
+    // Clients and followers connect as soon as they see that the broker is unfenced, which can be before it does.
+    lifecycle.wait_until_caught_up().await;
+    let sockets = listen(sockets, &broker.config)?;
     _ = lifecycle.state().wait_for(|state| *state == BrokerState::Running).await;
     broker.metadata.wait_unfenced(broker.id).await;
     broker.replicas.started();
     broker.replication.start();
     tokio::spawn(isr::run(broker.isr_context(), Arc::new(broker.controller.clone())));
+    Ok(sockets)
 }

@@ -1,4 +1,4 @@
-//! Logs the dynamic configs that have no effect.
+//! Logs the configs that have no effect because of what the cluster stores.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use tracing::{error, warn};
 
 use super::broker::Broker;
 use super::config_rules::{accepts_tiered_topics, scope_of};
-use logbus_config::{Warning, effect};
+use logbus_config::{BrokerConfig, Warning, effect};
 use logbus_model::BrokerId;
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
 
@@ -19,11 +19,29 @@ pub(crate) fn start(broker: &Broker) {
     let (node, (image, mut updates)) = (broker.id, broker.metadata.subscribe());
     let tiers = accepts_tiered_topics(&broker.config);
     log_new(node, tiers, &MetadataImage::default(), &image, image.configs().map(|(resource, _)| resource));
+    log_overridden_min_isr(&broker.config, &image);
     tokio::spawn(async move {
         while let Some(update) = updates.recv().await {
             log_new(node, tiers, &update.old, &update.new, update.changes.configs.iter());
         }
     });
+}
+
+/// The first controller copies `min.insync.replicas` from its file to the cluster (KIP-966). So the file's value is
+/// overridden although no operator has set a dynamic one.
+fn log_overridden_min_isr(file: &BrokerConfig, image: &MetadataImage) {
+    const NAME: &str = "min.insync.replicas";
+    let in_file = file.min_insync_replicas();
+    let stored = image.config(&ConfigResource::all_brokers()).and_then(|configs| configs.get(NAME));
+    if let Some(stored) = stored
+        && file.raw(NAME).is_some()
+        && stored.trim() != in_file.to_string()
+    {
+        warn!(
+            "{NAME}={in_file} in the config file has no effect, because the cluster stores {NAME}={stored} for all \
+             brokers; to change that, run `logbus configs set --all-brokers {NAME}={in_file}`"
+        );
+    }
 }
 
 /// Logs one line per config, because thousands of topics may have the same one.

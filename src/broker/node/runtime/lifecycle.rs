@@ -43,6 +43,8 @@ pub struct Lifecycle {
     id: BrokerId,
     epoch: AtomicI64,
     state: watch::Sender<BrokerState>,
+    /// Whether the broker has applied its own registration. It then requests to be unfenced.
+    is_caught_up: watch::Sender<bool>,
     shutdown_requested: AtomicBool,
     wake: Notify,
     /// The source of log directory failures. `None` in tests.
@@ -61,6 +63,7 @@ impl Lifecycle {
             id: BrokerId(settings.registration.broker_id),
             epoch: AtomicI64::new(-1),
             state: watch::Sender::new(BrokerState::Starting),
+            is_caught_up: watch::Sender::new(false),
             shutdown_requested: AtomicBool::new(false),
             wake: Notify::new(),
             replicas,
@@ -77,6 +80,11 @@ impl Lifecycle {
     /// Subscribes to the broker's state.
     pub fn state(&self) -> watch::Receiver<BrokerState> {
         self.state.subscribe()
+    }
+
+    /// Waits until the broker has registered and caught up with the metadata log.
+    pub(crate) async fn wait_until_caught_up(&self) {
+        let _ = self.is_caught_up.subscribe().wait_for(|is_caught_up| *is_caught_up).await;
     }
 
     /// Starts controlled shutdown, in which the controller moves partition leadership away, and waits for it to
@@ -159,6 +167,7 @@ impl Lifecycle {
             if let Some(replicas) = self.replicas.as_ref().filter(|replicas| !replicas.dirs().allows_writes()) {
                 run_blocking(|| replicas.allow_writes());
             }
+            self.is_caught_up.send_replace(true);
         }
         // Below that level, the controller may be too old for a request that has them.
         let cordoning = self.replicas.as_ref().filter(|_| metadata.peek().features().cordons_directories());

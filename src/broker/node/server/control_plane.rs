@@ -7,10 +7,7 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
 
-use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle, Runtime};
-
-use super::sockets::Bound;
 
 /// Two, so that a large controller operation leaves one free for heartbeats.
 const WORKER_THREADS: usize = 2;
@@ -41,12 +38,6 @@ impl ControlPlane {
     pub(super) async fn enter_async<T>(&self, start: impl Future<Output = T>) -> T {
         let mut start = pin!(start);
         poll_fn(|cx| self.enter(|| start.as_mut().poll(cx))).await
-    }
-
-    /// Moves listening sockets to this runtime's I/O driver.
-    pub(super) fn adopt(&self, sockets: Bound) -> io::Result<Bound> {
-        let adopt = |(name, socket): (String, TcpListener)| Ok((name, TcpListener::from_std(socket.into_std()?)?));
-        self.enter(|| sockets.into_iter().map(adopt).collect())
     }
 }
 

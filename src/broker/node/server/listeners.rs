@@ -8,7 +8,7 @@ use tracing::info;
 
 use super::certificates::Certificates;
 use super::settings::{connection_limits, follow_connection_limits};
-use super::sockets::Bound;
+use super::sockets::Listening;
 use crate::net::{KernelTls, Listener, NetContext};
 use crate::runtime::broker::Broker;
 use crate::runtime::config_rules::with_dynamic;
@@ -46,7 +46,7 @@ impl Listeners {
     }
 
     /// Accepts connections on `sockets`, on the current runtime.
-    pub(super) fn serve(&mut self, sockets: Bound, task_group: Option<&TaskGroup>) {
+    pub(super) fn serve(&mut self, sockets: Listening, task_group: Option<&TaskGroup>) {
         for (name, socket) in sockets {
             let tls = self.tls.iter().find(|(known, _)| *known == name).map(|(_, tls)| Arc::clone(tls));
             let listener = Listener::new(name, socket)

@@ -1,4 +1,7 @@
 //! The sockets that a node listens on.
+//!
+//! A node binds them first, so that it fails early if an address is taken. It listens only when it can respond, so that
+//! clients try another node in the meantime (KAFKA-14658).
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,8 +14,10 @@ use logbus_config::{BrokerConfig, Role};
 /// Default maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 1024;
 
-/// Listener names and their sockets.
-pub(super) type Bound = Vec<(String, TcpListener)>;
+/// Listener names and their sockets, which refuse connections.
+pub(super) type Bound = Vec<(String, TcpSocket)>;
+/// Listener names and their sockets, which queue connections.
+pub(super) type Listening = Vec<(String, TcpListener)>;
 /// A listener's name and bound address.
 pub(crate) type Address = (String, SocketAddr);
 
@@ -31,18 +36,32 @@ pub(super) async fn bind(config: &BrokerConfig) -> Result<(Bound, Bound), StartE
         }
         let host = if listener.host.is_empty() { "0.0.0.0" } else { &listener.host };
         let address = logbus_model::address(host, listener.port);
-        let socket =
-            listen(&address, config).await.map_err(|source| StartError::Bind { address: address.clone(), source })?;
+        let socket = bind_name(&address, config)
+            .await
+            .map_err(|source| StartError::Bind { address: address.clone(), source })?;
         if is_controller { &mut controllers } else { &mut brokers }.push((listener.name.clone(), socket));
     }
     Ok((controllers, brokers))
 }
 
-/// Listens on the first address that the name resolves to and that can be bound.
-async fn listen(address: &str, config: &BrokerConfig) -> io::Result<TcpListener> {
+/// Starts to queue connections, for the current runtime.
+pub(super) fn listen(bound: Bound, config: &BrokerConfig) -> Result<Listening, StartError> {
+    let backlog = config.non_default_u32("socket.listen.backlog.size").unwrap_or(BACKLOG);
+    let start = |(name, socket): (String, TcpSocket)| {
+        let address = socket.local_addr()?.to_string();
+        // Connections inherit this option. Without it, they would block the address for a minute after a restart.
+        socket.set_reuseaddr(true)?;
+        let listener = socket.listen(backlog).map_err(|source| StartError::Bind { address, source })?;
+        Ok((name, listener))
+    };
+    bound.into_iter().map(start).collect()
+}
+
+/// Binds the first address that the name resolves to and that can be bound.
+async fn bind_name(address: &str, config: &BrokerConfig) -> io::Result<TcpSocket> {
     let mut last_error = io::Error::new(io::ErrorKind::InvalidInput, "the host name did not resolve to any address");
     for at in tokio::net::lookup_host(address).await? {
-        match listen_at(at, config) {
+        match bind_at(at, config) {
             Ok(socket) => return Ok(socket),
             Err(e) => last_error = e,
         }
@@ -52,15 +71,22 @@ async fn listen(address: &str, config: &BrokerConfig) -> io::Result<TcpListener>
 
 /// Accepted sockets inherit the buffer sizes of the listening socket. Unless they are configured, the kernel tunes them
 /// automatically.
-fn listen_at(at: SocketAddr, config: &BrokerConfig) -> io::Result<TcpListener> {
+fn bind_at(at: SocketAddr, config: &BrokerConfig) -> io::Result<TcpSocket> {
     let socket = if at.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(true)?;
     if let Some(bytes) = config.non_default_u32("socket.send.buffer.bytes") {
         socket.set_send_buffer_size(bytes)?;
     }
     if let Some(bytes) = config.non_default_u32("socket.receive.buffer.bytes") {
         socket.set_recv_buffer_size(bytes)?;
     }
-    socket.bind(at)?;
-    socket.listen(config.non_default_u32("socket.listen.backlog.size").unwrap_or(BACKLOG))
+    // With SO_REUSEADDR, another process could take the address until this one listens. So it is set only if the
+    // connections of an earlier process still have the address.
+    match socket.bind(at) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+            socket.set_reuseaddr(true)?;
+            socket.bind(at)?;
+        }
+        result => result?,
+    }
+    Ok(socket)
 }

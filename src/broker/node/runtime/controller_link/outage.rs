@@ -29,10 +29,16 @@ fn format_outage(span: Span) -> String {
     format!("since {} (for {})", since.strftime("%Y-%m-%d %H:%M:%SZ"), format_duration(span.lasted_ms))
 }
 
-fn log(notice: Notice) {
+/// `had_controller` is whether this node has been in contact with a controller since it started.
+fn log(notice: Notice, had_controller: bool) {
     match notice {
+        Notice::Begun(span) if !had_controller => tracing::warn!(
+            "no active controller {}: this node cannot join the cluster until a majority of the controllers is \
+             available. If they are running, test the connections with `logbus doctor --node FILE`",
+            format_outage(span)
+        ),
         Notice::Begun(span) => tracing::warn!(
-            "no active controller {}: this broker keeps serving the partitions it leads, but topics, configs and \
+            "no active controller {}: running brokers keep serving the partitions they lead, but topics, configs and \
              leaders cannot change until a majority of the controllers is available",
             format_outage(span)
         ),
@@ -53,12 +59,14 @@ impl ControllerLink {
     /// Logs the periods without an active controller. Runs for the life of the node.
     pub async fn monitor_outages(self) {
         let mut leadership = self.leadership();
+        let mut had_controller = false;
         loop {
             let has_controller = leadership.borrow_and_update().leader.is_some();
+            had_controller |= has_controller;
             let wait = {
                 let (mut absence, now) = (self.inner.absence.lock(), now());
                 if let Some(notice) = absence.poll(has_controller, now) {
-                    log(notice);
+                    log(notice, had_controller);
                 }
                 absence.next_notice_ms(now)
             };
