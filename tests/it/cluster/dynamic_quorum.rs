@@ -293,8 +293,8 @@ fn a_leader_that_returns_at_once_with_an_empty_disk_becomes_a_listed_observer() 
     done(broker, "topics create before");
     assert!(wait_until(|| others.iter().all(|node| node.snapshot().is_some() && node.log().contains("votes=true"))));
 
-    let mut empty = Node::format(1, Roles::Both { broker, controller: ports[0] }, ports[1]);
-    fs::remove_dir_all(empty.data()).unwrap();
+    let mut empty = Node { home: tempfile::tempdir().unwrap(), id: 1, process: None };
+    empty.configure(Roles::Both { broker, controller: ports[0] }, ports[1]);
     empty.format_data("-N");
     drop(one);
     empty.start();

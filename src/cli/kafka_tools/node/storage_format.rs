@@ -5,6 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use crate::node::storage_scram;
+use logbus_cli_common::run_future::run_future;
 use logbus_config::{BrokerConfig, Role};
 use logbus_kafka_common::grammar::argparse::Namespace;
 use logbus_kafka_common::grammar::usage::Stop;
@@ -78,6 +79,9 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
         ignore_formatted: options.has("--ignore-formatted"),
         now: TimestampMs::now(),
     };
+    if standalone && !metadata_dir.join(META_PROPERTIES_FILE).exists() {
+        run_future(logbus_node_client::refuse_second_quorum(config, request.cluster_id))?.map_err(Stop::Failure)?;
+    }
     let mut report =
         format_with_voters(&request, &voters, &mut Uuid::random).map_err(|error| format_failure(&error, &request))?;
     report::set_kind(report::ACTIONS);

@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 
 use self::container::Variables;
 use self::status_socket::Status;
+use crate::commands::storage::format::{cluster_id_hint, names_other_controllers};
 use crate::error::{CliError, Exit};
 use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
@@ -148,7 +149,10 @@ async fn serve(config: BrokerConfig, status_path: Option<&Path>, from_env: bool)
     // Startup may have to wait for other voters. It is safe to abort at any time, because nothing has been acknowledged
     // yet.
     let server = tokio::select! {
-        server = Server::start(config) => server.map_err(start_error)?,
+        server = Server::start(config.clone()) => match server {
+            Ok(server) => server,
+            Err(error) => return Err(start_error(error, &config).await),
+        },
         _ = terminate.recv() => return Ok(Exit::Done),
         _ = interrupt.recv() => return Ok(Exit::Done),
     };
@@ -277,19 +281,18 @@ pub(crate) async fn bind_registry(address: &str, setting: &str) -> Result<TcpLis
     Ok(listener)
 }
 
-fn start_error(error: StartError) -> CliError {
-    let hint = match &error {
-        StartError::Bind { .. } => {
-            Some("choose another address with --listener, or stop the process that is using this one")
-        }
-        StartError::NotFormatted(_) => {
-            Some("format it with `logbus storage format`; `logbus broker` only formats automatically without --config")
-        }
-        _ => None,
-    };
+async fn start_error(error: StartError, config: &BrokerConfig) -> CliError {
     let failed = CliError::failed(error.to_string());
-    match hint {
-        Some(hint) => failed.with_hint(hint),
-        None => failed,
+    match error {
+        StartError::Bind { .. } => {
+            failed.with_hint("choose another address with --listener, or stop the process that is using this one")
+        }
+        StartError::NotFormatted(_) if names_other_controllers(config) => {
+            failed.with_hint(cluster_id_hint(config).await)
+        }
+        StartError::NotFormatted(_) => failed.with_hint(
+            "format it with `logbus storage format`; `logbus broker` only formats automatically without --config",
+        ),
+        _ => failed,
     }
 }

@@ -1,15 +1,13 @@
 //! Security of this node's outgoing connections to other nodes. It must match the remote listener, and is taken from
 //! this node's config of the same listener.
 
-mod jaas_file;
-
 use std::fmt;
 
 use tracing::warn;
 
 use logbus_client::security::Tls;
 use logbus_client::{Properties, Security};
-use logbus_config::{BrokerConfig, Role, Scope, SecurityProtocol, table};
+use logbus_config::{BrokerConfig, Role};
 use logbus_credentials::ListenerTls;
 
 pub use crate::compat::runtime_peers_security::*;
@@ -42,45 +40,16 @@ impl PeerKind {
     pub fn listener(self, config: &BrokerConfig) -> String {
         match self {
             PeerKind::Brokers => config.inter_broker_listener_name(),
-            PeerKind::Controllers => {
-                config.controller_listener_names().first().map(|name| name.to_ascii_uppercase()).unwrap_or_default()
-            }
+            PeerKind::Controllers => logbus_node_client::controller_listener(config),
         }
     }
 
     /// Returns the client config for that listener.
     pub fn properties(self, config: &BrokerConfig) -> Properties {
-        let listener = self.listener(config);
-        let protocol = protocol_of(config, &listener);
-        let mechanism = match self {
-            PeerKind::Brokers => config.listener_value(&listener, "sasl.mechanism.inter.broker.protocol"),
-            PeerKind::Controllers => config.listener_value(&listener, "sasl.mechanism.controller.protocol"),
-        };
-        let mechanism = mechanism.unwrap_or("GSSAPI").trim();
-        let mut properties = Properties::default();
-        properties.set("security.protocol", protocol.name());
-        for name in table::all(Scope::Broker).map(|setting| setting.name) {
-            let value = match name {
-                _ if name.starts_with("ssl.") => config.listener_value(&listener, name),
-                // JAAS config is per mechanism, as in `listener.name.internal.plain.sasl.jaas.config`.
-                _ if name.starts_with("sasl.") => {
-                    let own = format!("{}.{name}", mechanism.to_ascii_lowercase());
-                    let shared = || config.listener_value(&listener, name).filter(|_| name != "sasl.jaas.config");
-                    config.listener_value(&listener, &own).or_else(shared)
-                }
-                _ => None,
-            };
-            if let Some(value) = value {
-                properties.set(name, value);
-            }
+        match self {
+            PeerKind::Brokers => logbus_node_client::to_brokers(config),
+            PeerKind::Controllers => logbus_node_client::to_controllers(config),
         }
-        if properties.get("sasl.jaas.config").is_none()
-            && let Some(login) = jaas_file::own_login(&listener, mechanism)
-        {
-            properties.set("sasl.jaas.config", &login);
-        }
-        properties.set("sasl.mechanism", mechanism);
-        properties
     }
 }
 
@@ -153,18 +122,6 @@ fn test_handshake(properties: &Properties, own: &ListenerTls) -> Result<(), Stri
              {failure}"
         )
     })
-}
-
-/// Returns the security protocol of a listener, which need not belong to this node.
-fn protocol_of(config: &BrokerConfig, listener: &str) -> SecurityProtocol {
-    let map = config.raw("listener.security.protocol.map").unwrap_or_default();
-    let parse_entry = |entry: &str| {
-        let (name, protocol) = entry.trim().rsplit_once(':')?;
-        name.trim().eq_ignore_ascii_case(listener).then(|| SecurityProtocol::from_name(protocol.trim()))?
-    };
-    // Without the map, a listener's name is its protocol, and controller listeners use PLAINTEXT.
-    let named = || SecurityProtocol::from_name(listener).filter(|_| map.is_empty());
-    map.split(',').find_map(parse_entry).or_else(named).unwrap_or(SecurityProtocol::Plaintext)
 }
 
 #[cfg(test)]

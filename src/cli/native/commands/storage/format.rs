@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
 use logbus_broker::format::bootstrap_values;
@@ -11,7 +12,8 @@ use logbus_kafka_tools::node::storage_scram;
 use logbus_log::LogError;
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, VoterEndpoint, format_storage};
-use logbus_model::{Properties, TimestampMs, Uuid, address};
+use logbus_model::{Properties, TimestampMs, Uuid};
+use logbus_node_client::{other_controllers, refuse_second_quorum, running_controllers};
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// Format a node's log directories
@@ -78,15 +80,17 @@ impl Args {
             if known_cluster.is_none() {
                 self.refuse_or_warn(
                     "the configuration names other controllers, but no cluster id was given; they reject a node with a different id",
-                    "give every node the same id, with --cluster-id or LOGBUS_CLUSTER_ID (the systemd service reads it from \
-                     /etc/default/logbus); `logbus storage random-uuid` generates one",
+                    &block_on(cluster_id_hint(&config))?,
                 )?;
             }
             if is_sole_voter && is_new_node {
+                if let Some(id) = &known_cluster {
+                    block_on(refuse_second_quorum(&config, id))?.map_err(CliError::failed)?;
+                }
                 self.refuse_or_warn(
                     "controller.quorum.bootstrap.servers names other controllers, but this node would be the only voter of its own quorum",
-                    "format one controller with `logbus kafka-storage format --standalone`, and the others with \
-                     --no-initial-controllers",
+                    "for a new cluster, format one controller with `logbus kafka-storage format --standalone`, and the others \
+                     with --no-initial-controllers; after a lost disk, see docs/broker/replace-a-node.md",
                 )?;
             }
         }
@@ -177,17 +181,24 @@ fn find_cluster_id(dirs: &[PathBuf]) -> Result<Option<String>, CliError> {
 
 /// Returns whether the node is configured to be part of a quorum with a controller other than itself.
 pub(crate) fn names_other_controllers(config: &BrokerConfig) -> bool {
-    let own_voter = format!("{}@", config.node_id());
-    let own_listeners = config.listeners().iter().filter(|listener| config.is_controller_listener(&listener.name));
-    let own_addresses: Vec<String> = own_listeners
-        .chain(config.advertised_controller_listeners())
-        .flat_map(|listener| {
-            [listener.host.as_str(), "localhost", "127.0.0.1"].map(|host| address(host, listener.port))
-        })
-        .collect();
-    !config.has_role(Role::Controller)
-        || config.controller_quorum_voters().iter().any(|voter| !voter.starts_with(&own_voter))
-        || config.controller_quorum_bootstrap_servers().iter().any(|server| !own_addresses.contains(server))
+    !config.has_role(Role::Controller) || !other_controllers(config).is_empty()
+}
+
+/// Returns advice for an unformatted node that is to join other controllers. It names their cluster ID if they respond.
+pub(crate) async fn cluster_id_hint(config: &BrokerConfig) -> String {
+    const HOW: &str = "with --cluster-id or LOGBUS_CLUSTER_ID (the systemd service reads it from /etc/default/logbus)";
+    const REPLACE: &str = "If this node has lost its disk, follow docs/broker/replace-a-node.md";
+    match running_controllers(config).await.first() {
+        Some(controller) => format!(
+            "the controller at {} belongs to cluster {}. {REPLACE}. If it is new, pass that ID to `logbus storage \
+             format` {HOW}",
+            controller.address, controller.cluster_id
+        ),
+        None => format!(
+            "every node needs the same ID: pass it to `logbus storage format` {HOW}. {REPLACE}. For a new cluster, \
+             `logbus storage random-uuid` generates an ID"
+        ),
+    }
 }
 
 /// Returns the endpoints at which other voters reach this node's controller, if it has a controller listener.
