@@ -5,9 +5,7 @@ mod tiers;
 
 pub use self::tiers::Checkpoints;
 use super::rng::Rng;
-use logbus_log::producers::{
-    AppendDecision, AppendOrigin, ProducerRefusal, ProducerRules, ProducerStates, validate_first_sequence,
-};
+use logbus_log::producers::{AppendDecision, AppendOrigin, ProducerRefusal, ProducerRules, ProducerStates};
 use logbus_model::{LeaderEpoch, Offset};
 use logbus_state::replication::ReplicaLog;
 use logbus_wire::batch::BatchHeader;
@@ -150,9 +148,7 @@ impl SimLog {
     /// Returns the rule that the batch violates.
     pub fn validate(&self, header: &BatchHeader) -> Result<AppendDecision, ProducerRefusal> {
         let rules = ProducerRules { origin: AppendOrigin::Client, transaction_v2: false };
-        let result = self.producers.validate(header, rules)?;
-        validate_first_sequence(header, self.end(), rules.origin)?;
-        Ok(result)
+        self.producers.validate(header, rules)
     }
 
     /// Appends a producer's batch in a leader epoch and returns its base offset.

@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use super::error::{AppendError, LogError, ignore_disk_full};
 use super::handle::Log;
-use super::producers::{AppendDecision, AppendOrigin, BatchMeta, ProducerRules, validate_first_sequence};
+use super::producers::{AppendDecision, AppendOrigin, BatchMeta, ProducerRules};
 use super::scan::LogEntry;
 use super::txn_index::AbortedTxn;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
@@ -100,7 +100,7 @@ impl Log {
         }
         let mut markers = SmallVec::<[Option<EndTxnMarker>; 4]>::new();
         for batch in batches {
-            match self.validate_batch(batch, options.producers, self.end)? {
+            match self.validate_batch(batch, options.producers)? {
                 BatchValidation::Append(marker) => markers.push(marker),
                 BatchValidation::Duplicate(original) => return Ok(duplicate_info(&original, options)),
             }
@@ -195,7 +195,7 @@ impl Log {
         if bytes > segment_bytes {
             return Err(AppendError::TooLarge { bytes, segment_bytes });
         }
-        match self.validate_batch(batch, options.producers, base)? {
+        match self.validate_batch(batch, options.producers)? {
             BatchValidation::Duplicate(original) => Ok(PreparedBatch::Duplicate(duplicate_info(&original, options))),
             BatchValidation::Append(marker) => {
                 Ok(PreparedBatch::Append(stamp_header(batch, base, leader_epoch, options.log_append_time)?, marker))
@@ -203,13 +203,8 @@ impl Log {
         }
     }
 
-    /// Validates a batch that would start at `base` against the state of its producer.
-    fn validate_batch(
-        &self,
-        batch: &BatchToAppend<'_>,
-        rules: ProducerRules,
-        base: Offset,
-    ) -> Result<BatchValidation, AppendError> {
+    /// Validates a batch against the state of its producer.
+    fn validate_batch(&self, batch: &BatchToAppend<'_>, rules: ProducerRules) -> Result<BatchValidation, AppendError> {
         let marker = end_txn_marker(batch)?;
         if let Some(marker) = marker {
             self.producers.validate_marker(&batch.header, marker, rules)?;
@@ -218,7 +213,6 @@ impl Log {
         {
             return Ok(BatchValidation::Duplicate(original));
         }
-        validate_first_sequence(&batch.header, base, rules.origin)?;
         Ok(BatchValidation::Append(marker))
     }
 

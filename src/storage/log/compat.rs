@@ -24,13 +24,22 @@ pub(crate) mod producers {
     #[deprecated(note = "use `AppendDecision`")]
     pub use crate::producers::AppendDecision as Judgement;
 
-    #[deprecated(note = "use `validate_first_sequence`")]
-    pub fn judge_beginning(
+    #[deprecated(note = "as in Kafka 4.4, an empty log accepts any first sequence")]
+    pub use validate_first_sequence as judge_beginning;
+
+    #[deprecated(note = "as in Kafka 4.4, an empty log accepts any first sequence")]
+    pub fn validate_first_sequence(
         batch: &logbus_wire::batch::BatchHeader,
         end: logbus_model::Offset,
         origin: crate::producers::AppendOrigin,
     ) -> Result<(), crate::producers::ProducerRefusal> {
-        crate::producers::validate_first_sequence(batch, end, origin)
+        let is_late = end == logbus_model::Offset::ZERO && batch.has_producer_id() && batch.base_sequence.0 > 0;
+        if origin == crate::producers::AppendOrigin::Client && is_late {
+            let producer_id = batch.producer_id;
+            let got = batch.base_sequence;
+            return Err(crate::producers::ProducerRefusal::OutOfOrderSequence { producer_id, expected: None, got });
+        }
+        Ok(())
     }
 }
 

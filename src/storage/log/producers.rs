@@ -108,22 +108,6 @@ pub struct CompletedTxn {
     pub aborted: bool,
 }
 
-/// Validates a producer's first sequence in a log whose end offset is `end`.
-///
-/// If the log has never had a record, nothing can have been deleted. A sequence above 0 then means that earlier batches
-/// are still in flight, and accepting this one would reject them permanently (KAFKA-15591).
-///
-/// # Errors
-/// [`ProducerRefusal::OutOfOrderSequence`], after which the client resends the batches in order.
-pub fn validate_first_sequence(batch: &BatchHeader, end: Offset, origin: AppendOrigin) -> Result<(), ProducerRefusal> {
-    let is_late = end == Offset::ZERO && batch.has_producer_id() && batch.base_sequence.0 > 0;
-    if origin == AppendOrigin::Client && is_late {
-        let (producer_id, got) = (batch.producer_id, batch.base_sequence);
-        return Err(ProducerRefusal::OutOfOrderSequence { producer_id, expected: None, got });
-    }
-    Ok(())
-}
-
 /// The producer state of one log. It allocates nothing while empty.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerStates {

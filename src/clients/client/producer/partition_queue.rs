@@ -26,6 +26,9 @@ pub(super) struct PartitionQueue {
     outstanding: BTreeSet<u64>,
     failed: Vec<Batch>,
     next_sequence: Sequence,
+    /// Whether a batch has completed. A broker accepts any sequence from a producer that it does not know yet, so a
+    /// second batch could overtake the first.
+    has_completed: bool,
     /// Number of epoch bumps for this partition: now, and when the open batch was started.
     epoch_bumps: i16,
     epoch_bumps_at_open: i16,
@@ -85,6 +88,7 @@ impl PartitionQueue {
     /// Returns the size of the next batch, if one can be sent now. Nothing new is sent while batches await a retry,
     /// because the broker accepts sequence numbers only in order.
     pub(super) fn sendable(&self, max_in_flight: usize) -> Option<usize> {
+        let max_in_flight = if self.has_completed { max_in_flight } else { 1 };
         let free = self.failed.is_empty() && self.outstanding.len() < max_in_flight;
         self.ready.front().filter(|_| free).map(|batch| batch.bytes.len())
     }
@@ -104,6 +108,7 @@ impl PartitionQueue {
     /// Marks a batch as completed, successfully or not.
     pub(super) fn done(&mut self, batch: &Batch) {
         self.outstanding.remove(&batch.id);
+        self.has_completed = true;
         self.requeue();
     }
 
@@ -237,8 +242,11 @@ mod tests {
     }
 
     #[test]
-    fn respects_the_in_flight_limit() {
-        let mut queue = queue_with(3);
+    fn sends_the_first_batch_alone_and_then_respects_the_in_flight_limit() {
+        let mut queue = queue_with(4);
+        let first = queue.take().unwrap();
+        assert_eq!(queue.sendable(5), None);
+        queue.done(&first);
         queue.take();
         queue.take();
         assert!(queue.sendable(2).is_none() && queue.sendable(3).is_some());

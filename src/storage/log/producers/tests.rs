@@ -76,18 +76,6 @@ fn a_producer_without_state_may_start_at_any_sequence_except_with_tv2() {
 }
 
 #[test]
-fn a_log_that_never_had_a_record_requires_sequence_zero() {
-    let late = batch(0, 7, 0, 17, 5, false);
-    let refusal = validate_first_sequence(&late, Offset::ZERO, AppendOrigin::Client);
-    assert!(matches!(refusal, Err(ProducerRefusal::OutOfOrderSequence { got: Sequence(17), .. })));
-    // Retention may have deleted earlier batches, and a follower accepts whatever its leader has.
-    for (end, origin) in [(Offset(1), AppendOrigin::Client), (Offset::ZERO, AppendOrigin::Replication)] {
-        assert_eq!(validate_first_sequence(&late, end, origin), Ok(()));
-    }
-    assert_eq!(validate_first_sequence(&batch(0, 7, 0, 0, 5, false), Offset::ZERO, AppendOrigin::Client), Ok(()));
-}
-
-#[test]
 fn replication_is_never_refused() {
     let mut states = ProducerStates::default();
     states.apply(&batch(0, 7, 4, 0, 1, true));

@@ -130,9 +130,8 @@ proptest! {
                     model.retain(|(base, records)| base + i64::from(*records) <= end);
                 }
             }
-            // Continue from the log's producer state, or from 0 if the log never had a record.
-            let forgotten = if log.end_offset() == Offset::ZERO { 0 } else { sequence };
-            sequence = log.producer_states().get(ProducerId(1)).map_or(forgotten, |entry| entry.next_sequence().0);
+            // Continue from the log's producer state.
+            sequence = log.producer_states().get(ProducerId(1)).map_or(sequence, |entry| entry.next_sequence().0);
             prop_assert_eq!(contents(&log), model.clone());
             for (base, records) in &model {
                 let last = base + i64::from(*records) - 1;
