@@ -143,11 +143,10 @@ impl Log {
     /// Syncs the directory, so that no later change of it can survive a power cut without the earlier ones.
     pub(super) fn sync_entries_now(&mut self) -> Result<(), LogError> {
         let sync = self.directory_sync();
-        // Callers put up with a full disk, but a failed sync must never be repeated.
         self.fence_on_error(sync.sync()).map(|()| self.directory_synced(&sync))
     }
 
-    /// Writes a marker durably, and then removes its earlier file. A failed sync fences the log, even on a full disk.
+    /// Writes a marker durably, and then removes its earlier file. A failed sync fences the log.
     pub(super) fn set_marker(&mut self, marker: Marker, offset: Offset) -> Result<(), LogError> {
         self.markers.add(&self.dir, marker, offset)?;
         self.fence_on_error(sync_dir(&self.dir))?;

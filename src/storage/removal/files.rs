@@ -103,7 +103,13 @@ fn refuse_records(path: &Path) -> io::Result<()> {
 
 /// Syncs a directory, which makes file creations, renames and removals in it durable.
 pub fn sync_dir(dir: &Path) -> Result<(), FileError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).at("sync", dir)
+    File::open(dir).and_then(|dir| sync_open_dir(&dir)).at("sync", dir)
+}
+
+/// Syncs a directory that is open. A failure never counts as a full disk, whatever its cause: callers go on after a full
+/// disk, but nothing may rely on entries that could not be synced.
+pub fn sync_open_dir(dir: &File) -> io::Result<()> {
+    dir.sync_all().map_err(io::Error::other)
 }
 
 #[cfg(test)]

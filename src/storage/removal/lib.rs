@@ -19,7 +19,7 @@ mod space;
 pub use error::FileError;
 pub use files::{
     delete_dir, delete_file, holds_records, remove_derived, rename, replace, replace_derived, resize_derived, retire,
-    sync_dir, truncate,
+    sync_dir, sync_open_dir, truncate,
 };
 pub use owner::Owner;
 pub use reason::{Conclusion, Order};

@@ -91,3 +91,36 @@ fn failed_timestamp_lookup_takes_only_its_log_directory_offline() {
         "the directory stays offline after the disk recovers"
     );
 }
+
+#[test]
+fn retention_deletes_a_segment_that_a_full_disk_cannot_rename() {
+    let broker = Broker::with(&["log.retention.check.interval.ms=500", "log.initial.task.delay.ms=0"]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("orders", 1, &["segment.bytes=1048576", "retention.bytes=1000000"]);
+    let produce = || code(&client.produce("orders", 0, batch_of(&[b'x'; 600_000], TimestampMs::now())));
+    assert_eq!(produce(), ErrorCode::None);
+    let first = broker.data().join("orders-0/00000000000000000000.log");
+    let Some(_fault) = InjectedFault::no_space("a failed rename", broker.pid(), "/^rename", &first) else { return };
+    assert_eq!([produce(), produce()], [ErrorCode::None; 2]);
+    assert!(wait_until(|| !first.exists()), "{}", broker.log());
+    assert!(!first.with_added_extension("deleted").exists());
+    assert_eq!(produce(), ErrorCode::None);
+}
+
+#[test]
+fn a_marker_whose_sync_finds_no_space_is_not_taken_for_written() {
+    let mut broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("table", 1, &["cleanup.policy=compact", "segment.bytes=1048576", "flush.messages=1"]);
+    for _ in 0..2 {
+        assert_eq!(code(&client.produce("table", 0, batch_of(&[b'x'; 600_000], TimestampMs::now()))), ErrorCode::None);
+    }
+    let dir = broker.data().join("table-0");
+    let Some(_fault) = InjectedFault::no_space("a failed sync of a marker", broker.pid(), "fsync", &dir) else {
+        return;
+    };
+    broker.terminate();
+    let names: Vec<_> = std::fs::read_dir(&dir).unwrap().map(|file| file.unwrap().file_name()).collect();
+    assert!(names.iter().any(|name| name.to_string_lossy().starts_with("logbus-compacted-to-")), "{names:?}");
+    assert!(!broker.data().join(".kafka_cleanshutdown").exists());
+}

@@ -20,6 +20,11 @@ impl InjectedFault {
         InjectedFault::inject(test, pid, call, file, "error=EIO")
     }
 
+    /// Makes every call fail with ENOSPC.
+    pub fn no_space(test: &str, pid: u32, call: &str, file: &Path) -> Option<InjectedFault> {
+        InjectedFault::inject(test, pid, call, file, "error=ENOSPC")
+    }
+
     /// Blocks every call for longer than any test runs.
     pub fn hang(test: &str, pid: u32, call: &str, file: &Path) -> Option<InjectedFault> {
         InjectedFault::inject(test, pid, call, file, "delay_enter=1000000000")

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
-use logbus_removal::{Order, delete_file, replace_derived, resize_derived};
+use logbus_removal::{Order, delete_file, replace_derived, resize_derived, sync_open_dir};
 
 /// The requirements of a file that [`replace_file`] writes.
 #[doc(hidden)]
@@ -107,7 +107,7 @@ fn remove_on_error(tmp: &Path, written: Result<(), LogError>) -> Result<(), LogE
 pub fn sync_dir(dir: &Path) -> Result<(), LogError> {
     // A bare file name has the empty path as its parent.
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-    OPEN_FILES.open_with_retry(|| File::open(dir)).and_then(|d| d.sync_all()).at("sync", dir)
+    OPEN_FILES.open_with_retry(|| File::open(dir)).and_then(|dir| sync_open_dir(&dir)).at("sync", dir)
 }
 
 #[cfg(test)]

@@ -16,7 +16,8 @@ pub(crate) enum Disposal {
 }
 
 impl Segment {
-    /// Renames the segment's files with the suffix `.deleted` and returns the new paths.
+    /// Renames the segment's files with the suffix `.deleted` and returns the new paths. On a full disk it may delete
+    /// them at once instead.
     pub(crate) fn retire(&mut self, order: Order) -> Result<Vec<PathBuf>, LogError> {
         self.release();
         self.active = None;
@@ -28,8 +29,11 @@ impl Segment {
             }
             let path = self.path(kind);
             let renamed = path.with_added_extension("deleted");
-            if retire(&path, &renamed, order)? {
-                retired.push(renamed);
+            match retire(&path, &renamed, order) {
+                Ok(existed) => retired.extend(existed.then_some(renamed)),
+                // The longer name may need a new block of the directory.
+                Err(error) if error.is_full() => delete_file(&path, order)?,
+                Err(error) => return Err(error.into()),
             }
         }
         Ok(retired)

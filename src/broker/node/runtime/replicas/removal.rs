@@ -168,6 +168,9 @@ impl Replicas {
                 self.delete_later(deleted_dir, delay_ms);
             }
             Ok(false) => {}
+            // The longer name may need a new block of the log directory.
+            Err(failure) if failure.is_full() => logbus_removal::delete_dir(path, order)
+                .unwrap_or_else(|failure| self.cannot_rename(name, path, &failure.into())),
             Err(failure) => self.cannot_rename(name, path, &failure.into()),
         }
     }
