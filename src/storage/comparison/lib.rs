@@ -2,6 +2,7 @@
 //! intact one.
 
 mod divergence;
+mod latest;
 
 use std::cmp::{Ordering, Reverse};
 use std::sync::mpsc::sync_channel;
@@ -24,6 +25,8 @@ pub struct Contents {
     pub end: Offset,
     /// The leader epoch of that batch.
     pub epoch: LeaderEpoch,
+    /// The offset at which its leader epochs start, if it has a batch below that. That is probably its log start offset.
+    pub probable_log_start: Option<Offset>,
 }
 
 impl Contents {
@@ -108,16 +111,26 @@ impl Comparison {
     }
 }
 
+/// Returns whether two replicas have the same latest record for each key, so that compaction explains their other
+/// differences. It reads both again, and keeps the hashes of one replica's keys in memory.
+pub fn have_same_latest_records(one: &Replica, other: &Replica) -> bool {
+    let start = start_of(one).max(start_of(other));
+    latest::digest(one, start).is_some_and(|digest| latest::digest(other, start) == Some(digest))
+}
+
 fn start_of(replica: &Replica) -> Offset {
     replica.segments.first().map_or(Offset::ZERO, |first| first.base).max(replica.log_start())
 }
 
 fn read(replica: &Replica, on_read: &(dyn Fn(u64) + Sync), send: &dyn Fn(Vec<Fingerprint>)) -> Contents {
-    let (mut chunk, mut last) = (Vec::new(), None);
+    let mut chunk = Vec::new();
+    let mut last = None;
+    let mut has_probably_deleted = false;
     let report = replica.check(&mut |_, batch: &ValidBatch| {
         on_read(batch.entry.size);
         if batch.is_placed {
             last = Some(*batch);
+            has_probably_deleted |= replica.is_deleted(&batch.entry, batch.first_offset).is_none();
             chunk.push(Fingerprint::of(batch));
         }
         if chunk.len() == CHUNK {
@@ -128,5 +141,6 @@ fn read(replica: &Replica, on_read: &(dyn Fn(u64) + Sync), send: &dyn Fn(Vec<Fin
     let base = replica.segments.first().map_or(Offset::ZERO, |first| first.base);
     let end = last.map_or(base, |last| last.entry.last_offset.next());
     let epoch = last.and_then(|last| last.entry.header).map_or(LeaderEpoch::NONE, |header| header.leader_epoch);
-    Contents { report, start: start_of(replica), end, epoch }
+    let probable_log_start = replica.epochs_start().filter(|_| has_probably_deleted);
+    Contents { report, start: start_of(replica), end, epoch, probable_log_start }
 }

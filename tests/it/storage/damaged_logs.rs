@@ -146,11 +146,26 @@ impl Case<'_> {
         } else if (0..=last).any(|i| {
             lacks(i) && !self.truth.batches[i].records.is_empty() && self.truth.batches[i].last >= self.source.log_start
         }) {
-            assert!(
-                states[0] != "longest" && (result.code != 0 || self.verdict.not_examined.contains("start")),
-                "{result:?}"
-            );
+            let is_like_compaction = states[0] == "sparser" && self.has_all_latest_records();
+            let is_excused = is_like_compaction || self.verdict.not_examined.contains("start");
+            assert!(states[0] != "longest" && (result.code != 0 || is_excused), "{result:?}");
         }
+    }
+
+    /// Returns whether the intact batches give each key the same latest value as all batches do.
+    fn has_all_latest_records(&self) -> bool {
+        let latest = |is_included: &dyn Fn(usize) -> bool| {
+            let mut values = BTreeMap::new();
+            for (i, batch) in self.truth.batches.iter().enumerate() {
+                let is_committed = batch.transaction.is_none_or(|(_, outcome)| outcome == "committed");
+                if is_included(i) && is_committed && !batch.is_control {
+                    values.extend(batch.records.iter().map(|(offset, (key, value, _))| (key, (*offset, value))));
+                }
+            }
+            values.retain(|_, (offset, value)| value.is_some() && *offset >= self.source.log_start);
+            values
+        };
+        latest(&|_| true) == latest(&|i| self.damaged.is_intact[i] || self.damaged.has_only_other_epoch[i])
     }
 }
 

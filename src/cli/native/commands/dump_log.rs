@@ -308,10 +308,17 @@ impl Run<'_> {
             let error = CliError::usage("a directory's indexes are not verified while its records are printed");
             return Err(error.with_hint("run dump-log on the directory without other options").into());
         }
+        if targets.is_empty() && !self.damage.has_failed {
+            writeln!(self.err, "note: the log directory has no partitions")?;
+            if !reads_logs {
+                // Its checkpoints may show that it should have some.
+                return if args.wants_records() { self.dump_files(&[]) } else { self.check(&[]) };
+            }
+        }
         if reads_logs {
             let all = only_segments(targets, &mut self.damage, self.err);
             return match args.summary {
-                _ if all.is_empty() => Ok(()),
+                _ if all.is_empty() && self.damage.has_failed => Ok(()),
                 Some(summary) => self.summarize(summary, &all),
                 None => self.rebuild(&all),
             };

@@ -75,7 +75,8 @@ impl Gaps<'_> {
             return self.report(covered..first, ", and no snapshot replaces them");
         }
         // Retention advances the first leader epoch after it renames a segment, and before it removes that file.
-        let is_reliable = !(replica.may_be_tiered() || replica.has_retired || replica.has_swap);
+        let is_reliable =
+            !(replica.may_be_tiered() || replica.has_retired || replica.has_swap || replica.set_aside.is_some());
         match replica.epochs.as_ref().ok().and_then(|epochs| epochs.first()).filter(|_| is_reliable) {
             Some(&(_, start)) => {
                 self.report(
@@ -161,7 +162,9 @@ impl Gaps<'_> {
         let is_changing = last.is_some_and(|last| self.checks[last].has_changed);
         // A log without segments and leader epochs has never had a record of its own.
         let had_records = last.is_some() || !epochs.is_empty() || snapshot.is_some();
-        match claim.filter(|(offset, _)| end < limit.min(*offset) && had_records && !is_changing) {
+        // The report of a loss outlives the segments that were set aside with it.
+        let has_expired = last.is_none() && self.replica.set_aside.is_some();
+        match claim.filter(|(offset, _)| end < limit.min(*offset) && had_records && !has_expired && !is_changing) {
             Some((offset, file)) => self.report(end..limit.min(offset), &format!(", which {file} includes")),
             None if !self.replica.was_closed() && last.is_some() => self.unverified.push(Unverified::End),
             None => {}

@@ -36,8 +36,10 @@ pub enum ProblemKind {
     WrongIndex,
     /// A producer snapshot is corrupt, or does not match the log.
     WrongSnapshot,
-    /// `leader-epoch-checkpoint` is corrupt, or does not match a batch.
+    /// `leader-epoch-checkpoint` does not match a batch.
     WrongEpoch,
+    /// `leader-epoch-checkpoint` cannot be parsed, or its entries are out of order. A broker rebuilds it.
+    CorruptEpochs,
     /// Another small file cannot be parsed.
     BadFile,
 }
@@ -59,7 +61,7 @@ impl ProblemKind {
             ProblemKind::MissingIndex => "missing_index",
             ProblemKind::WrongIndex => "wrong_index",
             ProblemKind::WrongSnapshot => "wrong_snapshot",
-            ProblemKind::WrongEpoch => "wrong_epoch",
+            ProblemKind::WrongEpoch | ProblemKind::CorruptEpochs => "wrong_epoch",
             ProblemKind::BadFile => "bad_file",
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use super::log_dir::{Checkpoints, LogDir};
 use super::problem::{Problem, ProblemKind};
@@ -12,6 +12,10 @@ use crate::markers::{Marker, Markers};
 use crate::open::list_file_names;
 use crate::scan::LogEntry;
 use logbus_model::{LeaderEpoch, Offset};
+use logbus_removal::set_aside::Manifest;
+
+/// The longest time that a running broker is expected to take between two renames of a compaction, which it syncs.
+const MAX_SWAP_PAUSE: Duration = Duration::from_secs(5);
 
 /// A file of batches, and its place in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,12 +56,17 @@ pub struct Replica {
     pub(super) epochs: Result<Vec<(LeaderEpoch, Offset)>, Problem>,
     pub(super) checkpoints: Checkpoints,
     pub(super) markers: Markers,
+    /// The manifest, if the records were set aside. The broker then deletes old segments without updating the leader
+    /// epochs, and removes the offset and time indexes.
+    pub(super) set_aside: Option<Manifest>,
     /// Whether a compaction was replacing segments.
     pub(super) has_swap: bool,
     /// The cleaned segments that have not taken their place yet.
     pub(super) swaps: Vec<(Offset, PathBuf)>,
     /// Whether segments wait for their removal.
     pub(super) has_retired: bool,
+    /// The sorted names of all files.
+    names: Vec<String>,
     listed_at: Option<SystemTime>,
 }
 
@@ -77,8 +86,7 @@ impl Replica {
     pub fn open_in(dir: &Path, log_dir: &LogDir) -> Result<Replica, LogError> {
         let listed_at = modified(dir);
         let epochs = read_epochs(&dir.join(LEADER_EPOCH_FILE));
-        let mut names = list_file_names(dir)?;
-        names.sort_unstable();
+        let names = sorted_file_names(dir)?;
         let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
         let name = absolute.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let with_suffix = |suffix: &'static str| names.iter().filter(move |name| name.ends_with(suffix));
@@ -101,24 +109,35 @@ impl Replica {
             epochs,
             checkpoints: log_dir.checkpoints_of(&name),
             markers: Markers::among(&names),
+            // The broker also treats an unreadable manifest as none, and deletes nothing from that directory.
+            set_aside: Manifest::read(dir).ok().flatten(),
             has_swap: with_suffix(".swap").next().is_some(),
             swaps: with_suffix(".log.swap")
                 .filter_map(|name| Some((parse_file_name(name)?.0, dir.join(name))))
                 .collect(),
             has_retired: with_suffix(".log.deleted").next().is_some(),
             name,
+            names,
             listed_at,
         })
     }
 
     /// Returns whether a file was created, renamed or removed since the listing.
     pub fn is_outdated(&self) -> bool {
-        modified(&self.dir) != self.listed_at
+        // The modification time is too coarse to show a change right after the listing.
+        modified(&self.dir) != self.listed_at || !sorted_file_names(&self.dir).is_ok_and(|names| names == self.names)
+    }
+
+    /// Returns whether the listing shows a compaction that was replacing segments moments ago, and is likely to finish.
+    pub fn is_being_compacted(&self) -> bool {
+        let age = self.listed_at.and_then(|at| at.elapsed().ok());
+        self.has_swap && age.is_some_and(|age| age < MAX_SWAP_PAUSE)
     }
 
     /// Returns the offset below which records were deleted by order, although a segment may still have them.
     pub fn log_start(&self) -> Offset {
-        self.checkpoints.log_start.max(self.markers.get(Marker::StartsAt)).unwrap_or_default()
+        let of_manifest = self.set_aside.as_ref().map(|manifest| Offset(manifest.log_start));
+        self.checkpoints.log_start.max(self.markers.get(Marker::StartsAt)).max(of_manifest).unwrap_or_default()
     }
 
     /// Returns the offset at which the leader epochs start. A copy has no other sign of its log start offset.
@@ -162,6 +181,12 @@ impl Replica {
     }
 }
 
+fn sorted_file_names(dir: &Path) -> Result<Vec<String>, LogError> {
+    let mut names = list_file_names(dir)?;
+    names.sort_unstable();
+    Ok(names)
+}
+
 fn modified(dir: &Path) -> Option<SystemTime> {
     fs::metadata(dir).and_then(|dir| dir.modified()).ok()
 }
@@ -172,9 +197,9 @@ fn read_epochs(path: &Path) -> Result<Vec<(LeaderEpoch, Offset)>, Problem> {
         return Ok(Vec::new());
     }
     let epochs = read_leader_epochs(path)
-        .map_err(|error| Problem::from_error(ProblemKind::WrongEpoch, path, Offset::ZERO, &error))?;
+        .map_err(|error| Problem::from_error(ProblemKind::CorruptEpochs, path, Offset::ZERO, &error))?;
     match epochs.windows(2).all(|pair| pair[0].0 < pair[1].0 && pair[0].1 <= pair[1].1) {
         true => Ok(epochs),
-        false => Err(Problem::new(ProblemKind::WrongEpoch, path, Offset::ZERO, "its entries are out of order")),
+        false => Err(Problem::new(ProblemKind::CorruptEpochs, path, Offset::ZERO, "its entries are out of order")),
     }
 }

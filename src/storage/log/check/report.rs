@@ -327,7 +327,8 @@ impl Pass<'_> {
         }
         let [offsets, times, aborts] = files;
         let has_aborts = aborts.problem.is_some();
-        for (file, is_required) in [(offsets, is_sealed), (times, is_sealed), (aborts, has_aborts)] {
+        let needs_indexes = is_sealed && replica.set_aside.is_none();
+        for (file, is_required) in [(offsets, needs_indexes), (times, needs_indexes), (aborts, has_aborts)] {
             self.index_problems.extend(problem_of(file, segment, is_required));
         }
     }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use logbus::model::{LeaderEpoch, Offset, TimestampMs};
 use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
@@ -136,6 +137,111 @@ fn a_comparison_prefers_the_later_epoch_and_warns_of_the_records_that_it_lacks()
         result.code == 5 && result.out.is_empty() && result.err.contains("No replica is the longest"),
         "{result:?}"
     );
+}
+
+/// Writes a compacted log whose records are `(offset, key, value)`, in one leader epoch that starts at the first.
+fn compacted_log(root: &Path, name: &str, records: &[(i64, &str, Option<&str>)]) -> PathBuf {
+    let keyed = |&(offset, key, value): &(i64, &str, Option<&str>)| {
+        let options =
+            BuilderOptions { base_offset: Offset(offset), leader_epoch: LeaderEpoch(1), ..Default::default() };
+        let mut batch = BatchBuilder::new(options);
+        let key = Some(key.as_bytes());
+        batch.append(&RecordToWrite { key, value: value.map(str::as_bytes), ..Default::default() });
+        batch.build().unwrap()
+    };
+    let dir = log_of(root, name, records.iter().map(keyed));
+    fs::write(dir.join("leader-epoch-checkpoint"), format!("0\n1\n1 {}\n", records[0].0)).unwrap();
+    dir
+}
+
+#[test]
+fn compacted_replicas_match_if_each_key_has_the_same_latest_record() {
+    let root = tempfile::tempdir().unwrap();
+    let all = [
+        (0, "deleted", Some("1")),
+        (1, "a", Some("1")),
+        (2, "cold", Some("1")),
+        (3, "deleted", None),
+        (4, "a", Some("2")),
+        (5, "b", Some("1")),
+    ];
+    let whole = compacted_log(root.path(), "whole", &all);
+    let compare = |name: &str, offsets: &[usize]| {
+        let other = compacted_log(root.path(), name, &Vec::from_iter(offsets.iter().map(|offset| all[*offset])));
+        dump_log(&whole, &format!("{} --compare", other.display()))
+    };
+    let cleaned = compare("cleaned", &[2, 4, 5]);
+    assert!(cleaned.code == 0 && cleaned.out.contains("sparser") && !cleaned.err.contains("warning"), "{cleaned:?}");
+    for (name, offsets) in [("lacks-a-key", &[1, 4, 5][..]), ("lacks-a-tombstone", &[0, 2, 4, 5])] {
+        let result = compare(name, offsets);
+        assert!(result.code == 5 && result.err.contains("some keys have another latest record"), "{result:?}");
+    }
+}
+
+#[test]
+fn a_comparison_suspects_a_trim_only_if_a_replica_has_records_below_its_leader_epochs() {
+    let root = tempfile::tempdir().unwrap();
+    let records = [(0, "a", Some("1")), (1, "b", Some("1")), (2, "c", Some("1"))];
+    let [one, two] = ["one", "two"].map(|name| compacted_log(root.path(), name, &records));
+    fs::write(two.join("leader-epoch-checkpoint"), "0\n1\n1 2\n").unwrap();
+    let result = dump_log(&one, &format!("{} --compare", two.display()));
+    assert!(result.err.contains("below offset 2 were probably deleted"), "{result:?}");
+}
+
+#[test]
+fn a_start_repairs_corrupt_leader_epochs_as_the_hint_says() {
+    let mut broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &[]);
+    client.produce_all("t", 0, logbus::wire::compression::Codec::None, [b"a".to_vec(), b"b".to_vec()]);
+    broker.terminate();
+    let replica = broker.data().join("t-0");
+    for contents in ["\0\0\0\0\0\0\0\0", "0\n2\n1 1\n0 0\n"] {
+        fs::write(replica.join("leader-epoch-checkpoint"), contents).unwrap();
+        let result = dump_log(&replica, "");
+        assert!(result.code == 4 && result.err.contains("rebuilds this file from the batches"), "{result:?}");
+        broker.restart();
+        assert_eq!(TestClient::connect(&broker.bootstrap()).read("t", 0, 2).len(), 2);
+        broker.terminate();
+        assert_eq!(dump_log(&replica, "").code, 0);
+    }
+}
+
+#[test]
+fn a_log_directory_without_partitions_is_intact_unless_its_checkpoints_have_some() {
+    let root = tempfile::tempdir().unwrap();
+    fs::write(root.path().join("meta.properties"), "version=1\nnode.id=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qg\n")
+        .unwrap();
+    for options in ["", "-p", "--summary producers", "--rebuild-indexes"] {
+        assert_eq!(dump_log(root.path(), options).code, 0, "{options}");
+    }
+    let document: Value = serde_json::from_str(&dump_log(root.path(), "-o json").out).unwrap();
+    assert_eq!(document["data"], serde_json::json!([]));
+    fs::write(root.path().join("recovery-point-offset-checkpoint"), "0\n1\nt 0 5\n").unwrap();
+    fs::write(root.path().join(".kafka_cleanshutdown"), "").unwrap();
+    let result = dump_log(root.path(), "");
+    assert!(result.code == 4 && result.err.contains("t-0: the directory is missing"), "{result:?}");
+}
+
+#[test]
+fn a_check_waits_for_a_compaction_that_is_replacing_a_segment() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = kafka_log(root.path(), "a");
+    let segment = dir.join("00000000000000000054.log");
+    let swap = segment.with_added_extension("swap");
+    fs::rename(&segment, &swap).unwrap();
+    let set_modified = |time| fs::File::open(&dir).unwrap().set_modified(time).unwrap();
+    set_modified(SystemTime::UNIX_EPOCH);
+    assert!(dump_log(&dir, "").err.contains("a compaction was interrupted"));
+
+    set_modified(SystemTime::now());
+    std::thread::scope(|scope| {
+        let check = scope.spawn(|| dump_log(&dir, ""));
+        std::thread::sleep(Duration::from_millis(300));
+        fs::rename(&swap, &segment).unwrap();
+        let result = check.join().unwrap();
+        assert_eq!(result.code, 0, "{result:?}");
+    });
 }
 
 #[test]

@@ -7,14 +7,14 @@ use serde::Serialize;
 
 use super::Run;
 use super::error::ShowError;
-use super::paths::bytes_of;
+use super::paths::{bytes_of, list_with_checkpoints};
 use super::segments::signed;
 use crate::display::or_empty;
 use crate::error::{CliError, Exit};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::line_for_err;
-use logbus_comparison::Comparison;
+use logbus_comparison::{Comparison, have_same_latest_records};
 use logbus_log::check::{LogDir, Replica, Unverified};
 use logbus_log::files::{parse_dir_name, read_partition_metadata};
 use logbus_model::{Offset, plural};
@@ -37,7 +37,16 @@ struct Row {
     only_here_from: Option<i64>,
     /// The first offset at which it has a batch, and the longest replica a gap.
     fills_gap_at: Option<i64>,
+    /// For a `sparser` replica, whether each key has the same latest record as in the longest one.
+    same_latest_records: Option<bool>,
     problems: Vec<serde_json::Value>,
+}
+
+impl Row {
+    /// Returns whether a consumer that reads it to its end has the same result as with the longest replica.
+    fn matches_longest(&self) -> bool {
+        matches!(self.state, "longest" | "same") || self.same_latest_records == Some(true)
+    }
 }
 
 impl Run<'_> {
@@ -51,8 +60,7 @@ impl Run<'_> {
             bar.set_position(*read);
         });
         let longest = comparison.longest_intact();
-        let rows: Vec<Row> =
-            replicas.iter().enumerate().map(|(i, replica)| row(&comparison, replica, i, longest)).collect();
+        let rows: Vec<Row> = (0..replicas.len()).map(|i| row(&comparison, &replicas, i, longest)).collect();
         let names = || longest.map(|i| dirs[i].display().to_string()).into_iter().collect();
         let text = self.args.output.render("replicas", &rows, names, |_, style| table(&rows, style))?;
         self.out.write_all(text.as_bytes())?;
@@ -64,7 +72,7 @@ impl Run<'_> {
         }
         self.out.flush()?;
         self.damage.print_limits(rows.len(), true, self.err)?;
-        let log_start = longest.and_then(|longest| log_start_warning(&replicas, &replicas[longest]));
+        let log_start = longest.and_then(|longest| log_start_warning(&comparison, &replicas, &replicas[longest]));
         for line in verdict(&rows, longest).into_iter().chain(log_start) {
             writeln!(self.err, "{}", line_for_err(&line))?;
         }
@@ -75,7 +83,7 @@ impl Run<'_> {
                 "warning: {dir} changed while it was read, so this result may be wrong; stop its broker"
             )?;
         }
-        let are_same = rows.iter().all(|row| matches!(row.state, "longest" | "same"));
+        let are_same = rows.iter().all(Row::matches_longest);
         if !are_same && self.damage.exit() == Exit::Done {
             writeln!(
                 self.err,
@@ -95,8 +103,8 @@ fn open(dirs: &[PathBuf]) -> Result<Vec<Replica>, ShowError> {
         (Vec::new(), HashSet::new(), HashSet::new(), HashSet::new());
     for dir in dirs {
         let refuse = |what: &str| CliError::failed(format!("{} {what}", dir.display())).with_hint(HINT);
-        let replica =
-            Replica::open(dir).map_err(|error| CliError::failed(DumpError::from(error).to_string()).with_hint(HINT))?;
+        let replica = list_with_checkpoints(dir)
+            .map_err(|error| CliError::failed(DumpError::from(error).to_string()).with_hint(HINT))?;
         let partition = parse_dir_name(&replica.name).map(|(partition, _)| partition);
         if replica.segments.is_empty() && partition.is_none() {
             return Err(refuse("has no log segments").into());
@@ -118,7 +126,8 @@ fn open(dirs: &[PathBuf]) -> Result<Vec<Replica>, ShowError> {
     Ok(replicas)
 }
 
-fn row(comparison: &Comparison, replica: &Replica, i: usize, longest: Option<usize>) -> Row {
+fn row(comparison: &Comparison, replicas: &[Replica], i: usize, longest: Option<usize>) -> Row {
+    let replica = &replicas[i];
     let contents = &comparison.replicas[i];
     let others = longest.map_or(0..comparison.replicas.len(), |longest| longest..longest + 1);
     let diverges_at = others.filter_map(|other| comparison.diverge_at(i, other)).min();
@@ -144,6 +153,9 @@ fn row(comparison: &Comparison, replica: &Replica, i: usize, longest: Option<usi
         diverges_at: number(diverges_at),
         only_here_from: number(longest.and_then(|longest| comparison.exceeds_from(i, longest))),
         fills_gap_at: number(fills_gap_at),
+        same_latest_records: longest
+            .filter(|_| state == "sparser")
+            .map(|longest| have_same_latest_records(replica, &replicas[longest])),
         problems: contents.report.problems.iter().map(|problem| problem_json(&replica.name, problem)).collect(),
     }
 }
@@ -186,7 +198,14 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
                 "warning: {other} has records from offset {from} on that {name} lacks; keep a copy of it"
             ));
         }
-        if let Some(at) = row.fills_gap_at {
+        match row.same_latest_records {
+            Some(true) => lines.push(format!("{other} differs from it only in what compaction has removed.")),
+            Some(false) => lines.push(format!(
+                "warning: some keys have another latest record in {other} than in {name}; keep a copy of both"
+            )),
+            None => {}
+        }
+        if let Some(at) = row.fills_gap_at.filter(|_| !row.matches_longest()) {
             lines.push(format!(
                 "warning: {other} has records at offset {at}, where {name} has a gap from compaction or from a loss; keep a copy, but do not replay it"
             ));
@@ -202,12 +221,9 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
 }
 
 /// Warns if the longest replica has deleted records. Only a file outside its directory hides them.
-fn log_start_warning(replicas: &[Replica], longest: &Replica) -> Option<String> {
+fn log_start_warning(comparison: &Comparison, replicas: &[Replica], longest: &Replica) -> Option<String> {
     let known = replicas.iter().map(Replica::log_start).max()?;
-    let inside_segment = |replica: &Replica| {
-        replica.epochs_start().filter(|start| replica.segments.first().is_some_and(|first| first.base < *start))
-    };
-    let start = replicas.iter().filter_map(inside_segment).fold(known, Offset::max);
+    let start = comparison.replicas.iter().filter_map(|contents| contents.probable_log_start).fold(known, Offset::max);
     let certainty = if start == known { "were" } else { "were probably" };
     longest.segments.first().filter(|first| first.base < start).map(|_| {
         format!("warning: the records below offset {start} {certainty} deleted, and a copy of the replica serves them unless it gets that log start offset")

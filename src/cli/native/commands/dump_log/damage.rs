@@ -74,6 +74,7 @@ enum Remedy {
     RebuildIndexes,
     RemoveSnapshot,
     CompareEpochs,
+    RebuildEpochs,
     ReplaceFile,
     FindReplica,
     FinishCompaction,
@@ -85,6 +86,7 @@ fn remedy(problem: &Problem) -> Remedy {
         ProblemKind::MissingIndex | ProblemKind::WrongIndex => Remedy::RebuildIndexes,
         ProblemKind::WrongSnapshot => Remedy::RemoveSnapshot,
         ProblemKind::WrongEpoch => Remedy::CompareEpochs,
+        ProblemKind::CorruptEpochs => Remedy::RebuildEpochs,
         ProblemKind::MissingReplica => Remedy::FindReplica,
         ProblemKind::UnfinishedCompaction => Remedy::FinishCompaction,
         _ if problem.is_in_log() => Remedy::ReplaceRecords,
@@ -114,6 +116,9 @@ fn hint(problem: &Problem, has_records: bool) -> String {
         }
         Remedy::CompareEpochs => {
             format!("no checksum shows which of the two is right; replace the replica ({RUNBOOK})")
+        }
+        Remedy::RebuildEpochs => {
+            "no record is affected; a logbus broker rebuilds this file from the batches at its next start".to_owned()
         }
         Remedy::FindReplica => {
             "put the directory back before the broker starts, or let it copy another replica".to_owned()

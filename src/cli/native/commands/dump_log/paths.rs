@@ -5,12 +5,14 @@ use std::io::Write;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::damage::Damage;
 use super::error::{ShowError, print_error};
 use logbus_cli_common::dump_json::partition_of;
+use logbus_log::LogError;
 use logbus_log::check::{LogDir, Replica};
-use logbus_log::files::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, parse_dir_name};
+use logbus_log::files::{LEADER_EPOCH_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, parse_dir_name};
 use logbus_offline::dump::{DumpError, partitions};
 
 /// Consecutive segments of a replica.
@@ -89,15 +91,15 @@ impl Resolver {
     fn replicas_in(&mut self, path: &Path) -> Vec<Result<Arc<Replica>, ShowError>> {
         match partitions(path) {
             Err(error) => vec![Err(error.into())],
-            Ok(dirs) if dirs.is_empty() => {
+            Ok(dirs) if dirs.is_empty() && !path.join(META_PROPERTIES_FILE).exists() => {
                 // A replica's other files may show that it has lost all of its segments.
                 let emptied = self.open(path).ok().filter(|replica| !replica.find_missing(0, &[]).0.is_empty());
                 vec![emptied.ok_or_else(|| ShowError::Message("no log segments in this directory".to_owned()))]
             }
             Ok(dirs) => {
                 let replicas = dirs.iter().map(|dir| self.open(dir)).collect();
-                let own = LogDir::path_of(&path.join("_"));
-                for log_dir in self.log_dirs.iter_mut().filter(|log_dir| log_dir.path == own) {
+                if dirs != [path] {
+                    let log_dir = self.log_dir_of(&path.join("_"));
                     log_dir.problems.extend(log_dir.missing_replicas(&dirs));
                 }
                 replicas
@@ -120,15 +122,40 @@ impl Resolver {
         if let Some(replica) = self.replicas.get(dir) {
             return Ok(Arc::clone(replica));
         }
+        let replica = Arc::new(list_replica(dir, self.log_dir_of(dir)).map_err(DumpError::from)?);
+        self.replicas.insert(dir.to_owned(), Arc::clone(&replica));
+        Ok(replica)
+    }
+
+    /// Returns the checkpoints in the parent of `dir`.
+    fn log_dir_of(&mut self, dir: &Path) -> &mut LogDir {
         let parent = LogDir::path_of(dir);
         let index = self.log_dirs.iter().position(|log_dir| log_dir.path == parent).unwrap_or_else(|| {
             self.log_dirs.push(LogDir::read(&parent));
             self.log_dirs.len() - 1
         });
-        let replica = Arc::new(Replica::open_in(dir, &self.log_dirs[index]).map_err(DumpError::from)?);
-        self.replicas.insert(dir.to_owned(), Arc::clone(&replica));
-        Ok(replica)
+        &mut self.log_dirs[index]
     }
+}
+
+/// Lists a replica. If a running broker is replacing compacted segments, it waits until they are in place.
+fn list_replica(dir: &Path, log_dir: &LogDir) -> Result<Replica, LogError> {
+    const PAUSE: Duration = Duration::from_millis(10);
+    const MAX_PAUSES: usize = 1_000;
+    let mut replica = Replica::open_in(dir, log_dir)?;
+    for _ in 0..MAX_PAUSES {
+        if !replica.is_being_compacted() {
+            break;
+        }
+        std::thread::sleep(PAUSE);
+        replica = Replica::open_in(dir, log_dir)?;
+    }
+    Ok(replica)
+}
+
+/// Like [`list_replica`], with the current checkpoints.
+pub(super) fn list_with_checkpoints(dir: &Path) -> Result<Replica, LogError> {
+    list_replica(dir, &LogDir::read(&LogDir::path_of(dir)))
 }
 
 /// Returns the segments among the targets, each only once. Prints an error for any other file.

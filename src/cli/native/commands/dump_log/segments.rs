@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::paths::{Segments, bytes_of, bytes_to_read};
+use super::paths::{Segments, bytes_of, bytes_to_read, list_with_checkpoints};
 use super::{Run, ShowError};
 use crate::display;
 use crate::style::Style;
@@ -54,26 +54,33 @@ impl Run<'_> {
             self.damage.add_unverified(report.unverified);
         }
         self.out.flush()?;
-        Ok(self.damage.print_limits(all.len(), false, self.err)?)
+        if !all.is_empty() {
+            self.damage.print_limits(all.len(), false, self.err)?;
+        }
+        Ok(())
     }
 }
 
-/// Checks a replica, and again if a running broker may have caused the problems by replacing or deleting files.
+/// Checks a replica, and again if a running broker may have caused the problems by replacing or deleting files. If the
+/// files never stop changing, only the problems that every check has found count.
 fn check_until_settled(replica: &Arc<Replica>, progress: &Progress) -> (Arc<Replica>, Report) {
     const MAX_REPEATS: usize = 3;
-    let (mut replica, mut report) = (Arc::clone(replica), check(replica, progress));
-    for _ in 0..MAX_REPEATS {
-        let is_settled = report.problems.is_empty() || !replica.is_outdated();
-        let Some(relisted) = (!is_settled).then(|| Replica::open(&replica.dir).ok()).flatten() else {
-            return (replica, report);
-        };
-        let before = std::mem::replace(&mut report, check(&relisted, &Progress::none()));
-        replica = Arc::new(relisted);
-        if before.problems == report.problems {
-            return (replica, report);
+    let mut replica = Arc::clone(replica);
+    let mut report = check(&replica, progress);
+    let mut persistent = report.problems.clone();
+    let mut repeats = 0;
+    while !report.problems.is_empty() && replica.is_outdated() {
+        if repeats == MAX_REPEATS {
+            report.problems = persistent;
+            report.unverified.insert(Unverified::Changing);
+            break;
         }
+        let Ok(relisted) = list_with_checkpoints(&replica.dir) else { break };
+        replica = Arc::new(relisted);
+        report = check(&replica, &Progress::none());
+        persistent.retain(|problem| report.problems.contains(problem));
+        repeats += 1;
     }
-    report.unverified.insert(Unverified::Changing);
     (replica, report)
 }
 
