@@ -19,7 +19,7 @@ pub mod rules;
 pub use deletion::{follow_log_start, free_space_at_startup, give_way, space_to_free};
 pub use entry::{Entry, Segment, list, paths_in};
 pub use error::Error;
-pub use restore::{Restored, restore};
+pub use restore::{Restored, preview_restore, restore};
 
 #[cfg(test)]
 mod tests;

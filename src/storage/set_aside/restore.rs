@@ -34,16 +34,27 @@ pub struct Restored {
     pub invalid_bytes: u64,
     /// The IDs of what was in the way, and is now set aside.
     pub replaced: Vec<String>,
+    /// The size of the records that were in the way.
+    pub replaced_bytes: u64,
 }
 
 /// Restores an entry. `log_dirs` are the node's log directories, which include the entry's.
 pub fn restore(entry: &Entry, log_dirs: &[PathBuf], now: TimestampMs) -> Result<Restored, Error> {
+    run(entry, log_dirs, now, false)
+}
+
+/// Returns what [`restore`] would do, without changing a log. The result has no IDs in `replaced`.
+pub fn preview_restore(entry: &Entry, log_dirs: &[PathBuf], now: TimestampMs) -> Result<Restored, Error> {
+    run(entry, log_dirs, now, true)
+}
+
+fn run(entry: &Entry, log_dirs: &[PathBuf], now: TimestampMs, is_preview: bool) -> Result<Restored, Error> {
     let owner = Owner::of(&entry.path)?;
     let _locks = log_dirs.iter().map(|dir| lock(dir, &owner)).collect::<Result<Vec<_>, _>>()?;
     // A broker may have changed it before it stopped.
     let gone = || refuse(format!("{} no longer exists", entry.id), "list what is set aside again");
     let entry = Entry::read(&entry.path)?.ok_or_else(gone)?;
-    let restore = Restore { entry: &entry, log_dirs, owner, now };
+    let restore = Restore { entry: &entry, log_dirs, owner, now, is_preview };
     if entry.is_replica { restore.replica() } else { restore.tail() }
 }
 
@@ -61,6 +72,7 @@ struct Restore<'a> {
     log_dirs: &'a [PathBuf],
     owner: Owner,
     now: TimestampMs,
+    is_preview: bool,
 }
 
 impl Restore<'_> {
@@ -77,15 +89,30 @@ impl Restore<'_> {
         }
         let first = self.entry.segments.first().map_or(0, |first| first.base).max(log_start);
         let end = self.check_has_records(end, log_start)?;
+        let mut replaced_bytes = 0;
+        for log in &in_the_way {
+            replaced_bytes += segments(log)?.iter().map(|segment| segment.bytes).sum::<u64>();
+        }
+        let path = log_dir.join(partition.to_string());
+        let mut restored = Restored {
+            path: path.clone(),
+            offsets: first..end,
+            gap: None,
+            invalid_bytes: 0,
+            replaced: Vec::new(),
+            replaced_bytes,
+        };
+        if self.is_preview {
+            return Ok(restored);
+        }
 
-        let mut replaced = Vec::new();
         for log in &in_the_way {
             let (dir, aside) = (log.parent().unwrap_or(log_dir), log.with_file_name(stray_dir_name(partition)));
             let manifest =
                 Manifest::new(Conclusion::Replaced, Offset(checkpoints::log_start(dir, partition)?), self.now);
             set_aside::replica(log, &aside, partition, manifest)?;
             self.owner.adopt(&aside.join(MANIFEST_FILE))?;
-            replaced.extend(Entry::read(&aside)?.map(|entry| entry.id));
+            restored.replaced.extend(Entry::read(&aside)?.map(|entry| entry.id));
         }
         for dir in self.log_dirs.iter().filter(|dir| *dir != log_dir) {
             checkpoints::forget(dir, partition, &self.owner)?;
@@ -94,14 +121,13 @@ impl Restore<'_> {
         prepare_recovery(stray, log_start, &self.owner)?;
         remove_indexes(stray)?;
         checkpoints::raise_high_watermark(log_dir, partition, end, &self.owner)?;
-        let path = log_dir.join(partition.to_string());
         rename(stray, &path)?;
         sync_dir(log_dir)?;
         for name in [MANIFEST_FILE, LOST_END_FILE] {
             remove_derived(&path.join(name))?;
         }
         sync_dir(&path)?;
-        Ok(Restored { path, offsets: first..end, gap: None, invalid_bytes: 0, replaced })
+        Ok(restored)
     }
 
     /// Returns the partition's current and future logs on this node.

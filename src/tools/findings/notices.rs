@@ -69,6 +69,17 @@ impl Notices {
         self.received.iter().filter(move |notice| notice.kind == kind)
     }
 
+    /// Returns the notices of records that are set aside, whatever the reason.
+    pub fn set_aside(&self) -> impl Iterator<Item = &Notice> {
+        let has_records = |notice: &&Notice| notice.bytes.is_some_and(|bytes| bytes > 0);
+        [LOST, SET_ASIDE, ROUTINE].into_iter().flat_map(|kind| self.of_kind(kind)).filter(has_records)
+    }
+
+    /// Returns whether a broker left out notices.
+    pub fn is_truncated(&self) -> bool {
+        self.of_kind(OMITTED).next().is_some()
+    }
+
     /// Describes the requests that failed although their broker is running.
     pub fn failure(&self) -> Option<String> {
         self.failed.first().map(|(id, why)| format!("cannot check broker {id} for lost records: {why}"))

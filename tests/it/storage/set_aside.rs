@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 
 use logbus::log::files::{REPLICATION_OFFSET_CHECKPOINT, stray_dir_name};
 use logbus::model::{Offset, TimestampMs, TopicName, TopicPartition};
-use logbus_removal::Conclusion;
 use logbus_removal::set_aside::{self, Manifest, Offsets, Tail};
+use logbus_removal::{Conclusion, Order};
+use logbus_set_aside::{Entry, follow_log_start};
 use serde_json::Value;
 
-use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, repository, wait_until};
 use crate::support::http::{cluster, get};
 use crate::support::test_client::{TestClient, batch_of};
 
@@ -163,6 +164,11 @@ fn a_restored_replica_replaces_the_log_which_can_be_restored_in_turn() {
     broker.terminate();
     assert!(storage(&broker, &["--restore", &id_of(&broker, "unknown-topic")]).err.contains("was recreated"));
 
+    let before = listed(&broker);
+    let preview = storage(&broker, &["--restore", &id, "--dry-run"]);
+    assert!(preview.out.starts_with("Would restore offsets 0 to 2 of orders-0\nWould set aside"), "{preview:?}");
+    assert_eq!(listed(&broker), before);
+
     let checkpoint = broker.data().join(REPLICATION_OFFSET_CHECKPOINT);
     fs::set_permissions(&checkpoint, fs::Permissions::from_mode(0o640)).unwrap();
     assert_eq!(data(&storage(&broker, &["--restore", &id, "-o", "json"]))["last_offset"], 2);
@@ -204,6 +210,12 @@ fn a_tail_is_dumped_on_its_own_and_restored_in_place_of_later_records() {
     let (of_log, of_tail) = (dump(log.as_path()), dump(tail.dir().unwrap()));
     assert!(of_log.contains("instead") && !of_log.contains("later") && of_tail.contains("later"), "{of_log}{of_tail}");
 
+    let before = fs::read(&segment).unwrap();
+    let preview = data(&storage(&broker, &["--restore", &id_of(&broker, "diverged"), "--dry-run", "-o", "json"]));
+    assert_eq!((preview["first_offset"].as_i64(), preview["last_offset"].as_i64()), (Some(1), Some(3)));
+    assert_eq!(preview["replaced_bytes"], before.len() - position);
+    assert_eq!((fs::read(&segment).unwrap(), listed(&broker).len()), (before, 1));
+
     let restored = storage(&broker, &["--restore", &id_of(&broker, "diverged")]);
     assert!(restored.out.starts_with("Restored offsets 1 to 3 of orders-0\n"), "{}{}", restored.out, restored.err);
     assert_eq!(fs::read(&segment).unwrap(), original[..position]);
@@ -212,6 +224,63 @@ fn a_tail_is_dumped_on_its_own_and_restored_in_place_of_later_records() {
     assert_eq!(read(&broker, "orders", 5), ["a", "b", "c", "later", "new"]);
     let rows = listed(&broker);
     assert!(rows.len() == 1 && dump(rows[0]["path"].as_str().unwrap().as_ref()).contains("instead"), "{rows:?}");
+}
+
+#[test]
+fn several_entries_are_discarded_at_once_unless_an_id_is_unknown() {
+    let broker = stopped_with(&["a", "b", "c"]);
+    for topic in ["a", "b", "c"] {
+        set_copy_aside(&broker, topic, manifest(Conclusion::NotAssigned));
+    }
+    let ids = Vec::from_iter(listed(&broker).iter().map(|row| row["id"].as_str().unwrap().to_owned()));
+    assert_eq!(storage(&broker, &["--discard", &format!("{},unknown", ids[0])]).code, 1);
+    assert_eq!(listed(&broker).len(), 3);
+
+    let discarded = storage(&broker, &["--discard", &ids[..2].join(","), "--discard", &ids[0]]);
+    assert!(discarded.code == 0 && discarded.err.starts_with("warning: permanently deleting"), "{discarded:?}");
+    assert_eq!(storage(&broker, &["-o", "name"]).out.trim(), ids[2]);
+}
+
+#[test]
+fn a_migration_to_kafka_warns_until_what_is_set_aside_is_discarded() {
+    let mut broker = stopped_with(&["orders"]);
+    set_copy_aside(&broker, "orders", manifest(Conclusion::NotAssigned));
+    broker.restart();
+    let check = || run(&broker, "migrate check --to kafka");
+    assert!(wait_until(|| check().code == 0 && check().out.contains("WARN  set aside")), "{:?}", check());
+    assert!(check().out.contains(&format!("logbus storage set-aside {}", broker.data().display())), "{:?}", check());
+    assert_eq!(storage(&broker, &["--discard", &id_of(&broker, "not-assigned"), "--yes"]).code, 0);
+    assert!(wait_until(|| !check().out.contains("set aside")));
+}
+
+#[test]
+fn what_the_broker_removes_from_a_set_aside_replica_is_no_damage() {
+    let root = tempfile::tempdir().unwrap();
+    let stray = root.path().join(stray_dir_name(&TopicPartition::new(TopicName::new("t").unwrap(), 0)));
+    fs::create_dir(&stray).unwrap();
+    for file in fs::read_dir(repository().join("tests/data/fixtures/segments/kafka-log/t-0")).unwrap().flatten() {
+        fs::copy(file.path(), stray.join(file.file_name())).unwrap();
+    }
+    manifest(Conclusion::NotAssigned).write(&stray).unwrap();
+    let entry = || Entry::read(&stray).unwrap().unwrap();
+    let dump = |options: &[&str]| {
+        let result = command_result(logbus(["dump-log"]).arg(root.path()).args(options).output().unwrap());
+        assert_eq!(result.code, 0, "{result:?}");
+        result.out
+    };
+
+    // The second segment starts at offset 54.
+    follow_log_start(&entry(), 56, &[]).unwrap();
+    dump(&[]);
+    let records = dump(&["-p", "-o", "csv", "--columns", "offset,deleted", "--to-offset", "56"]);
+    assert_eq!(records, "OFFSET,DELETED\n54,yes\n55,yes\n56,\n");
+    entry().delete_oldest(1, Order::OutOfSpace).unwrap();
+    dump(&[]);
+    entry().force_recovery().unwrap();
+    dump(&[]);
+    Manifest { lost: Some(Offsets { first: 1, end: 2 }), ..manifest(Conclusion::Diverged) }.write(&stray).unwrap();
+    entry().delete_oldest(usize::MAX, Order::Retention).unwrap();
+    dump(&[]);
 }
 
 fn produce_after_restart(broker: &mut Broker, value: &str) {

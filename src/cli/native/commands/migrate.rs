@@ -5,6 +5,7 @@ mod kerberos;
 mod node_file;
 mod plan;
 pub(crate) mod runbook;
+mod set_aside;
 mod status;
 
 use std::path::PathBuf;
@@ -142,7 +143,12 @@ async fn check_nodes(
         checked.push(findings);
         storage.push(tiered);
     }
-    migration::check_with_storage(cluster, status, to, &checked, &storage, max_feature_level).await
+    let mut findings =
+        migration::check_with_storage(cluster, status, to, &checked, &storage, max_feature_level).await?;
+    if to == Software::Kafka {
+        findings.extend(set_aside::check(cluster, status).await);
+    }
+    Ok(findings)
 }
 
 impl Args {

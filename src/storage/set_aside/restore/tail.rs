@@ -72,7 +72,8 @@ impl Restore<'_> {
         let offsets = sources.first().map_or(0, |source| source.first.offsets.start).max(log_start)..end;
         let valid_bytes: u64 = sources.iter().map(|source| source.summary.valid_bytes()).sum();
         let invalid_bytes = self.entry.bytes() - valid_bytes;
-        let mut restored = Restored { path: log.clone(), offsets, gap: None, invalid_bytes, replaced: Vec::new() };
+        let mut restored =
+            Restored { path: log.clone(), offsets, gap: None, invalid_bytes, replaced: Vec::new(), replaced_bytes: 0 };
 
         // The log still has some of them after a crash while they were set aside, or during an earlier restore.
         let live = live_segments(&log)?;
@@ -91,12 +92,20 @@ impl Restore<'_> {
                 self.refuse_transactions(&live[..cut.kept], missing)?;
             }
             check_space(&log, &live, &cut, missing)?;
+            restored.gap = gap;
+            let from_cut = &live[cut.kept.saturating_sub(1)..];
+            restored.replaced_bytes = from_cut.iter().map(|segment| segment.bytes).sum::<u64>() - cut.position;
+            if self.is_preview {
+                return Ok(restored);
+            }
             checkpoints::reset(log_dir, partition, log_start, &self.owner)?;
             prepare_recovery(&log, log_start, &self.owner)?;
             self.drop_derived_state(&log, &live, &cut)?;
             restored.replaced.extend(self.make_way(&log, &live, &cut, log_start)?);
             missing.iter().try_for_each(|source| self.add(&log, source))?;
-            restored.gap = gap;
+        }
+        if self.is_preview {
+            return Ok(restored);
         }
         checkpoints::raise_high_watermark(log_dir, partition, end, &self.owner)?;
         if invalid_bytes == 0 {

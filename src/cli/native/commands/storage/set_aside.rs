@@ -9,30 +9,31 @@ use crate::output::{Listing, print_out};
 use crate::table::Table;
 use crate::{confirm, display, watch};
 use logbus_log::files::META_PROPERTIES_FILE;
-use logbus_model::{SortRows as _, SuggestedCommand, TimestampMs, format};
+use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, TimestampMs, format, plural};
 use logbus_removal::{DiskUsage, Order};
-use logbus_set_aside::{Entry, Error, Restored, list, restore};
+use logbus_set_aside::{Entry, Error, Restored, list, preview_restore, restore};
 
 /// List, restore or discard records that the broker has set aside
 ///
 /// A broker deletes records only by order. What it removes on its own conclusion, such as a torn write or a replica that
 /// was reassigned, is set aside for `logbus.log.set.aside.retention.ms`. A loss of committed records is listed too.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("change"))]
 pub struct Args {
     /// Log directories; with --restore, give all directories of the node
     #[arg(value_name = "DIR", default_value = "./logbus-data")]
     dirs: Vec<PathBuf>,
     /// Put these records back on a stopped node, and set aside what is in their way
-    #[arg(long, value_name = "ID", conflicts_with = watch::OPTION)]
+    #[arg(long, value_name = "ID", group = "change", conflicts_with = watch::OPTION)]
     restore: Option<String>,
     /// Delete these records, and end the report of their loss; the broker may be running
-    #[arg(long, value_name = "ID", conflicts_with_all = ["restore", watch::OPTION])]
-    discard: Option<String>,
-    /// Discard without asking for confirmation
+    #[arg(long, value_name = "ID,…", value_delimiter = ',', group = "change", conflicts_with = watch::OPTION)]
+    discard: Vec<String>,
+    /// Do not ask before --discard; logbus asks only on a terminal
     #[arg(short, long, visible_alias = "execute", requires = "discard")]
     yes: bool,
-    /// Show what --discard would delete, without deleting it
-    #[arg(long, requires = "discard", conflicts_with = "restore")]
+    /// Show what --restore or --discard would do, without changing anything
+    #[arg(long, requires = "change")]
     dry_run: bool,
     #[command(flatten)]
     output: Listing,
@@ -89,6 +90,8 @@ struct RestoreReport<'a> {
     last_missing_offset: Option<i64>,
     invalid_bytes: u64,
     replaced: &'a [String],
+    replaced_bytes: u64,
+    dry_run: bool,
 }
 
 impl Args {
@@ -101,9 +104,9 @@ impl Args {
             is_new
         });
         let entries = self.entries()?;
-        match (&self.restore, &self.discard) {
-            (Some(id), _) => self.restore(self.find(&entries, id)?)?,
-            (_, Some(id)) => self.discard(self.find(&entries, id)?, &entries)?,
+        match &self.restore {
+            Some(id) => self.restore(self.find(&entries, id)?)?,
+            _ if !self.discard.is_empty() => self.discard(&entries)?,
             _ if entries.is_empty() && self.output.is_table() => note!("Nothing is set aside."),
             _ => print_out(&self.render(&Vec::from_iter(&entries))?)?,
         }
@@ -165,12 +168,12 @@ impl Args {
         })
     }
 
-    fn discard(&self, entry: &Entry, all: &[Entry]) -> Result<(), CliError> {
+    fn discard(&self, all: &[Entry]) -> Result<(), CliError> {
+        let named = self.discard.iter().map(|id| self.find(all, id)).collect::<Result<Vec<_>, _>>()?;
         // A replica takes its tails with it.
-        let affected = Vec::from_iter(all.iter().filter(|other| other.path.starts_with(&entry.path)));
-        let size = format::size(affected.iter().map(|entry| entry.bytes()).sum::<u64>());
-        let ids = Vec::from_iter(affected.iter().map(|entry| entry.id.as_str())).join(", ");
-        let what = format!("{ids} ({size} of {})", entry.partition);
+        let is_affected = |entry: &&Entry| named.iter().any(|named| entry.path.starts_with(&named.path));
+        let affected = Vec::from_iter(all.iter().filter(is_affected));
+        let what = describe(&affected);
         if self.dry_run {
             note!("dry run: would discard {what}");
             return print_out(&self.render(&affected)?);
@@ -178,21 +181,35 @@ impl Args {
         let report = if self.output.is_table() { format!("Discarded {what}\n") } else { self.render(&affected)? };
         if !self.yes && confirm::is_interactive() {
             confirm::ask(&format!("Permanently delete {what}?"))?;
+        } else if !self.yes {
+            note!("warning: permanently deleting {what}; --dry-run only shows it");
         }
-        // A running broker may write a manifest into the directory at the same time.
-        entry.delete(Order::Requested).or_else(|_| entry.delete(Order::Requested)).map_err(|e| to_cli(e.into()))?;
+        // An entry is gone already if it is named twice, or after its replica.
+        for entry in named.iter().filter(|entry| !matches!(entry.path.try_exists(), Ok(false))) {
+            // A running broker may write a manifest into the directory at the same time.
+            entry.delete(Order::Requested).or_else(|_| entry.delete(Order::Requested)).map_err(|e| to_cli(e.into()))?;
+        }
         print_out(&report)
     }
 
     fn restore(&self, entry: &Entry) -> Result<(), CliError> {
-        let restored = restore(entry, &self.dirs, TimestampMs::now()).map_err(|error| match error {
+        let run = if self.dry_run { preview_restore } else { restore };
+        let restored = run(entry, &self.dirs, TimestampMs::now()).map_err(|error| match error {
             Error::Refused { .. } => to_cli(error),
+            _ if self.dry_run => to_cli(error),
             _ => to_cli(error).with_hint("fix the cause, and run the same command again before you start the broker"),
         })?;
-        let Restored { path, offsets, gap, invalid_bytes, replaced } = &restored;
+        let Restored { path, offsets, gap, invalid_bytes, replaced, replaced_bytes } = &restored;
         let (id, partition) = (&entry.id, &entry.partition);
-        if self.output.is_table() {
-            print_out(&format!("Restored offsets {} to {} of {partition}\n", offsets.start, offsets.end - 1))?;
+        let records = format!("offsets {} to {} of {partition}", offsets.start, offsets.end - 1);
+        if self.output.is_table() && self.dry_run {
+            print_out(&format!("Would restore {records}\n"))?;
+            if *replaced_bytes > 0 {
+                print_out(&format!("Would set aside what is in the way ({})\n", format::size(*replaced_bytes)))?;
+            }
+            print_out("Nothing was changed: leave out --dry-run to restore them.\n")?;
+        } else if self.output.is_table() {
+            print_out(&format!("Restored {records}\n"))?;
             replaced.iter().try_for_each(|id| print_out(&format!("Set aside what was in the way, as {id}\n")))?;
         } else {
             let report = RestoreReport {
@@ -206,6 +223,8 @@ impl Args {
                 last_missing_offset: gap.as_ref().map(|gap| gap.end - 1),
                 invalid_bytes: *invalid_bytes,
                 replaced,
+                replaced_bytes: *replaced_bytes,
+                dry_run: self.dry_run,
             };
             self.output.document("restored", &report)?;
         }
@@ -215,14 +234,28 @@ impl Args {
         if *invalid_bytes > 0 {
             note!("warning: {} of invalid data stays set aside as {id}", format::size(*invalid_bytes));
         }
-        if !replaced.is_empty() && DiskUsage::of(path).is_ok_and(|disk| disk.percent() > DiskUsage::ROUTINE_LIMIT) {
+        let is_nearly_full = DiskUsage::of(&entry.log_dir).is_ok_and(|disk| disk.percent() > DiskUsage::ROUTINE_LIMIT);
+        if *replaced_bytes > 0 && is_nearly_full {
             note!("warning: the disk is so full that the broker will delete what is set aside");
         }
         note!("{NEXT_START}");
+        if self.dry_run {
+            return Ok(());
+        }
         for loss in self.entries()?.iter().filter(|other| other.partition == *partition && other.lost().is_some()) {
             note!("hint: `{}` ends the report of the loss", self.command().option("--discard", &loss.id));
         }
         Ok(())
+    }
+}
+
+/// Names entries, with their size and their partitions.
+fn describe(entries: &[&Entry]) -> String {
+    let ids = Vec::from_iter(entries.iter().map(|entry| entry.id.as_str())).join(", ");
+    let size = format::size(entries.iter().map(|entry| entry.bytes()).sum::<u64>());
+    match Vec::from_iter(entries.iter().map(|entry| &entry.partition).to_set()).as_slice() {
+        [partition] => format!("{ids} ({size} of {partition})"),
+        partitions => format!("{ids} ({size} of {})", plural(partitions.len(), "partition")),
     }
 }
 
