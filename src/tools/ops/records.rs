@@ -8,6 +8,7 @@ use crate::{OpsError, Result, offsets};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Peeked, Target, Topics, lookup_error};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 pub use crate::compat::records::*;
 
@@ -122,7 +123,7 @@ impl Trim {
     }
 }
 
-/// Determines what a trim would delete.
+/// Determines what a trim would delete. A broker deletes no record above the high watermark, so that counts as the end.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable, the topic or a partition does not exist, or the offset is past
@@ -143,8 +144,18 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
             let code = found.error.unwrap_or(ErrorCode::UnknownServerError);
             found.offset.ok_or_else(|| lookup_error(&name, code))
         };
-        let (first, last) = (offset(start)?, offset(end)?);
+        let first = offset(start)?;
+        let last = match is_catching_up(end) {
+            true => Box::pin(fetch_high_watermark(cluster, topic, start.partition, first)).await?,
+            false => offset(end)?,
+        };
         let target = match to {
+            TrimTo::Offset(offset) if offset > last && is_catching_up(end) => {
+                return Err(OpsError::blocked(
+                    format!("offset {offset} is past the high watermark {last} of {name}, whose followers are behind"),
+                    format!("trim to offset {last} first, and again when the followers have caught up"),
+                ));
+            }
             TrimTo::Offset(offset) if offset > last => {
                 return Err(OpsError::Invalid(format!("offset {offset} is past the log end offset {last} of {name}")));
             }
@@ -153,7 +164,9 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
             // If no record is at or after that time, all records are older.
             TrimTo::Time(_) => {
                 let found = targets.as_ref().and_then(|rows| rows.get(row));
-                if let Some(code) = found.and_then(|found| found.error) {
+                // A leader that is catching up reports an error instead of no record.
+                let is_older = is_catching_up(end) && found.is_some_and(is_catching_up);
+                if let Some(code) = found.and_then(|found| found.error).filter(|_| !is_older) {
                     return Err(lookup_error(&name, code).into());
                 }
                 found.and_then(|found| found.offset).unwrap_or(last)
@@ -166,6 +179,42 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
         Box::pin(check_timestamps(cluster, &plan)).await?;
     }
     Ok(plan)
+}
+
+/// Returns whether a lookup failed because a new leader's high watermark has not reached the start of its epoch
+/// (KIP-207). That lasts as long as its followers cannot fetch, for example because their disks are full.
+fn is_catching_up(found: &offsets::LookedUp) -> bool {
+    found.error == Some(ErrorCode::OffsetNotAvailable)
+}
+
+/// Returns the partitions of a plan whose leader's high watermark is still catching up. A trim leaves the records above it.
+#[doc(hidden)]
+pub async fn catching_up(cluster: &Cluster, plan: &[Trim]) -> Result<Vec<At>> {
+    let to_end = plan.iter().filter(|trim| trim.to == trim.end);
+    let partitions = Vec::from_iter(to_end.map(|trim| (trim.topic.clone(), trim.partition)));
+    let ends = offsets::look_up(cluster, &partitions, OffsetAt::Latest, Isolation::ReadUncommitted).await?;
+    Ok(ends.into_iter().filter(is_catching_up).map(|end| (end.topic, end.partition)).collect())
+}
+
+/// Reads the high watermark from a fetch at `start`. Unlike ListOffsets, a fetch reports it while it is catching up.
+async fn fetch_high_watermark(cluster: &Cluster, topic: &str, partition: i32, start: i64) -> Result<i64> {
+    let name = format!("{topic}-{partition}");
+    let described = cluster.topic(topic, false).await?;
+    let leader = described.partitions.iter().find(|p| p.index == partition && p.leader >= 0).map(|p| p.leader);
+    let leader = leader.ok_or_else(|| lookup_error(&name, ErrorCode::LeaderNotAvailable))?;
+    let wanted = FetchPartition { partition, fetch_offset: start, partition_max_bytes: 1, ..Default::default() };
+    let topics = vec![FetchTopic { topic: topic.into(), partitions: vec![wanted], ..Default::default() }];
+    let request = FetchRequest { max_wait_ms: 0, min_bytes: 0, topics, ..Default::default() };
+    let response = cluster.connection(Target::Broker(leader)).await?.send(&request).await?;
+    let code = match response.responses.iter().flat_map(|topic| &topic.partitions).next() {
+        Some(data) if data.error_code == 0 => return Ok(data.high_watermark),
+        Some(data) => ErrorCode::from_code(data.error_code),
+        None => ErrorCode::from_code(response.error_code),
+    };
+    Err(OpsError::blocked(
+        format!("the high watermark of {name} has not caught up, and a fetch cannot read it: {}", code.message()),
+        "retry when the followers are in sync; to free a full disk before that, lower the topic's retention.ms",
+    ))
 }
 
 /// Fails if the newest record that a trim by time deletes has no timestamp. A lookup by time skips such records, however

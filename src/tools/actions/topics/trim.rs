@@ -61,6 +61,7 @@ impl Action for TrimTopic {
         if report.has_changes {
             report.warnings = self.warnings(&context.cluster, plan).await?;
         }
+        report.warnings.extend(self.incomplete_warning(&context.cluster, plan).await?);
         Ok((report, plan.clone()))
     }
 
@@ -76,6 +77,19 @@ impl Action for TrimTopic {
 }
 
 impl TrimTopic {
+    /// Names the partitions that may keep some of the selected records.
+    async fn incomplete_warning(&self, cluster: &Cluster, plan: &[Trim]) -> Result<Option<String>> {
+        if let TrimTo::Offset(_) = self.to {
+            return Ok(None);
+        }
+        let partitions = records::catching_up(cluster, plan).await?;
+        let names = list(partitions.iter().map(|(topic, partition)| format!("{topic}-{partition}")));
+        let warning = format!(
+            "the records above the high watermark of {names} stay; trim again when the followers have caught up"
+        );
+        Ok((!partitions.is_empty()).then_some(warning))
+    }
+
     /// Returns the consequences of a plan. Fails if the topic's cleanup policy forbids it.
     async fn warnings(&self, cluster: &Cluster, plan: &[Trim]) -> Result<Vec<String>> {
         let topic = &self.topic;
