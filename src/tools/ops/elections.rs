@@ -1,12 +1,13 @@
 //! Preferred and unclean leader elections.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
 use crate::{Refusal, Result};
-use logbus_client::{ClientError, Cluster, Partition, Target, Topics};
-use logbus_model::ErrorCode;
+use logbus_client::{ClientError, Cluster, Metadata, Partition, Target, Topics};
+use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_wire::messages::describe_load::DescribeLoadRequest;
 use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 
 pub use crate::compat::elections::*;
@@ -87,51 +88,119 @@ pub async fn elect(
     Ok(results.map(election).collect())
 }
 
+/// An election, and the leader that a preview expects.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ElectionRow {
+    #[serde(flatten)]
+    pub election: Election,
+    #[serde(flatten)]
+    pub candidate: Option<Candidate>,
+}
+
+/// The replica that would become the leader.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Candidate {
+    #[serde(rename = "new_leader")]
+    pub broker: i32,
+    /// Whether it would start with an empty log, because its log is offline or missing.
+    pub starts_empty: bool,
+}
+
 /// Predicts the result of [`elect`] from the current metadata, without requesting an election.
 pub async fn preview(
     cluster: &Cluster,
     kind: ElectionType,
     partitions: Option<&[(String, i32)]>,
 ) -> Result<Vec<Election>> {
-    let topics = cluster.metadata(Topics::All).await?.topics;
+    Ok(preview_with_candidates(cluster, kind, partitions).await?.into_iter().map(|row| row.election).collect())
+}
+
+/// Like [`preview`], with the replicas that would become leaders.
+#[doc(hidden)]
+pub async fn preview_with_candidates(
+    cluster: &Cluster,
+    kind: ElectionType,
+    partitions: Option<&[(String, i32)]>,
+) -> Result<Vec<ElectionRow>> {
+    let metadata = cluster.metadata(Topics::All).await?;
+    let topics = &metadata.topics;
     let Some(requested) = partitions else {
         cluster.visibility().await?.ignoring_cluster().ignoring_groups().require("cannot preview all elections")?;
         let all = topics.iter().flat_map(|(name, topic)| topic.partitions.iter().map(move |p| (name, p)));
-        let all = all.map(|(name, p)| Election {
-            topic: name.clone(),
-            partition: p.index,
-            outcome: predict_outcome(kind, p),
-        });
-        return Ok(all.filter(|election| election.outcome != ElectionOutcome::NotNeeded).collect());
+        // The controller gives up a log only if the request names its partition.
+        let all = all.map(|(name, p)| row(name, p.index, predict(kind, p, &BTreeSet::new())));
+        return Ok(all.filter(|row| row.election.outcome != ElectionOutcome::NotNeeded).collect());
     };
     let unlisted = requested.iter().map(|(name, _)| name.clone()).filter(|name| !topics.contains_key(name));
     cluster.check_not_hidden(&unlisted.collect::<Vec<_>>()).await?;
-    let election = |(name, index): &(String, i32)| {
-        let found = topics.get(name).and_then(|topic| topic.partitions.iter().find(|p| p.index == *index));
-        let missing = || refused(ErrorCode::UnknownTopicOrPartition);
-        let outcome = found.map_or_else(missing, |partition| predict_outcome(kind, partition));
-        Election { topic: name.clone(), partition: *index, outcome }
+    let find = |(name, index): &(String, i32)| topics.get(name)?.partitions.iter().find(|p| p.index == *index);
+    let recreating = match kind {
+        ElectionType::Preferred => BTreeSet::new(),
+        ElectionType::Unclean => {
+            let leaderless = Vec::from_iter(requested.iter().filter_map(find).filter(|p| p.leader < 0));
+            live_logbus_brokers(cluster, &metadata, &leaderless).await?
+        }
     };
-    Ok(requested.iter().map(election).collect())
+    let predicted = |at: &(String, i32)| {
+        let partition = find(at).ok_or(refused(ErrorCode::UnknownTopicOrPartition));
+        row(&at.0, at.1, partition.and_then(|partition| predict(kind, partition, &recreating)))
+    };
+    Ok(requested.iter().map(predicted).collect())
+}
+
+/// Returns the live brokers that have an offline replica of these partitions, and run logbus. Unlike Apache Kafka, they
+/// can lead with an empty log.
+async fn live_logbus_brokers(
+    cluster: &Cluster,
+    metadata: &Metadata,
+    partitions: &[&Partition],
+) -> Result<BTreeSet<i32>> {
+    let offline = partitions.iter().flat_map(|partition| &partition.offline).copied();
+    let mut brokers = BTreeSet::new();
+    for id in offline.filter(|id| metadata.brokers.contains_key(id)).to_set() {
+        // Only logbus has this API, and checking for it needs no ACL.
+        if cluster.connection(Target::Broker(id)).await?.version_of::<DescribeLoadRequest>().is_ok() {
+            brokers.insert(id);
+        }
+    }
+    Ok(brokers)
+}
+
+fn row(topic: &str, partition: i32, predicted: Result<Candidate, ElectionOutcome>) -> ElectionRow {
+    let candidate = predicted.as_ref().ok().copied();
+    let outcome = predicted.err().unwrap_or(ElectionOutcome::WouldElect);
+    ElectionRow { election: Election { topic: topic.to_owned(), partition, outcome }, candidate }
 }
 
 const fn refused(code: ErrorCode) -> ElectionOutcome {
     ElectionOutcome::Refused(Refusal { code, message: None })
 }
 
-/// Applies the controller's election rules, as far as the metadata allows.
-fn predict_outcome(kind: ElectionType, partition: &Partition) -> ElectionOutcome {
-    let is_alive = |id: &i32| !partition.offline.contains(id);
-    match (kind, partition.replicas.first()) {
-        (ElectionType::Preferred, Some(first)) if *first == partition.leader => ElectionOutcome::NotNeeded,
+/// Applies the controller's election rules, as far as the metadata allows. Returns the outcome if no replica is elected.
+/// The brokers in `recreating` can replace an offline log with an empty one.
+fn predict(
+    kind: ElectionType,
+    partition: &Partition,
+    recreating: &BTreeSet<i32>,
+) -> Result<Candidate, ElectionOutcome> {
+    let is_online = |id: &i32| !partition.offline.contains(id);
+    let with_log = |broker| Candidate { broker, starts_empty: false };
+    match (kind, partition.replicas.first().copied()) {
+        (ElectionType::Preferred, Some(first)) if first == partition.leader => Err(ElectionOutcome::NotNeeded),
         // The last in-sync replica stays in the ISR when its broker fails.
-        (ElectionType::Preferred, Some(first)) if partition.isr.contains(first) && is_alive(first) => {
-            ElectionOutcome::WouldElect
+        (ElectionType::Preferred, Some(first)) if partition.isr.contains(&first) && is_online(&first) => {
+            Ok(with_log(first))
         }
-        (ElectionType::Preferred, _) => refused(ErrorCode::PreferredLeaderNotAvailable),
-        (ElectionType::Unclean, _) if partition.leader >= 0 => ElectionOutcome::NotNeeded,
-        (ElectionType::Unclean, _) if partition.replicas.iter().any(is_alive) => ElectionOutcome::WouldElect,
-        (ElectionType::Unclean, _) => refused(ErrorCode::EligibleLeadersNotAvailable),
+        (ElectionType::Preferred, _) => Err(refused(ErrorCode::PreferredLeaderNotAvailable)),
+        (ElectionType::Unclean, _) if partition.leader >= 0 => Err(ElectionOutcome::NotNeeded),
+        (ElectionType::Unclean, _) => {
+            let online = partition.replicas.iter().copied().find(is_online).map(with_log);
+            let first_live = partition.replicas.iter().copied().find(|id| recreating.contains(id));
+            let empty = first_live.map(|broker| Candidate { broker, starts_empty: true });
+            online.or(empty).ok_or(refused(ErrorCode::EligibleLeadersNotAvailable))
+        }
     }
 }
 
@@ -151,21 +220,33 @@ mod tests {
         }
     }
 
+    fn leader_after(kind: ElectionType, partition: &Partition) -> Result<i32, ElectionOutcome> {
+        predict(kind, partition, &BTreeSet::new()).map(|candidate| candidate.broker)
+    }
+
     #[test]
     fn preferred_replica_must_be_in_sync_and_alive() {
-        let predicted = |partition| predict_outcome(ElectionType::Preferred, &partition);
-        assert_eq!(predicted(partition(2, &[2, 1], &[])), ElectionOutcome::NotNeeded);
-        assert_eq!(predicted(partition(1, &[2, 1], &[])), ElectionOutcome::WouldElect);
-        let not_available = refused(ErrorCode::PreferredLeaderNotAvailable);
+        let predicted = |partition| leader_after(ElectionType::Preferred, &partition);
+        assert_eq!(predicted(partition(2, &[2, 1], &[])), Err(ElectionOutcome::NotNeeded));
+        assert_eq!(predicted(partition(1, &[2, 1], &[])), Ok(2));
+        let not_available = Err(refused(ErrorCode::PreferredLeaderNotAvailable));
         assert_eq!(predicted(partition(1, &[1], &[])), not_available);
         assert_eq!(predicted(partition(-1, &[2], &[2, 1])), not_available);
     }
 
     #[test]
-    fn unclean_election_needs_a_leaderless_partition_and_a_live_replica() {
-        let predicted = |partition| predict_outcome(ElectionType::Unclean, &partition);
-        assert_eq!(predicted(partition(1, &[1], &[2])), ElectionOutcome::NotNeeded);
-        assert_eq!(predicted(partition(-1, &[2], &[2])), ElectionOutcome::WouldElect);
-        assert_eq!(predicted(partition(-1, &[2], &[2, 1])), refused(ErrorCode::EligibleLeadersNotAvailable));
+    fn unclean_election_takes_the_first_live_replica_of_a_leaderless_partition() {
+        let predicted = |partition| leader_after(ElectionType::Unclean, &partition);
+        assert_eq!(predicted(partition(1, &[1], &[2])), Err(ElectionOutcome::NotNeeded));
+        assert_eq!(predicted(partition(-1, &[2], &[2])), Ok(1));
+        assert_eq!(predicted(partition(-1, &[], &[])), Ok(2));
+        assert_eq!(predicted(partition(-1, &[2], &[2, 1])), Err(refused(ErrorCode::EligibleLeadersNotAvailable)));
+    }
+
+    #[test]
+    fn an_empty_replica_leads_only_if_none_with_a_log_can() {
+        let predicted = |offline| predict(ElectionType::Unclean, &partition(-1, &[], offline), &BTreeSet::from([2]));
+        assert_eq!(predicted(&[2]), Ok(Candidate { broker: 1, starts_empty: false }));
+        assert_eq!(predicted(&[2, 1]), Ok(Candidate { broker: 2, starts_empty: true }));
     }
 }

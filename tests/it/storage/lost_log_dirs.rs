@@ -76,7 +76,7 @@ fn replicas_in_a_directory_that_cannot_be_opened_return_with_the_directory() {
         jbod.broker.restart();
         jbod.broker.wait_for_log("the replica is offline because its log directory is not available");
         assert_eq!(jbod.read(here), 1);
-        let refused = jbod.elect(&format!("orders:{lost} --unclean --dry-run"));
+        let refused = jbod.elect("--all --unclean --dry-run");
         assert!(refused.out.contains("refused: Eligible topic partition leaders are not available."), "{refused:?}");
         assert_eq!(jbod.produce("orders", lost), ErrorCode::NotLeaderOrFollower);
         assert!(!jbod.dir("a").join(format!("orders-{lost}")).exists());
@@ -117,7 +117,11 @@ fn last_replica_on_a_replaced_disk_leads_only_after_an_unclean_election() {
     jbod.broker.terminate();
     fs::remove_dir_all(jbod.dir("b")).unwrap();
     jbod.broker.restart();
+    let preview = || jbod.elect(&format!("orders:{lost} --unclean --dry-run"));
+    assert!(wait_until(|| preview().out.contains("broker 1, with an empty log")), "{:?}", preview());
+    assert_eq!(preview().code, 0);
     let elected = jbod.elect(&format!("orders:{lost} --unclean --yes"));
+    assert!(elected.err.contains(&format!("all records of orders-{lost} are lost")), "{elected:?}");
     assert_eq!(elected.code, 0, "{elected:?}");
     assert!(wait_until(|| jbod.produce("orders", lost) == ErrorCode::None));
     let health = command_result(logbus(["health", "-b", &jbod.broker.bootstrap()]).output().unwrap());

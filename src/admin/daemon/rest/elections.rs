@@ -99,7 +99,7 @@ pub(crate) async fn elect_leader(
     let (cluster, _) = resolve_cluster(&state, &base, &cluster_id, Topics::None).await?;
     let (_, mut elections) =
         runner.run(ElectLeaders(kind, Partitions::of([(topic, index)])), body.validate_only).await?;
-    let election = elections.pop().ok_or_else(|| Problem::bad_request("the controller returned no result"))?;
+    let election = elections.pop().ok_or_else(|| Problem::bad_request("the controller returned no result"))?.election;
     Ok(Json(resource(&cluster, &cluster_id, election)))
 }
 
@@ -121,7 +121,8 @@ pub(crate) async fn elect_leaders(
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let (_, elections) =
         runner.run_each(ElectLeaders(ElectionType::Preferred, Partitions(None)), body.validate_only).await?;
-    let needed = elections.into_iter().filter(|election| election.outcome != ElectionOutcome::NotNeeded);
+    let elections = elections.into_iter().map(|row| row.election);
+    let needed = elections.filter(|election| election.outcome != ElectionOutcome::NotNeeded);
     let list = needed.map(|election| resource(&cluster, cluster_id_of(&path), election)).collect();
     Ok(Json(Collection::new("KafkaElectionList", &cluster, list)))
 }

@@ -45,7 +45,7 @@ impl Args {
         let operation = |cluster: Cluster| async move {
             let found = isr::out_of_sync(&cluster, names.as_deref()).await?;
             let is_partial_view = found.is_empty() && names.is_none() && !cluster.visibility().await?.all_topics;
-            let lagging = found.iter().filter(|f| f.why == OutOfSyncReason::Lagging);
+            let lagging = found.iter().filter(|f| f.why == OutOfSyncReason::Lagging && !waits_for_leader(f));
             let lagging = Vec::from_iter(lagging.map(|f| (f.topic.as_str(), f.leader, f.replica)));
             let throttle = match lagging.is_empty() {
                 true => None,
@@ -94,7 +94,7 @@ impl Args {
 
 /// Describes the replicas in one paragraph for each broker and reason.
 fn by_cause(found: &[OutOfSync]) -> String {
-    let cause = |f: &OutOfSync| (f.replica, f.why as u8, f.full_disk);
+    let cause = |f: &OutOfSync| (f.replica, f.why as u8, waits_for_leader(f), f.full_disk);
     let mut sorted: Vec<&OutOfSync> = found.iter().collect();
     // The user's topics come before the internal ones.
     sorted.sort_rows_by_key(|f| (cause(f), f.topic.starts_with("__"), f.topic.clone()));
@@ -143,6 +143,11 @@ fn table(found: &[OutOfSync], style: Style) -> Table {
     table
 }
 
+/// Returns whether a live replica has no leader to fetch from.
+fn waits_for_leader(f: &OutOfSync) -> bool {
+    f.why == OutOfSyncReason::Lagging && f.leader.is_none()
+}
+
 fn reason(f: &OutOfSync, style: Style) -> String {
     let id = f.replica;
     let silent = f.silent_ms.map_or_else(String::new, |ms| format!("; no heartbeat for {}", style.millis(ms)));
@@ -152,6 +157,9 @@ fn reason(f: &OutOfSync, style: Style) -> String {
             format!("broker {id} is fenced: it is starting, stopping or not sending heartbeats{silent}")
         }
         OutOfSyncReason::OfflineDir => format!("a log directory of broker {id} is offline"),
+        OutOfSyncReason::Lagging if waits_for_leader(f) => {
+            format!("broker {id} is up, but the partition has no leader")
+        }
         OutOfSyncReason::Lagging => {
             let disk = f.full_disk.map_or_else(String::new, |percent| format!("; its disk is {percent} % full"));
             format!("broker {id} is up but lagging{disk}")

@@ -6,7 +6,7 @@ use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Resu
 use logbus_client::{At, Partition};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural};
-use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
+use logbus_ops::elections::{self, Candidate, Election, ElectionOutcome, ElectionRow, ElectionType};
 use logbus_text::table::Table;
 
 /// Partitions per request; a controller rejects more than 10,000.
@@ -17,7 +17,7 @@ pub struct ElectLeaders(pub ElectionType, pub Partitions);
 
 impl Action for ElectLeaders {
     type Plan = Option<Vec<At>>;
-    type Output = Vec<Election>;
+    type Output = Vec<ElectionRow>;
 
     fn title(&self) -> String {
         format!("elect {} leaders for {}", if self.is_unclean() { "unclean" } else { "preferred" }, self.1.text())
@@ -46,28 +46,34 @@ impl Action for ElectLeaders {
         if self.is_unclean() { topics.at_risk() } else { topics }
     }
 
-    async fn preview(&self, context: &Context, partitions: &Self::Plan) -> Result<(Report, Vec<Election>)> {
-        let planned = elections::preview(&context.cluster, self.0, partitions.as_deref()).await?;
+    async fn preview(&self, context: &Context, partitions: &Self::Plan) -> Result<(Report, Vec<ElectionRow>)> {
+        let planned = elections::preview_with_candidates(&context.cluster, self.0, partitions.as_deref()).await?;
         let (mut report, planned) = report("would get", planned);
         if self.is_unclean() && report.has_changes {
             report.risk = Risk::DeletesRecords;
             report.warnings.push("the records that the new leaders do not have are lost".to_owned());
+            let emptied = Vec::from_iter(planned.iter().filter(|row| row.candidate.is_some_and(|c| c.starts_empty)));
+            if !emptied.is_empty() {
+                let names = list(emptied.iter().map(|row| name(&row.election)));
+                report.warnings.push(format!("all records of {names} are lost, because no replica's log is online"));
+            }
         }
         Ok((Report { table: Some(table(&planned)), ..report }, planned))
     }
 
-    async fn run(&self, context: &Context, partitions: &Self::Plan) -> Result<(Report, Vec<Election>)> {
+    async fn run(&self, context: &Context, partitions: &Self::Plan) -> Result<(Report, Vec<ElectionRow>)> {
         let batches = partitions.as_ref().map_or(vec![None], |all| all.chunks(BATCH_SIZE).map(Some).collect());
         let mut results = Vec::new();
         for batch in batches {
-            results.extend(elections::elect(&context.cluster, self.0, batch).await?);
+            let elections = elections::elect(&context.cluster, self.0, batch).await?;
+            results.extend(elections.into_iter().map(|election| ElectionRow { election, candidate: None }));
         }
         let names = elected(&results).into_iter().map(|(topic, partition)| format!("{topic}-{partition}"));
         (context.audit)(format!("{}: {}", self.title(), list(names)));
         Ok(report("got", results))
     }
 
-    async fn verify(&self, context: &Context, _: &Self::Plan, results: &Vec<Election>) -> Result<bool> {
+    async fn verify(&self, context: &Context, _: &Self::Plan, results: &Vec<ElectionRow>) -> Result<bool> {
         let is_led = |p: &Partition| p.replicas.first() == Some(&p.leader) || self.is_unclean() && p.leader >= 0;
         Ok(describe(&context.cluster, elected(results)).await?.iter().flatten().all(is_led))
     }
@@ -80,19 +86,24 @@ impl ElectLeaders {
 }
 
 /// Returns the partitions that got, or would get, a new leader.
-pub fn elected(elections: &[Election]) -> Vec<At> {
+pub fn elected(elections: &[ElectionRow]) -> Vec<At> {
     let is_elected = |e: &&Election| matches!(e.outcome, ElectionOutcome::Elected | ElectionOutcome::WouldElect);
-    elections.iter().filter(is_elected).map(|e| (e.topic.clone(), e.partition)).collect()
+    elections.iter().map(|row| &row.election).filter(is_elected).map(|e| (e.topic.clone(), e.partition)).collect()
 }
 
-fn report(verb: &str, mut elections: Vec<Election>) -> (Report, Vec<Election>) {
-    elections.sort_rows_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+fn report(verb: &str, mut elections: Vec<ElectionRow>) -> (Report, Vec<ElectionRow>) {
+    elections
+        .sort_rows_by(|a, b| (&a.election.topic, a.election.partition).cmp(&(&b.election.topic, b.election.partition)));
     let report = match elected(&elections).len() {
         0 => Report::unchanged(format!("no partition {verb} a new leader")),
         count => Report::new(format!("{count} of {} {verb} a new leader", plural(elections.len(), "partition"))),
     };
-    let item = |e: &Election| Item { name: format!("{}-{}", e.topic, e.partition), error: election_error(e) };
+    let item = |row: &ElectionRow| Item { name: name(&row.election), error: election_error(&row.election) };
     (Report { items: elections.iter().map(item).collect(), ..report }, elections)
+}
+
+fn name(election: &Election) -> String {
+    format!("{}-{}", election.topic, election.partition)
 }
 
 /// Returns the error for an election that the controller rejected.
@@ -108,12 +119,18 @@ fn election_error(election: &Election) -> Option<ActionError> {
 }
 
 /// Builds the table of election results.
-pub fn table(elections: &[Election]) -> Table {
+pub fn table(elections: &[ElectionRow]) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", "ELECTION"]);
-    for election in elections {
+    for ElectionRow { election, candidate } in elections {
         let outcome = match &election.outcome {
             ElectionOutcome::Elected => "new leader".to_owned(),
-            ElectionOutcome::WouldElect => "would get a new leader".to_owned(),
+            ElectionOutcome::WouldElect => match candidate {
+                Some(Candidate { broker, starts_empty: false }) => format!("would get a new leader: broker {broker}"),
+                Some(Candidate { broker, starts_empty: true }) => {
+                    format!("would get a new leader: broker {broker}, with an empty log")
+                }
+                None => "would get a new leader".to_owned(),
+            },
             ElectionOutcome::NotNeeded => "not needed".to_owned(),
             ElectionOutcome::Refused(refusal) => format!("refused: {}", refusal.text()),
         };

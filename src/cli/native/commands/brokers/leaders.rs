@@ -26,7 +26,8 @@ pub(super) fn elect(connect: &ConnectionArgs, layout: &Layout, plan: &Plan, outp
     let mut wanted = elections_after(layout, plan);
     let action = ElectLeaders(ElectionType::Preferred, Partitions::of(wanted.keys().cloned()));
     let (result, elections) = connect.act(action, false)?;
-    for refused in elections.into_iter().filter(|election| matches!(election.outcome, ElectionOutcome::Refused(_))) {
+    let elections = elections.into_iter().map(|row| row.election);
+    for refused in elections.filter(|election| matches!(election.outcome, ElectionOutcome::Refused(_))) {
         wanted.remove(&(refused.topic, refused.partition));
     }
     let summary = format!("{} got a new leader", plural(wanted.len(), "partition", "partitions"));
