@@ -1,7 +1,6 @@
 """Broker processes: three nodes that are broker and controller each, with a network, disks, a log and an end."""
 
 import os
-import re
 import signal
 import subprocess
 import time
@@ -138,7 +137,7 @@ class Node:
 
     def panics(self):
         """Lines that tell of a broken invariant."""
-        return re.findall(r".*panicked at.*", self.log_since(0))
+        return [line for line in self.log_since(0).splitlines() if "panicked at" in line]
 
     def log_tail(self, lines=15):
         return "\n".join(self.log_since(0).splitlines()[-lines:])

@@ -14,7 +14,7 @@ from typing import Any
 from tests.suites.chaos.segments import CorruptBatch, Record, batches, committed, read_log
 
 from . import wire
-from .oracle import Expected, Violation, describe
+from .oracle import BUSY_GROUP, COLD_GROUP, Expected, Violation, describe
 from .servers import Server
 from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, Topic, World, data, disks_with
 
@@ -131,7 +131,7 @@ def check_retry_is_recognized(world: World, partition: Expected) -> None:
 
 
 def check_group_offsets(world: World) -> None:
-    for group in sorted({group for partition in world.partitions() for group in partition.commits}):
+    for group in (BUSY_GROUP, COLD_GROUP):
         fetch = functools.partial(wire.committed_offsets, world.any_broker(), group)
         offsets = world.retry(f"fetch the offsets of group {group}", fetch)
         for partition in world.partitions():

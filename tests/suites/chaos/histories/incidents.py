@@ -15,12 +15,13 @@ from pathlib import Path
 
 from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.shell import run
+from tests.harness.waits import holds_within
 from tests.suites.chaos.segments import HEADER, Record, batches
 
 from . import online, wire
 from .checks import intact_records, read_as_client
-from .online import COLD_GROUP, COLD_KEYS, KEYS, Step
-from .oracle import Expected, Flip, Violation
+from .online import COLD_KEYS, KEYS, Step
+from .oracle import COLD_GROUP, Expected, Flip, Violation
 from .outages import allow_loss, bring_up, elect_unclean, halt
 from .servers import Server
 from .world import OFFSETS, TRANSACTIONS, World, data, disks_with
@@ -141,10 +142,11 @@ def _repair(world: World, partition: Expected, flip: Flip) -> None:
     def is_gone() -> bool:
         return not any(flip.batch in segment for _, segment in _segments(node, partition))
 
+    # The broker may lose the leadership for another reason before the read.
     for _ in range(3):
         online.lead(world, partition, node.id)
         read_as_client(world, partition)
-        if is_gone():
+        if holds_within(is_gone, online.BACKGROUND_SECONDS):
             break
     else:
         raise Violation("corrupt-record", f"broker {node.id} keeps a corrupt batch of {partition}, and still leads it")

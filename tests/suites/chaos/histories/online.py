@@ -14,7 +14,7 @@ from tests.suites.chaos.segments import CorruptBatch, Record, read_log
 
 from . import wire
 from .checks import check_erased, check_leader
-from .oracle import Commits, Expected, IdempotentProducer, Violation
+from .oracle import BUSY_GROUP, COLD_GROUP, Commits, Expected, IdempotentProducer, Violation
 from .servers import Server
 from .wire import Refused
 from .world import OFFSETS, Topic, World, data, disks_with
@@ -27,8 +27,6 @@ SEGMENT_BYTES = 2048
 KEYS = [key.encode() for key in "abcdefghijkl"]
 # These are written when a topic is created, so they outlive compaction. Only a leader's crash tries to change them.
 COLD_KEYS = [b"x", b"y", b"z"]
-# The same for the offsets of groups.
-BUSY_GROUP, COLD_GROUP = "billing", "audit"
 # How long a step waits for the cleaner or an upload. The step does not count if that takes longer.
 BACKGROUND_SECONDS = 3
 TIERED = {"remote.storage.enable": "true", "local.retention.ms": 1}

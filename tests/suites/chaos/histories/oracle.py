@@ -28,6 +28,8 @@ KINDS = {
     "stuck": "a request keeps failing, or the cluster does not recover",
     "crash": "a node panics or exits by itself",
 }
+# The cold group commits once for each partition. Only a leader's crash tries to change that offset.
+BUSY_GROUP, COLD_GROUP = "billing", "audit"
 
 
 class Violation(Red):
