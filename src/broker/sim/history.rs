@@ -41,7 +41,8 @@
 //!   reported a partition's start and end offsets, one of which can be omitted. The source is a replica or the current
 //!   leader, and the offsets from one source must never decrease.
 //! - `power_cut`: `{"event":"power_cut","at":50}`: all nodes lost their unsynced data. The event comes before all
-//!   requests to the restarted nodes.
+//!   requests to the restarted nodes, and after the acknowledgements and polls that clients had received but not yet
+//!   returned. Its `at` is the time of the power cut, which may be before theirs.
 //!
 //! `isolation` is the isolation level of all consumers. `idempotent` says whether duplicates and reordering are
 //! anomalies.

@@ -17,6 +17,13 @@ fn a_minute_of_faults_loses_duplicates_and_reorders_no_record() {
 }
 
 #[test]
+#[ignore = "slow: make test-full"]
+fn records_that_a_slow_consumer_fetched_before_a_power_cut_of_all_nodes_are_no_anomaly() {
+    let fault = ["--minutes", "0.5", "--only", "power cut of all"];
+    run_chaos(&[&fault[..], &["--partitions", "2", "--without-java", "--consumer-pause", "6"]].concat());
+}
+
+#[test]
 fn a_killed_leader_loses_duplicates_and_reorders_no_record() {
     run_chaos(&["--minutes", "0.05", "--partitions", "2", "--only", "kill -9 leader", "--without-java"]);
 }

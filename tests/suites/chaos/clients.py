@@ -67,7 +67,7 @@ class Program:
 
 
 class Clients:
-    def __init__(self, bootstrap, topics, home, seed, rate, java):
+    def __init__(self, bootstrap, topics, home, seed, rate, java, consumer_pause):
         self.event_files = []
         self.programs = []
         spelled = ",".join(f"{name}:{count}" for name, count in topics.items())
@@ -78,10 +78,11 @@ class Clients:
             return [bootstrap, path, str(seed), str(rate), spelled]
 
         script = os.path.join(HERE, "rdkafka_client.py")
-        self.programs.append(Program("rdkafka", [sys.executable, script, *options("rdkafka")], home))
+        self.programs.append(Program("rdkafka", [sys.executable, script, *options("rdkafka"), str(consumer_pause)], home))
         if java:
             self.programs.append(Program("java", [*java_program(Path(HERE, "java/ChaosClient.java")), *options("java")], home))
         self.expected = 3 + (4 if java else 0)
+        self.consumers = ["rdkafka-c0", *(["java-c0", "java-c1"] if java else [])]
 
     def progress(self):
         """How far each client is."""
@@ -114,6 +115,23 @@ class Clients:
         for program in self.programs:
             program.say("stop")
         return holds_within(lambda: all(p.last.get("flushed") for p in self.programs), FLUSH_SECONDS)
+
+    def wait_until_drained(self) -> bool:
+        """Waits until the clients have returned all that they have received. Call it only while all nodes are down."""
+        progress = self.progress()
+        empty_polls = self.totals("empty_polls")
+
+        def is_drained() -> bool:
+            nonlocal progress, empty_polls
+            polls = self.totals("empty_polls")
+            if self.progress() != progress:
+                progress = self.progress()
+                empty_polls = self.totals("empty_polls")
+                return False
+            # The first of these polls may have begun before the last response arrived.
+            return all(polls[name] >= empty_polls[name] + 2 for name in self.consumers)
+
+        return bool(holds_within(is_drained, PROGRESS_SECONDS))
 
     def wait_until_read(self, count):
         """Whether the consumers that read everything have read so many records in time."""

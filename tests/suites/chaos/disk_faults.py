@@ -5,6 +5,8 @@ import os
 import signal
 
 from tests.harness.waits import holds_within
+from tests.suites.chaos.events import now
+from tests.suites.chaos.red import Red
 
 DISK_TROUBLE = ("is offline", "are offline", "No space left", "Input/output error", "Read-only file system")
 TROUBLE_SECONDS = 30
@@ -71,12 +73,16 @@ def power_cut_of_all(run):
     for node in run.nodes:
         node.expected_up = False
         node.signal(signal.SIGSTOP)
+    cut_at = now()
     hit = all([_cut_power(run, node) for node in run.nodes])
     for node in run.nodes:
         for disk in node.disks:
             disk.reboot()
-    # Clients have taken by now what the nodes had answered, and nobody has answered since.
-    run.events.note("power_cut")
+    # The checker takes every later poll for a response of the restarted nodes, but a consumer that is behind has prefetched
+    # many records. The allowed loss is still measured from the time of the cut.
+    if not run.clients.wait_until_drained():
+        raise Red(f"the clients still return records while all nodes are down: {run.clients.progress()}")
+    run.events.note_earlier("power_cut", cut_at)
     run.may_lose = not run.given.synced
     run.start(*run.nodes)
     return hit

@@ -24,6 +24,11 @@ class Recorder:
             at = now()
             self.file.write(f'{at}\t{json.dumps({"event": event, "at": at, **fields}, separators=(",", ":"))}\n')
 
+    def note_earlier(self, event: str, at: int) -> None:
+        """Records an event that happened at `at`, behind everything that has been recorded since."""
+        with self.lock:
+            self.file.write(f'{now()}\t{json.dumps({"event": event, "at": at}, separators=(",", ":"))}\n')
+
     def flush(self):
         with self.lock:
             self.file.flush()

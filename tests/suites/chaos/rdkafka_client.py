@@ -1,6 +1,9 @@
 """Load from librdkafka: idempotent producers with acks=all, and consumers that read everything from the start.
 
-usage: rdkafka_client.py BOOTSTRAP EVENTS SEED RATE TOPICS      RATE records/s a producer; TOPICS as name:partitions,…
+usage: rdkafka_client.py BOOTSTRAP EVENTS SEED RATE TOPICS PAUSE
+
+RATE is the records per second of each producer, TOPICS is name:partitions,…, and PAUSE is the seconds that the consumer
+waits after each poll that returned records.
 
 A line `stop` on stdin ends the sending, `end` the program. On stdout a JSON line tells every quarter of a second how far
 each client is.
@@ -36,6 +39,7 @@ class Tally:
         self.progress = Counter()
         self.outcomes = Counter()
         self.errors = Counter()
+        self.empty_polls = Counter()
         self.fatal = []
         self.flushed = 0
 
@@ -50,7 +54,7 @@ class Tally:
         with self.lock:
             return json.dumps({
                 "progress": self.progress, "outcomes": self.outcomes, "errors": self.errors, "fatal": self.fatal,
-                "flushed": self.flushed == producers,
+                "empty_polls": self.empty_polls, "flushed": self.flushed == producers,
             })
 
 
@@ -174,7 +178,11 @@ def consume(number, options, recorder, tally, end):
     consumer.assign([TopicPartition(*key, offset) for key, offset in positions.items()])
     while not end.is_set():
         found, lost = {}, set()
-        for message in consumer.consume(500, timeout=0.2):
+        messages = consumer.consume(500, timeout=0.2)
+        if not messages:
+            with tally.lock:
+                tally.empty_polls[name] += 1
+        for message in messages:
             error, key = message.error(), (message.topic(), message.partition())
             if error is None:
                 found.setdefault(key, []).append((message.offset(), value_of(message.value())))
@@ -192,6 +200,8 @@ def consume(number, options, recorder, tally, end):
                 positions[topic, partition] = OFFSET_BEGINNING
             # A partition whose position is out of range cannot be sought in, only be assigned anew with all others.
             consumer.assign([TopicPartition(*key, offset) for key, offset in positions.items()])
+        if found:
+            end.wait(options["pause"])
     consumer.close()
 
 
@@ -200,12 +210,13 @@ def count_error(tally, error):
         tally.errors[error.name()] += 1
 
 
-def main(bootstrap, path, seed, rate, topics, producers="2"):
+def main(bootstrap, path, seed, rate, topics, pause, producers="2"):
     counts = (topic.split(":") for topic in topics.split(","))
     options = {
         "bootstrap": bootstrap,
         "seed": seed,
         "rate": float(rate),
+        "pause": float(pause),
         "partitions": [(name, partition) for name, count in counts for partition in range(int(count))],
     }
     # Whoever stands still is asked where.

@@ -66,6 +66,7 @@ def options():
     parser.add_argument("--topics", type=int, default=6)
     parser.add_argument("--partitions", type=int, default=None, help="partitions of each topic (default: 50, or 4 with --tiered)")
     parser.add_argument("--rate", type=float, default=100, help="records a second of each of the four producers")
+    parser.add_argument("--consumer-pause", type=float, default=0, help="seconds between the polls of the librdkafka consumer, which then falls behind")
     parser.add_argument("--copies", type=float, default=None, help="records a second that are copied twice, exactly once each (default: as --rate)")
     parser.add_argument("--groups", default="consumer,share,streams", help="workloads of tests/suites/groups/clients.py, or '' for none (default: %(default)s)")
     parser.add_argument("--mib", type=int, default=None, help="size of each of a node's two log disks; a single one is twice as large (default: by the minutes)")
@@ -243,7 +244,7 @@ class Run:
         self.groups.start()
         if self.groups.problems:
             raise Red(self.groups.problems[0])
-        self.clients = Clients(self.cluster.bootstrap, self.topics, self.home, self.given.seed, self.given.rate, java)
+        self.clients = Clients(self.cluster.bootstrap, self.topics, self.home, self.given.seed, self.given.rate, java, self.given.consumer_pause)
         if self.given.copies:
             self.copies = Copies(self.cluster.bootstrap, self.events, self.home, self.given.seed, self.given.copies, java)
         if not self.clients.wait_until_under_way():

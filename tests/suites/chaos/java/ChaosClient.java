@@ -45,6 +45,7 @@ public class ChaosClient {
     static final Map<String, Long> progress = new TreeMap<>();
     static final Map<String, Long> outcomes = new TreeMap<>();
     static final Map<String, Long> errors = new TreeMap<>();
+    static final Map<String, Long> emptyPolls = new TreeMap<>();
     static final List<String> fatal = new ArrayList<>();
     static int flushed = 0;
     static BufferedWriter events;
@@ -177,6 +178,7 @@ public class ChaosClient {
                 }
                 count(outcomes, "polled", polled.count());
                 count(progress, name, polled.count());
+                if (polled.isEmpty()) count(emptyPolls, name, 1);
                 // As often as an application does: nobody compacts what stands in the log of the offsets.
                 if (!polled.isEmpty() && System.nanoTime() - committed > 1_000_000_000L) {
                     committed = System.nanoTime();
@@ -264,7 +266,8 @@ public class ChaosClient {
         synchronized (progress) {
             List<String> told = fatal.stream().map(ChaosClient::text).toList();
             System.out.println("{\"progress\":" + json(progress) + ",\"outcomes\":" + json(outcomes) + ",\"errors\":"
-                    + json(errors) + ",\"fatal\":" + told + ",\"flushed\":" + (flushed == PRODUCERS) + "}");
+                    + json(errors) + ",\"empty_polls\":" + json(emptyPolls) + ",\"fatal\":" + told
+                    + ",\"flushed\":" + (flushed == PRODUCERS) + "}");
         }
     }
 
