@@ -44,6 +44,7 @@ def options() -> argparse.Namespace:
         choices=("leftover", "destroyed", "silent-loss", "false-alarm", "needless-warning", "broken-producer"),
         help="continue after this kind of failure, to see what it leads to; may be repeated",
     )
+    parser.add_argument("--max-wait", type=int, default=240, help="the longest wait under load, in seconds (default: 240)")
     parser.add_argument("--verbose", action="store_true", help="also print the histories that pass")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     parser.epilog = "kinds of failure:\n" + "\n".join(f"  {kind:16} {text}" for kind, text in KINDS.items())
@@ -57,7 +58,9 @@ def play_inside(given: argparse.Namespace) -> int:
     from tests.suites.chaos.histories.world import Options, World
     from tests.suites.chaos.segments import CorruptBatch
 
-    world = World(Options(given.seed, given.logbus, given.inside, given.file_system, given.ignore, given.kafka))
+    world = World(
+        Options(given.seed, given.logbus, given.inside, given.file_system, given.ignore, given.kafka, given.max_wait)
+    )
     has_failed = True
     try:
         play(world, given.outages)
@@ -77,6 +80,7 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     home, began = Path(tempfile.mkdtemp(prefix=f"logbus-history-{seed}-")), time.monotonic()
     words = ["--logbus", given.logbus, "--seed", str(seed), "--outages", str(given.outages)]
     words += ["--file-system", given.file_system, *(word for kind in given.ignore for word in ("--ignore", kind))]
+    words += ["--max-wait", str(given.max_wait)]
     words += ["--kafka"] if given.kafka else []
     command = [*NAMESPACES, sys.executable, os.path.abspath(__file__), *words, "--inside", str(home)]
     environment = {**os.environ, "AWS_EC2_METADATA_DISABLED": "true"}

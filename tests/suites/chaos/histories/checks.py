@@ -273,11 +273,13 @@ def check_health(world: World, log_sizes: dict[int, int]) -> None:
     if world.options.on_kafka:
         return
     _check_losses_are_reported(world, log_sizes)
-    real_losses = {f"{FINDING}:{partition}" for partition in world.all_partitions() if partition.has_lost}
+    allowed = {f"{FINDING}:{p}" for p in world.all_partitions() if p.has_lost or p.looks_lost}
+    doubtful = {partition.key for partition in world.all_partitions() if partition.has_crashed_entirely}
     for finding in world.retry("run `health`", lambda: _lasting_findings(world)):
         with world.unless_ignored():
             if not finding["id"].startswith(FINDING):
-                if not world.has_damaged_files:
+                newest = (finding["evidence"]["topic"], finding["evidence"]["partition"])
+                if not world.has_damaged_files and newest not in doubtful:
                     raise Violation("needless-warning", json.dumps(finding))
-            elif finding["id"] not in real_losses:
+            elif finding["id"] not in allowed:
                 raise Violation("false-alarm", json.dumps(finding))

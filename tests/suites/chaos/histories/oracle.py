@@ -104,7 +104,7 @@ class Expected:
     doubted: list[Record] = field(default_factory=list)
     # Doubted records that turned out to be gone. No replica may keep them.
     discarded: set[Record] = field(default_factory=set)
-    # Doubted records that the leader may have compacted away, so that another replica can still have them.
+    # Records that the leader may have compacted away, so that another replica can still have them.
     superseded: set[Record] = field(default_factory=set)
     # The keys and values of requests without an acknowledgement, which may have been appended anywhere.
     unacknowledged: set[tuple[bytes | None, bytes | None]] = field(default_factory=set)
@@ -114,6 +114,10 @@ class Expected:
     # The offset after the latest acknowledged write, or 0 after a loss.
     end: int = 0
     has_lost: bool = False
+    # Whether a step has planted the evidence of a loss without causing one.
+    looks_lost: bool = False
+    # Whether a kill has left no replica running. No broker can then prove that the next leader has every record.
+    has_crashed_entirely: bool = False
     producer: IdempotentProducer | None = None
     commits: dict[str, Commits] = field(default_factory=dict)
     # Set while the partition may need an unclean election: the first offset that a remaining replica lacks.
@@ -170,10 +174,13 @@ class Expected:
         survivors = set(served) & set(self.doubted)
         lost = [record for record in self.doubted if record not in survivors]
         if self.is_compacted:
-            survivors.update(record for record in lost if _may_be_cleaned_tombstone(record, served))
+            for tombstone in (record for record in lost if _may_be_cleaned_tombstone(record, served)):
+                deleted = {old for old in self.required if old.key == tombstone.key and old.offset < tombstone.offset}
+                self.required = [record for record in self.required if record not in deleted]
+                self.superseded.update({*deleted, tombstone})
             newest = {record.key: record.offset for record in sorted([*self.required, *survivors], key=_offset)}
             self.superseded.update(record for record in lost if newest.get(record.key, -1) > record.offset)
-            lost = [record for record in lost if record not in survivors and record not in self.superseded]
+            lost = [record for record in lost if record not in self.superseded]
         self.discarded.update(lost)
         if survivors:
             self.required = sorted([*self.required, *survivors], key=_offset)

@@ -36,7 +36,7 @@ def halt(world: World, node: Server, how: str | None = None) -> None:
         world.stop(node)
         world.did("stop", f"node {node.id}")
     else:
-        node.kill()
+        world.kill(node)
         world.did("kill", f"node {node.id}")
 
 
@@ -159,7 +159,7 @@ def restart_all(world: World) -> None:
         for node in world.nodes:
             node.signal(signal.SIGSTOP)
         for node in world.nodes:
-            node.kill()
+            world.kill(node)
         world.did("kill all")
     bring_up(world, *world.nodes)
 
@@ -478,6 +478,9 @@ def roll_back_metadata(world: World) -> None:
     for node, copy in zip(world.nodes, older, strict=True):
         _put_back(copy, metadata_log(node))
     world.did("roll back the cluster's metadata")
+    for partition in world.all_partitions():
+        # Each disk then has the shutdown marker of a run that the right metadata lacks, as an older copy would.
+        partition.looks_lost |= len(partition.replicas) == 1
     bring_up(world, *world.nodes)
     seconds = LINGER_SECONDS if world.has_tiering and world.dice.random() < 0.15 else 0.5
     world.say(f"wait {seconds} s")

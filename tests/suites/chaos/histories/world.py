@@ -27,11 +27,12 @@ from .wire import Producer, Refused, voters
 
 T = TypeVar("T")
 
-# Only a failure waits this long. The time passes more slowly while the machine is overloaded, up to the maximum.
+# Only a failure waits this long. The time passes more slowly while the machine is overloaded, up to `--max-wait`.
 WAIT_SECONDS = 45
-MAX_WAIT_SECONDS = 240
 POLL_SECONDS = 0.03
 MAX_POLL_SECONDS = 2
+# The images are sparse. With less than 1 GiB free, a broker would keep no replica that was reassigned.
+DISK_MIB = 1536
 HOUR_MS = 3_600_000
 # The roles of the nodes: `c` is a controller, `b` a broker.
 SHAPES = ("cb", "c b", "c b b", "c b b", "c b b", "cb b", "c b b b", "c b b b", "cb cb cb", "cb cb cb", "cb cb cb")
@@ -81,6 +82,7 @@ class Options:
     # The kinds of failure after which the history continues.
     ignored: Collection[str]
     on_kafka: bool
+    max_wait_seconds: int
 
 
 class World:
@@ -176,7 +178,7 @@ class World:
             images=self.home / "images",
             binary=self.options.binary,
             settings=settings,
-            mib=64,
+            mib=DISK_MIB if "b" in role else 64,
             layout="three-disks" if "b" in role else "one-dir",
             file_system=self.options.file_system,
         )
@@ -229,7 +231,7 @@ class World:
                 waited = time.monotonic() - began
                 # Polls become rarer, so that a long wait costs little CPU time.
                 time.sleep(min(MAX_POLL_SECONDS, waited / 6))
-                return waited > MAX_WAIT_SECONDS
+                return waited > self.options.max_wait_seconds
             return True
 
         holds_within(passes, WAIT_SECONDS, pause=POLL_SECONDS)
@@ -367,6 +369,12 @@ class World:
             self.stopped_cleanly.add(node.id)
         elif not has_failed_disk:
             raise Violation("crash", f"node {node.id} ended its shutdown with {code}\n{node.log_tail(5)}")
+
+    def kill(self, node: Server) -> None:
+        node.kill()
+        serving = {other.id for other in self.running() if other.is_ready()}
+        for partition in self.all_partitions():
+            partition.has_crashed_entirely |= not serving.intersection(partition.replicas)
 
     def pause(self, node: Server) -> None:
         node.signal(signal.SIGSTOP)
