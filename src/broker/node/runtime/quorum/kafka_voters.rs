@@ -18,6 +18,9 @@ use logbus_wire::api::ApiKey;
 
 /// The pause between two polls of the other voters.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The time for all steps of a new connection. TLS and SASL take many round trips, and a busy JVM is slow at each. A voter
+/// that is down fails much sooner, because the first steps have timeouts of their own.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a starting controller does if other voters run Apache Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +92,7 @@ async fn poll_one(target: &Target, last: Option<Polled>, own: &Identity, client:
         Some(last) => (last.connection, last.is_kafka_leader),
         None => {
             let opening = Connection::open(&target.address, client);
-            (tokio::time::timeout(client.connect_timeout, opening).await.ok()?.ok()?, false)
+            (tokio::time::timeout(CONNECT_TIMEOUT, opening).await.ok()?.ok()?, false)
         }
     };
     if !is_apache_kafka(&connection) {
@@ -190,13 +193,17 @@ impl VoterPoll {
         }
     }
 
-    /// Resolves once the voters that run Apache Kafka have no leader, and are too few to elect one.
+    /// Resolves once `observer` has lost its leader, and the voters that run Apache Kafka have none and are too few to
+    /// elect one.
     pub(super) async fn wait_for_kafka_minority(mut self, observer: &dyn Quorum, OtherVoters(mut others): OtherVoters) {
         loop {
             if let Some(voters) = observer.voters().borrow().as_deref().filter(|voters| !voters.is_empty()) {
                 others = self.targets(voters);
             }
-            if !self.poll(&others).await.control_quorum_of(others.len() + 1) {
+            let found = self.poll(&others).await;
+            // A slow voter misses a poll too. A voter gets no metadata from Kafka, so this node must not switch by mistake.
+            let has_leader = observer.leadership().borrow().leader.is_some();
+            if !has_leader && !found.control_quorum_of(others.len() + 1) {
                 return;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
