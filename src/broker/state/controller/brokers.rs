@@ -50,9 +50,7 @@ pub fn register_broker(
     let id = BrokerId(request.broker_id);
     let existing = ctx.image.broker(id);
     let same_incarnation = existing.is_some_and(|broker| broker.incarnation == request.incarnation_id);
-    // A broker that stopped during its controlled shutdown may register again before its old session expires.
-    let was_shutting_down = existing.is_some_and(|broker| broker.in_controlled_shutdown);
-    if existing.is_some() && !same_incarnation && !was_shutting_down && sessions.is_live(id, now) {
+    if existing.is_some() && !same_incarnation && sessions.is_live(id, now) {
         let text = "Another broker is registered with that broker id.";
         return Err(Refusal::new(ErrorCode::DuplicateBrokerRegistration, text));
     }

@@ -159,6 +159,16 @@ fn late_heartbeat_does_not_unfence_a_broker_after_its_controlled_shutdown() {
     assert!(heartbeat(&mut cluster, 1, true, 2).unwrap().should_shut_down);
     assert!(heartbeat(&mut cluster, 1, false, 3).unwrap().fenced);
     assert_eq!(cluster.image.partition("orders", 0).unwrap().leader, BrokerId::NONE);
+}
+
+#[test]
+fn second_process_cannot_take_the_id_of_a_broker_that_is_still_shutting_down() {
+    let mut cluster = Cluster::with_brokers(1);
+    cluster.create("orders", 1, 1);
+    assert!(!heartbeat(&mut cluster, 1, true, 1).unwrap().should_shut_down);
+    let refusal = register(&mut cluster, &registration(1, 555), 2).unwrap_err();
+    assert_eq!(refusal.code, ErrorCode::DuplicateBrokerRegistration);
+    assert!(heartbeat(&mut cluster, 1, true, 3).unwrap().should_shut_down);
     assert!(register(&mut cluster, &registration(1, 555), 4).is_ok());
 }
 
