@@ -15,7 +15,7 @@ use crate::partial_result;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_findings::group_lag::Reach;
-use logbus_findings::{CheckId, Finding, Options};
+use logbus_findings::{CheckId, Evidence, Finding, Options};
 use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
 
 /// Check cluster health; exit code 5 if a check fails
@@ -148,11 +148,20 @@ impl Args {
         let names: Vec<&str> = failed.iter().map(|check| check.check).collect();
         let next = failed.iter().find_map(|check| check.next.as_deref());
         let error = CliError::failed(format!("the cluster is unhealthy: {}", names.join(", ")));
-        Err(error.with_exit(Exit::ConditionFails).with_hint(match next {
+        let mut hint = match next {
             Some(command) => format!("`{command}` shows more"),
             None => "`logbus brokers list` shows the brokers and their state".to_owned(),
-        }))
+        };
+        if report.findings.iter().any(keeps_partitions_offline) {
+            hint += ". If offline partitions wait for a broker that will not return, see docs/broker/replace-a-node.md";
+        }
+        Err(error.with_exit(Exit::ConditionFails).with_hint(hint))
     }
+}
+
+/// Returns whether a finding is about a broker that is down, and that partitions need as their leader.
+const fn keeps_partitions_offline(finding: &Finding) -> bool {
+    matches!(finding.evidence, Evidence::Broker { impact, .. } if impact.offline > 0)
 }
 
 /// A row of the JSON output.
