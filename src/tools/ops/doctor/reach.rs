@@ -62,7 +62,7 @@ pub(super) async fn reach(
                     explain_token_failure(failed, sasl).await
                 }
                 (ClientError::TimedOut { .. }, _) => failed.with_hint(
-                    "it accepts connections but does not respond, as a node does that has not joined its cluster. \
+                    "it accepts connections but does not respond, as a node does that is hung or still starting. \
                      Run `logbus doctor --node server.properties` on its machine to find out why",
                 ),
                 _ => failed,
@@ -167,7 +167,10 @@ async fn tcp(address: &str, route: &Route, timeout: Duration, steps: &mut Vec<St
         Err(failure) => failure,
     };
     let hint = if failure.is_refused {
-        "nothing is listening on this port: check that the broker is running and that the port is correct".to_owned()
+        "nothing is listening on this port: check that the broker is running and that the port is correct. A broker \
+         listens only once it has joined its cluster; on its machine, `logbus doctor --node server.properties` shows \
+         why it cannot"
+            .to_owned()
     } else if route.is_tunneled() {
         format!("check that {route} works, and that this address can be reached from there")
     } else if route.is_mapped(address) {

@@ -64,7 +64,7 @@ fn doctor_node_explains_why_a_node_cannot_authenticate() {
     ports.wait_until_healthy(1);
     let mut second = Node::start(&ports.settings(2, "scret", ""));
 
-    // A client sees only that the node does not respond, so the hint suggests checking the node's own config.
+    // A client sees only that the node refuses connections, so the hint suggests checking the node's own config.
     let is_silent = || ports.doctor(2).err.contains("logbus doctor --node server.properties");
     assert!(wait_until(is_silent), "{:?}", ports.doctor(2));
     assert_eq!(ports.doctor(2).code, 3);
