@@ -65,7 +65,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: logbus}
       containers:
         - name: logbus
-          image: logbus:0.5.0
+          image: logbus:0.6.0
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: controller, containerPort: 9093}
