@@ -1,6 +1,7 @@
 //! The leader epoch cache: the start offset of each leader epoch (KIP-101, KIP-279), stored in
 //! `leader-epoch-checkpoint`.
 
+use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use super::files::{
 };
 use super::unsynced::Changes;
 use logbus_model::{LeaderEpoch, Offset};
+use logbus_wire::batch::BatchHeader;
 
 /// The leader epochs of one log, ascending in both epoch and start offset (`LeaderEpochFileCache`).
 #[derive(Debug)]
@@ -25,10 +27,14 @@ pub(crate) struct LeaderEpochs {
 }
 
 impl LeaderEpochs {
-    /// Reads the file. Set `synced` after a clean shutdown.
+    /// Reads the file, without the entries that are out of order. Set `synced` after a clean shutdown.
     pub(crate) fn load(dir: Arc<Path>, synced: bool) -> Result<LeaderEpochs, LogError> {
         let entries = read_leader_epochs(&dir.join(LEADER_EPOCH_FILE))?;
-        let mut epochs = LeaderEpochs { entries, ..LeaderEpochs::empty(dir) };
+        let mut epochs = LeaderEpochs::empty(dir);
+        for &(epoch, start) in &entries {
+            epochs.assign_in_memory(epoch, start);
+        }
+        epochs.is_dirty = epochs.entries != entries;
         if !synced && !epochs.entries.is_empty() {
             epochs.file.add();
         }
@@ -46,6 +52,11 @@ impl LeaderEpochs {
 
     pub(crate) fn entries(&self) -> &[(LeaderEpoch, Offset)] {
         &self.entries
+    }
+
+    /// Returns whether the file differs from the entries.
+    pub(crate) const fn is_dirty(&self) -> bool {
+        self.is_dirty
     }
 
     pub(crate) fn path(&self) -> PathBuf {
@@ -77,12 +88,30 @@ impl LeaderEpochs {
         self.is_dirty |= self.truncate_from_end(end);
     }
 
-    /// Records the epoch of a batch found during recovery. If the cache already agrees, it is left unchanged, including
-    /// later entries, because recovery scans only part of the log.
-    pub(crate) fn assign_recovered(&mut self, epoch: LeaderEpoch, offset: Offset) {
-        if self.at_offset(offset) != Some(epoch) {
-            self.assign_in_memory(epoch, offset);
+    /// Corrects the entries that a batch contradicts, and no others. Compaction may have removed the first batches of an
+    /// epoch, or all of them, and only its entry then shows where it began.
+    pub(crate) fn correct(&mut self, batch: &BatchHeader) {
+        if self.agrees_with(batch) {
+            return;
         }
+        let epoch = batch.leader_epoch;
+        self.entries.retain(|&(other, start)| match other.cmp(&epoch) {
+            Ordering::Less => start < batch.base_offset,
+            Ordering::Equal => start <= batch.base_offset,
+            Ordering::Greater => start > batch.last_offset(),
+        });
+        if let Err(position) = self.entries.binary_search_by_key(&epoch, |&(other, _)| other) {
+            self.entries.insert(position, (epoch, batch.base_offset));
+        }
+    }
+
+    /// Returns whether the entries give a batch its own epoch. The first entry may start inside the batch, because
+    /// DeleteRecords advances it.
+    pub(crate) fn agrees_with(&self, batch: &BatchHeader) -> bool {
+        let epoch = Some(batch.leader_epoch);
+        batch.leader_epoch.0 < 0
+            || (self.at_offset(batch.last_offset()) == epoch
+                && self.at_offset(batch.base_offset).is_none_or(|first| Some(first) == epoch))
     }
 
     /// Like [`LeaderEpochs::assign`], without writing the file. Returns whether anything changed.

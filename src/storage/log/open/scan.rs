@@ -50,7 +50,7 @@ pub(super) fn scan_segment(
         }
         segment.index_entry(&entry, config.index_interval_bytes);
         if let Some(header) = entry.header {
-            epochs.assign_recovered(header.leader_epoch, header.base_offset);
+            epochs.correct(&header);
             scan.saw_producer |= header.has_producer_id();
         }
         (scan.valid_bytes, scan.end) = (entry.end(), entry.last_offset.next());

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::listing::Listing;
 use super::scan::{SegmentScan, scan_segment};
-use super::{RecoveryReport, Trust, rebuild_epochs};
+use super::{RecoveryReport, Trust};
 use crate::corruption::{Tail, classify_tail};
 use crate::error::{LogError, ignore_disk_full};
 use crate::files::{FileKind, segment_file_name};
@@ -40,16 +40,9 @@ impl Log {
     ) -> Result<Recovered, LogError> {
         let mut recovered = Recovered::default();
         let epochs_before = self.epochs.entries().to_vec();
-        let mut unknown_epochs_from = None;
         let mut i = 0;
         while i < self.segments.len() {
-            let scan_start = self.scan_start(i, listing, trust, report)?;
-            // A scan that corrects a leader epoch drops all later ones, also those of the batches that no scan reads.
-            let skips_batches = self.segments[i].size > 0 && scan_start != Some(self.segments[i].base);
-            if skips_batches && self.epochs.entries() != epochs_before {
-                unknown_epochs_from.get_or_insert(self.segments[i].base);
-            }
-            if let Some(from) = scan_start {
+            if let Some(from) = self.scan_start(i, listing, trust, report)? {
                 let scan = self.scan_from(i, from, trust, report)?;
                 recovered.saw_producer |= scan.saw_producer;
                 recovered.saw_gap |= scan.saw_gap;
@@ -72,11 +65,6 @@ impl Log {
         }
         if let Some((_, sealed)) = self.segments.split_last() {
             self.has_pending_indexes = sealed.iter().any(Segment::is_unsealed);
-        }
-        if let Some(base) = unknown_epochs_from {
-            self.epochs.truncate_from_end(base);
-            let first = self.segments.partition_point(|segment| segment.base < base);
-            rebuild_epochs(&self.segments[first..], &mut self.epochs)?;
         }
         if self.epochs.entries() != epochs_before {
             self.epochs.write()?;

@@ -478,6 +478,46 @@ fn epochs_are_right_whichever_segments_recovery_scans() {
     }
 }
 
+/// Writes a log whose epoch 1 was compacted away, as were the first batches of epoch 2. Returns its epoch file.
+fn write_compacted_log(dir: &Path) -> &'static str {
+    let mut log = open(dir, LogConfig::default());
+    for (epoch, base_offset) in [(0, 0), (2, 122), (3, 124)] {
+        let mut bytes = batch(2, 10);
+        let header = BatchHeader::parse(&bytes).unwrap();
+        let header = BatchHeader { base_offset: Offset(base_offset), leader_epoch: LeaderEpoch(epoch), ..header };
+        bytes[..logbus_wire::batch::HEADER_LEN].copy_from_slice(&header.encode());
+        log.append_as_follower(&[BatchToAppend { header, bytes: &bytes }], NOW).unwrap();
+    }
+    log.close_clean(NOW).unwrap();
+    "0\n4\n0 0\n1 10\n2 22\n3 124\n"
+}
+
+#[test]
+fn no_start_changes_the_epochs_of_a_healthy_compacted_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("leader-epoch-checkpoint");
+    let epochs = write_compacted_log(dir.path());
+    fs::write(&file, epochs).unwrap();
+    for spec in [CLEAN, RecoverySpec::default()] {
+        let (_, report) = reopen(dir.path(), LogConfig::default(), spec);
+        assert_eq!((fs::read_to_string(&file).unwrap().as_str(), report.notes), (epochs, Vec::new()));
+    }
+}
+
+#[test]
+fn a_correction_keeps_the_epochs_that_no_batch_contradicts() {
+    for spec in [CLEAN, RecoverySpec::default()] {
+        for (right, wrong) in [("3 124", "3 125"), ("3 124", "7 124"), ("1 10", "1 1")] {
+            let dir = tempfile::tempdir().unwrap();
+            let file = dir.path().join("leader-epoch-checkpoint");
+            fs::write(&file, write_compacted_log(dir.path()).replace(right, wrong)).unwrap();
+            reopen(dir.path(), LogConfig::default(), spec);
+            let corrected = fs::read_to_string(&file).unwrap();
+            assert!(corrected.ends_with("\n2 22\n3 124\n") && !corrected.contains("\n1 1\n"), "{wrong}: {corrected}");
+        }
+    }
+}
+
 fn append_in_epoch(log: &mut Log, epoch: i32) {
     let bytes = batch(2, 10);
     let header = BatchHeader::parse(&bytes).unwrap();
