@@ -5,6 +5,7 @@ mod corrupt_replicas;
 mod crash;
 mod damaged_logs;
 mod disk;
+mod divergence;
 mod failed_io;
 mod flipped_bits;
 mod flush;

@@ -7,6 +7,8 @@ pub mod access;
 mod compat;
 pub mod controller;
 pub mod coordinator;
+#[doc(hidden)]
+pub mod divergence;
 pub mod fetch_session;
 pub mod group_commit;
 pub mod groups;

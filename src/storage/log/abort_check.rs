@@ -1,7 +1,7 @@
-//! Compares a transaction index with the batches that it describes. The index has no checksum, and the cleaner and the
-//! uploader must not rely on a damaged one, because they destroy the evidence.
+//! Compares a transaction index with the batches that it describes. The index has no checksum, and neither a fetch, the
+//! cleaner nor the uploader may rely on a damaged one.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
 use crate::append::read_marker;
@@ -65,28 +65,38 @@ impl EndedTransaction {
 }
 
 /// Follows the batches of a log in order, from any offset.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct AbortCheck {
-    /// The entries of the index, by the offset of their marker.
-    aborted: HashMap<Offset, AbortedTxn>,
+    /// The entries of the index, by their producer and the offset of their marker.
+    aborted: BTreeMap<(ProducerId, Offset), AbortedTxn>,
     open: OpenTransactions,
 }
 
 impl AbortCheck {
     pub(crate) fn new(aborted: &[AbortedTxn]) -> AbortCheck {
-        let aborted = aborted.iter().map(|txn| (txn.last_offset, *txn)).collect();
-        AbortCheck { aborted, open: OpenTransactions::default() }
+        let mut check = AbortCheck::default();
+        check.add_entries(aborted);
+        check
+    }
+
+    pub(crate) fn add_entries(&mut self, aborted: &[AbortedTxn]) {
+        self.aborted.extend(aborted.iter().map(|txn| ((txn.producer_id, txn.last_offset), *txn)));
+    }
+
+    /// Returns the first offset of the oldest transaction whose outcome is still unverified.
+    pub(crate) fn first_open(&self) -> Option<Offset> {
+        self.open.iter().next().map(|(first, _)| first)
     }
 
     /// Returns whether the outcome of some transaction is still unverified.
     pub(crate) fn has_open(&self) -> bool {
-        self.open.iter().next().is_some()
+        self.first_open().is_some()
     }
 
     /// Processes a batch of the segment at `path`. `bytes` are needed only for a control batch.
     ///
     /// # Errors
-    /// [`LogError::Corrupt`] for an abort whose entry is missing, leaves out some of its records, or covers committed ones.
+    /// [`LogError::Corrupt`] for an abort that no entry covers exactly, or a commit that an entry covers.
     pub(crate) fn on_batch(&mut self, path: &Path, batch: &BatchHeader, bytes: &[u8]) -> Result<(), LogError> {
         if !batch.is_control() {
             self.open.on_data(batch);
@@ -94,13 +104,19 @@ impl AbortCheck {
         let marker = read_marker(batch, bytes).map_err(|error| LogError::corrupt(path, error.to_string()))?;
         let Some(marker) = marker else { return Ok(()) };
         let ended = self.open.on_marker(batch);
-        let is_covered = self.aborted.get(&ended.marker).is_some_and(|entry| ended.is_covered_by(entry));
-        if marker.committed || ended.first.is_none() || is_covered {
+        let later = (ended.producer, ended.marker)..=(ended.producer, Offset(i64::MAX));
+        let entry = self.aborted.range(later).next().map(|(_, entry)| entry);
+        let (is_right, outcome) = if marker.committed {
+            (entry.is_none_or(|entry| entry.first_offset > ended.marker), "commit")
+        } else {
+            (entry.is_some_and(|entry| ended.is_covered_by(entry)), "abort")
+        };
+        if is_right || ended.first.is_none() {
             return Ok(());
         }
         let reason = format!(
-            "its transaction index has no valid entry for the abort at offset {}; stop the broker and run \
-             `logbus dump-log --rebuild-indexes` on the directory",
+            "its transaction index does not match the {outcome} at offset {}; if no other replica is in sync, stop the \
+             broker and run `logbus dump-log --rebuild-indexes` on the directory",
             ended.marker
         );
         Err(LogError::corrupt(path, reason))

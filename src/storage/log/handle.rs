@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -29,6 +30,8 @@ pub struct Log {
     /// The segments, by ascending base offset. The last one is the active segment. Never empty.
     pub(super) segments: Vec<Segment>,
     pub(super) start: Offset,
+    /// The offset below which records were deleted on purpose. It is below `start` in a log that was restarted.
+    pub(super) deleted_to: Offset,
     pub(super) end: Offset,
     pub(super) recovery_point: Offset,
     /// Number of truncations so far.
@@ -55,6 +58,8 @@ pub struct Log {
     pub(super) written_offset: Offset,
     /// The corruption found so far, if any.
     pub(super) corruption: Option<Box<Corruption>>,
+    /// The offsets of an earlier run whose transactions have not been compared with the transaction indexes yet.
+    pub(super) unverified_aborts: Vec<Range<Offset>>,
     /// Whether the indexes of a sealed segment are unwritten because the disk was full.
     pub(super) has_pending_indexes: bool,
     /// The former log end offset if all segments were lost, and it is above the current one.
@@ -94,6 +99,20 @@ impl Log {
     /// Returns the log start offset: the first offset that can be read.
     pub const fn start_offset(&self) -> Offset {
         self.start
+    }
+
+    /// Returns the entry for `log-start-offset-checkpoint`, or zero if the first segment implies it. The entry deletes
+    /// what is below it, also from a directory that is put back, so a restart of the log at an offset does not raise it.
+    #[doc(hidden)]
+    pub fn start_offset_checkpoint(&self) -> Offset {
+        if self.is_tiered || self.start > self.segments[0].base {
+            self.start
+        } else if self.deleted_to < self.start || self.has_unsynced_entries() {
+            // A directory that is put back, or a power cut, could bring back a deleted segment.
+            self.deleted_to.min(self.start)
+        } else {
+            Offset::ZERO
+        }
     }
 
     /// Returns the log end offset: the next offset to be written.

@@ -51,6 +51,7 @@ mod txn_index;
 mod unsynced;
 mod validity;
 mod verify;
+mod verify_aborts;
 mod writeback;
 
 #[cfg(test)]
@@ -82,6 +83,8 @@ pub use source::{Source, warm};
 pub use time::TimestampOffset;
 pub use txn_index::{ABORTED_TXN_LEN, AbortedTxn, read_txn_index};
 pub use verify::Unchecked;
+#[doc(hidden)]
+pub use verify_aborts::AbortVerification;
 pub use writeback::DirtyRange;
 
 pub use crate::compat::root::*;

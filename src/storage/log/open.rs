@@ -1,5 +1,6 @@
 //! Opens a log, and repairs and reports any inconsistency left by an unclean shutdown.
 
+mod epochs;
 mod holes;
 mod listing;
 mod producers;
@@ -13,6 +14,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use self::epochs::load_epochs;
 use self::listing::list;
 pub(super) use self::listing::list_file_names;
 use self::swaps::finish_swaps;
@@ -22,17 +24,15 @@ use super::catch_up::{CATCH_UP_FILE, CatchUp};
 use super::config::LogConfig;
 use super::epochs::LeaderEpochs;
 use super::error::{IoContext, LogError, ignore_disk_full};
-use super::files::{FileKind, LEADER_EPOCH_FILE};
+use super::files::FileKind;
 use super::handle::Log;
 use super::markers::{Marker, Markers};
 use super::producers::ProducerStates;
-use super::scan::{LOOKUP_CHUNK, Scanner, Step};
 use super::segment::{Disposal, Segment};
 use super::unsynced::Changes;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_removal::Order;
 use logbus_removal::set_aside::TAIL_PREFIX;
-use logbus_wire::batch::BatchHeader;
 
 /// The inputs to log recovery, mostly from the checkpoint files of the log directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -141,22 +141,7 @@ impl Log {
             segment.has_aborted = listing.indexes.contains(&(base, FileKind::TxnIndex));
             segments.push(segment);
         }
-        let epochs = match LeaderEpochs::load(Arc::clone(&dir), spec.clean_shutdown) {
-            Ok(epochs) => epochs,
-            Err(LogError::Corrupt { reason, .. }) => {
-                let mut epochs = LeaderEpochs::empty(Arc::clone(&dir));
-                rebuild_epochs(&segments, &mut epochs)?;
-                // Kafka leaves the file empty until the log has its first epoch.
-                let is_unused = epochs.entries().is_empty()
-                    && fs::metadata(dir.join(LEADER_EPOCH_FILE)).is_ok_and(|file| file.len() == 0);
-                if !is_unused {
-                    report.note(format!("leader-epoch-checkpoint is corrupt ({reason}); rebuilt it from the batches"));
-                }
-                epochs.write()?;
-                epochs
-            }
-            Err(e) => return Err(e),
-        };
+        let epochs = load_epochs(&dir, &segments, spec.clean_shutdown, &mut report)?;
         let mut log = Log {
             segments,
             epochs,
@@ -197,6 +182,7 @@ impl Log {
         }
         // Until the next checkpoint, another recovery would scan the same bytes again.
         log.uncheckpointed = report.scanned_bytes;
+        log.unverified_aborts.push(log.start..log.end);
         Ok((log, report))
     }
 
@@ -210,6 +196,7 @@ impl Log {
             dir,
             config,
             start,
+            deleted_to: Offset::ZERO,
             end: start,
             recovery_point: start,
             producers: ProducerStates::default(),
@@ -223,6 +210,7 @@ impl Log {
             unreported: 0,
             written_offset: start,
             corruption: None,
+            unverified_aborts: Vec::new(),
             truncations: 0,
             truncated_to: None,
             has_pending_indexes: false,
@@ -301,6 +289,7 @@ impl Log {
             Some(end) => self.end = end,
         }
         self.start = spec.log_start_offset.max(if self.is_tiered { Offset::ZERO } else { self.segments[0].base });
+        self.deleted_to = spec.log_start_offset;
         self.recovery_point = if spec.clean_shutdown { self.end } else { spec.recovery_point.min(self.end) };
         if !has_file {
             // Keep the leader epochs, which are the only record of the log end offset.
@@ -347,82 +336,4 @@ impl Log {
         let has_file = created.is_ok();
         ignore_disk_full(created).map(|()| has_file)
     }
-
-    /// Checks the latest leader epochs against their first batches, and the last batch against the epochs, and rebuilds
-    /// them on a mismatch. The file has no checksum, and followers truncate their logs based on it.
-    fn verify_epochs(&mut self, report: &mut RecoveryReport) -> Result<(), LogError> {
-        const EPOCHS_TO_VERIFY: usize = 8;
-        let known = self.epochs.entries();
-        let mut mismatch =
-            known.windows(2).find(|pair| pair[0].0 >= pair[1].0 || pair[0].1 >= pair[1].1).map(|pair| pair[0]);
-        for &(epoch, start) in known.iter().skip(known.len().saturating_sub(EPOCHS_TO_VERIFY)) {
-            if mismatch.is_none() && !self.epoch_starts_at(epoch, start)? {
-                mismatch = Some((epoch, start));
-            }
-        }
-        let local_start = self.local_start_offset();
-        if mismatch.is_none() && local_start < self.end {
-            let last = self.header_at(self.end + -1)?.filter(|last| last.leader_epoch != LeaderEpoch::NONE);
-            mismatch = last
-                .filter(|last| self.epochs.at_offset(last.base_offset.max(local_start)) != Some(last.leader_epoch))
-                .map(|last| (self.epochs.latest().unwrap_or(LeaderEpoch::NONE), last.base_offset));
-        }
-        let Some((epoch, start)) = mismatch else { return Ok(()) };
-        let mut epochs = LeaderEpochs::empty(Arc::clone(&self.dir));
-        // No batch on disk shows the epochs of the remote part.
-        for &(epoch, start) in known.iter().filter(|(_, start)| self.is_tiered && *start < self.segments[0].base) {
-            epochs.assign_in_memory(epoch, start);
-        }
-        rebuild_epochs(&self.segments, &mut epochs)?;
-        epochs.truncate_from_start(self.start);
-        if epochs.entries() == self.epochs.entries() {
-            // Epochs can decrease in a log that was migrated to a new cluster.
-            return Ok(());
-        }
-        report.note(format!(
-            "leader-epoch-checkpoint (epoch {epoch} at offset {start}) does not match the batches; rebuilt it"
-        ));
-        epochs.is_durable = self.is_tiered;
-        epochs.write()?;
-        self.epochs = epochs;
-        Ok(())
-    }
-
-    /// Returns the header of the batch that contains `offset`, or of the next batch. `None` if it is corrupt.
-    fn header_at(&self, offset: Offset) -> Result<Option<BatchHeader>, LogError> {
-        match self.segments[self.segment_index(offset)].entry_of(offset) {
-            Ok(entry) => Ok(entry.and_then(|entry| entry.header)),
-            Err(LogError::Corrupt { .. }) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Returns whether the batches agree that `epoch` starts at `start`. A corrupt batch counts as agreeing.
-    fn epoch_starts_at(&self, epoch: LeaderEpoch, start: Offset) -> Result<bool, LogError> {
-        let local_start = self.local_start_offset();
-        let from = start.max(local_start);
-        if self.is_tiered && self.epochs.end_offset_for(epoch, self.end).1 <= local_start {
-            return Ok(true);
-        }
-        // Compaction may have removed the first batches of the epoch, or all of them.
-        let begins = |h: BatchHeader| h.leader_epoch == epoch || (h.base_offset > from && h.leader_epoch > epoch);
-        if !self.header_at(from)?.is_none_or(begins) {
-            return Ok(false);
-        }
-        Ok(start <= local_start || self.header_at(start + -1)?.is_none_or(|h| h.leader_epoch < epoch))
-    }
-}
-
-fn rebuild_epochs(segments: &[Segment], epochs: &mut LeaderEpochs) -> Result<(), LogError> {
-    for segment in segments.iter().filter(|segment| segment.size > 0) {
-        let (file, path) = (segment.file()?, segment.path(FileKind::Log));
-        let mut scanner = Scanner::new(&file, &path, 0, segment.size, 16 * LOOKUP_CHUNK);
-        while let Step::Entry(entry) = scanner.next()? {
-            if let Some(header) = entry.header {
-                epochs.assign_in_memory(header.leader_epoch, header.base_offset);
-            }
-        }
-        segment.release();
-    }
-    Ok(())
 }

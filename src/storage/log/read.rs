@@ -99,19 +99,15 @@ impl Log {
     /// # Errors
     /// [`LogError`] if an index cannot be read.
     pub fn aborted_transactions(&self, from: Offset, to: Offset) -> Result<Vec<AbortedTxn>, LogError> {
-        let mut found = Vec::new();
+        let mut found: Vec<AbortedTxn> = Vec::new();
         for segment in &self.segments[self.segment_index(from)..] {
             let indexed =
                 if segment.has_aborted { read_txn_index(&segment.path(FileKind::TxnIndex))? } else { Vec::new() };
-            for txn in indexed.into_iter().chain(segment.pending_aborted.iter().copied()) {
-                if txn.overlaps(from, to) {
-                    found.push(txn);
-                }
-                // No transaction that began below `to` can have a later marker.
-                if txn.last_stable_offset >= to {
-                    found.sort_by_key(|txn: &AbortedTxn| txn.first_offset);
-                    return Ok(found);
-                }
+            let entries = || indexed.iter().chain(&segment.pending_aborted);
+            found.extend(entries().filter(|txn| txn.overlaps(from, to)));
+            // No transaction that began below `to` can have a later marker.
+            if entries().next_back().is_some_and(|last| last.last_stable_offset >= to) {
+                break;
             }
         }
         found.sort_by_key(|txn| txn.first_offset);

@@ -3,8 +3,9 @@
 use super::error::LogError;
 use super::files::FileKind;
 use super::handle::Log;
-use super::scan::{LogEntry, read_entry};
+use super::scan::{LOOKUP_CHUNK, LogEntry, Scanner, read_entry};
 use super::segment::{MaxTimestamp, Segment};
+use super::validity::undecodable;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_wire::batch::{BatchError, RecordsIter, validate_crc};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
@@ -76,8 +77,14 @@ fn find_record(
     let path = segment.path(FileKind::Log);
     let file = segment.file()?;
     let bytes = read_entry(&file, &path, entry)?;
-    let damaged = |e| LogError::corrupt(&path, format!("invalid batch at position {}: {e}", entry.position));
-    first_record(entry, &bytes, predicate).map_err(damaged)
+    let error = match first_record(entry, &bytes, predicate) {
+        Ok(found) => return Ok(found),
+        Err(error) => error,
+    };
+    if Scanner::new(&file, &path, entry.position, entry.end(), LOOKUP_CHUNK).checksum_matches(entry)? {
+        return Err(undecodable(&path, entry, &error));
+    }
+    Err(LogError::corrupt(&path, format!("invalid batch at position {}: {error}", entry.position)))
 }
 
 /// Returns the timestamp and offset of the first record in an entry's `bytes` that satisfies `predicate`.

@@ -12,8 +12,8 @@ use super::producers::ProducerStates;
 use super::segment::{Disposal, Segment};
 use super::tiered::RemotePart;
 use logbus_model::{Offset, TimestampMs};
-use logbus_removal::set_aside::{Manifest, Offsets};
-use logbus_removal::{Conclusion, Order, remove_derived, rename};
+use logbus_removal::set_aside::Manifest;
+use logbus_removal::{Order, remove_derived, rename};
 
 impl Log {
     /// Removes all records and leader epochs at or above `offset`. Returns whether any record was removed.
@@ -33,22 +33,14 @@ impl Log {
         self.remove_from(offset, &Disposal::Delete(order), now)
     }
 
-    /// Like [`Log::truncate_to`], but keeps the records in a subdirectory. `lost` has those that had been committed and
-    /// will not be fetched again.
+    /// Like [`Log::truncate_to`], but keeps the records in a subdirectory, with `manifest`.
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     #[doc(hidden)]
-    pub fn set_aside_from(
-        &mut self,
-        offset: Offset,
-        conclusion: Conclusion,
-        lost: Option<Offsets>,
-        now: TimestampMs,
-    ) -> Result<bool, LogError> {
+    pub fn set_aside_from(&mut self, offset: Offset, manifest: Manifest, now: TimestampMs) -> Result<bool, LogError> {
         self.check_fence()?;
-        let truncated_to = Some(offset.max(self.segments[0].base).0);
-        let manifest = Manifest { truncated_to, lost, ..Manifest::new(conclusion, self.start, now) };
+        let manifest = Manifest { truncated_to: Some(offset.max(self.segments[0].base).0), ..manifest };
         let disposal = self.disposal_for(&manifest, if offset < self.end { self.size() } else { 0 });
         let disposal = self.fence_on_error(disposal)?;
         self.remove_from(offset, &disposal, now)
@@ -270,6 +262,7 @@ impl Log {
 
     pub(super) fn advance_start_offset(&mut self, start: Offset) -> Result<(), LogError> {
         self.start = self.start.max(start);
+        self.deleted_to = self.start;
         self.producers.on_log_start(self.start);
         self.retain_corruption(self.segments[0].base..);
         if self.epochs.truncate_from_start(self.start) { self.epochs.write() } else { Ok(()) }

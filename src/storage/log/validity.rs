@@ -3,10 +3,12 @@
 //! A batch's checksum does not cover its base offset, so that must fit between the offsets of its neighbors.
 
 use std::fmt;
+use std::path::Path;
 
 use crate::error::LogError;
 use crate::scan::{LogEntry, Scanner, Step};
 use logbus_model::Offset;
+use logbus_wire::batch::BatchError;
 
 /// The offsets that the next batch of a segment may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,4 +72,15 @@ impl Scanner<'_> {
         self.rewind_to(entry.end());
         Ok(if let Step::Entry(after) = after { Some(after) } else { None })
     }
+}
+
+/// Returns the error for a valid batch of the segment at `path` whose records cannot be decoded. Every replica has the same
+/// bytes, so the error names the log, and the segment does not count as damaged.
+pub(crate) fn undecodable(path: &Path, entry: &LogEntry, error: &BatchError) -> LogError {
+    let name = path.file_name().unwrap_or_default().display();
+    let reason = format!(
+        "cannot decode the records of the batch at offset {}, position {} of {name}: {error}",
+        entry.base_offset, entry.position
+    );
+    LogError::corrupt(path.parent().unwrap_or(path), reason)
 }

@@ -8,7 +8,7 @@ use std::ops::RangeBounds;
 use std::path::Path;
 
 use super::error::LogError;
-use super::files::{FileKind, segment_file_name};
+use super::files::{FileKind, parse_file_name, segment_file_name};
 use super::handle::Log;
 use super::read::FileSlice;
 use super::scan::{LOOKUP_CHUNK, SCAN_CHUNK, Scanner, Step};
@@ -53,7 +53,22 @@ impl FileSlice {
     /// # Errors
     /// [`LogError::Corrupt`] with the file and position if the first batch is corrupt, or [`LogError::Io`].
     pub fn check(&self, dir: &Path) -> Result<usize, LogError> {
-        let Some(known) = self.unchecked else { return Ok(self.len) };
+        self.unchecked.map_or(Ok(self.len), |known| self.check_within(known, dir))
+    }
+
+    /// Like [`FileSlice::check`], also for batches that were verified or written before. It is for readers in the broker,
+    /// whose records no client verifies.
+    ///
+    /// # Errors
+    /// As for [`FileSlice::check`].
+    #[doc(hidden)]
+    pub fn check_all(&self, dir: &Path) -> Result<usize, LogError> {
+        let segment_end = self.position + self.len as u64;
+        let own = Unchecked { requested: self.segment_base, upper_bound: self.upper_bound, segment_end };
+        self.check_within(self.unchecked.unwrap_or(own), dir)
+    }
+
+    fn check_within(&self, known: Unchecked, dir: &Path) -> Result<usize, LogError> {
         let path = dir.join(segment_file_name(self.segment_base, FileKind::Log));
         let chunk = SCAN_CHUNK.min(self.len).max(LOOKUP_CHUNK);
         let mut scanner = Scanner::new(&self.file, &path, self.position, known.segment_end, chunk);
@@ -119,6 +134,15 @@ impl Log {
         let damage = self.corruption.get_or_insert_default();
         damage.segments.insert(segment);
         damage.reported.len() < MAX_REPORTED && damage.reported.insert(error.to_string())
+    }
+
+    /// Returns the base offset of the segment that an error shows to be damaged. `None` if the error is about something
+    /// that another replica cannot repair, such as records that a producer encoded wrongly.
+    #[doc(hidden)]
+    pub fn segment_damaged_by(error: &LogError) -> Option<Offset> {
+        let LogError::Corrupt { path, .. } = error else { return None };
+        let (base, _, suffix) = parse_file_name(path.file_name()?.to_str()?)?;
+        suffix.is_empty().then_some(base)
     }
 
     /// Returns the base offset of the first segment that was found corrupt, if any.

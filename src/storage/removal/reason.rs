@@ -1,4 +1,4 @@
-//! The reasons for removing records. "What can delete records" in `docs/broker/README.md` lists the evidence for each.
+//! The reasons for removing records. "What can delete records" in `docs/broker/disks.md` lists the evidence for each.
 
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +51,7 @@ pub enum Conclusion {
     LostTail,
     /// A batch is corrupt, and the leader is expected to have it.
     Corrupt,
-    /// The log diverges from the leader's, and the records were or may have been committed.
+    /// The log diverges from the leader's, below its high watermark or after a crash.
     Diverged,
     /// The log is compacted, and may have missed a tombstone or a transaction marker.
     Stale,

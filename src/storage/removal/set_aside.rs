@@ -63,8 +63,8 @@ pub struct Manifest {
     /// Offsets that had been committed, and that the partition no longer has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<Offsets>,
-    /// The high watermark of a replica that was reassigned while its broker was down, until the leader has confirmed that it
-    /// has those records.
+    /// The end of records that may have been committed, and that the leader may lack. A replica that was reassigned while
+    /// its broker was down has it until the leader has responded, and a tail has it after an unclean election.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unconfirmed_end: Option<i64>,
 }

@@ -106,10 +106,12 @@ impl Entry {
 
     /// Returns whether normal operation explains it, so that it needs no attention.
     pub fn is_routine(&self) -> bool {
-        use Conclusion::{NotAssigned, Replaced, Stale, TornTail, UnfinishedMove};
-        self.manifest.as_ref().is_some_and(|manifest| {
-            manifest.lost.is_none()
-                && matches!(manifest.reason, TornTail | NotAssigned | UnfinishedMove | Stale | Replaced)
+        use Conclusion::{Diverged, NotAssigned, Replaced, Stale, TornTail, UnfinishedMove};
+        self.manifest.as_ref().filter(|manifest| manifest.lost.is_none()).is_some_and(|manifest| {
+            match manifest.reason {
+                Diverged => manifest.unconfirmed_end.is_none(),
+                reason => matches!(reason, TornTail | NotAssigned | UnfinishedMove | Stale | Replaced),
+            }
         })
     }
 

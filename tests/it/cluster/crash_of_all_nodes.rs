@@ -1,4 +1,4 @@
-//! The procedure of docs/broker/README.md for a crash of all nodes, with replicas that have lost acknowledged records.
+//! The procedure of docs/broker/disks.md for a crash of all nodes, with replicas that have lost acknowledged records.
 
 use std::fs;
 use std::path::Path;

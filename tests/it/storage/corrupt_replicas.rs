@@ -3,13 +3,19 @@
 //! range.
 
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::batch::BatchHeader;
+use logbus::wire::messages::alter_replica_log_dirs::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
+};
+use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
 
 use crate::support::harness::{Broker, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
+use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::{TestClient, batch_of, code};
 
 const SESSION: &[&str] = &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"];
@@ -135,7 +141,8 @@ fn leader_with_a_corrupt_log_resigns_and_fetches_the_records_again() {
     cluster.wait_until_in_sync();
     cluster.tool("partitions elect clicks:0");
     assert!(wait_until(|| cluster.leader("clicks", 0) == 1));
-    assert_eq!(cluster.read("clicks", 0), (0..records).collect::<Vec<_>>());
+    // A read ends when it gets no records for a moment, which can happen while another replica takes over.
+    assert!(wait_until(|| cluster.read("clicks", 0).into_iter().eq(0..records)));
     let log = || fs::read_to_string(cluster.node(1).join("broker.log")).unwrap();
     assert!(wait_until(|| log().contains("they will be fetched from the leader again")), "{}", log());
     cluster.wait_until_in_sync();
@@ -162,4 +169,65 @@ fn replica_with_an_unreadable_log_or_an_impossible_leader_epoch_is_restored_from
         assert!(wait_until(|| cluster.leader("clicks", 0) == 1));
         assert_eq!(cluster.read("clicks", 0), (0..records).collect::<Vec<_>>(), "after {action}");
     }
+}
+
+/// Flips a bit in the last batch of a running node's first segment, lets `read` find it, and waits until that node has the
+/// intact bytes again.
+fn assert_repaired_after(cluster: &NodeCluster, node: usize, partition: &str, read: impl FnOnce()) {
+    let replica = || ["data", "more"].map(|dir| cluster.nodes[node].path(dir).join(partition));
+    let segment = segments(replica().iter().find(|dir| dir.is_dir()).unwrap()).remove(0);
+    let last = fs::metadata(&segment).unwrap().len() - 2;
+    let file = fs::File::options().read(true).write(true).open(&segment).unwrap();
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, last).and_then(|()| file.write_all_at(&[byte[0] ^ 1], last)).unwrap();
+    read();
+    cluster.nodes[node].wait_for_log("they will be fetched from the leader again");
+    let is_intact = |dir: &PathBuf| logbus(["dump-log"]).arg(dir).output().unwrap().status.success();
+    let topic = partition.strip_suffix("-0").unwrap();
+    assert!(wait_until(|| cluster.isr(0, topic).contains(&(node as i32)) && replica().iter().any(is_intact)));
+}
+
+#[test]
+fn the_cleaner_and_a_move_each_start_the_repair_of_what_they_cannot_read() {
+    let cluster = NodeCluster::start(3, "log.dirs=@HOME/data,@HOME/more\nlog.cleaner.backoff.ms=100");
+    for topic in ["cleaned", "moved"] {
+        cluster.tool(&format!("topics create {topic} --assignment 0:1:2 --config segment.bytes=1048576"));
+        (0..3).for_each(|_| cluster.produce(0, topic, &[b'x'; 600_000]));
+    }
+
+    assert_repaired_after(&cluster, 1, "cleaned-0", || {
+        cluster.tool("configs set --topic cleaned cleanup.policy=compact --yes")
+    });
+    let is_cleaned = |line: &str| line.contains("log compacted") && line.contains("cleaned-0");
+    assert!(wait_until(|| cluster.nodes[1].log().lines().any(is_cleaned)), "the repair ends the uncleanable mark");
+
+    let target =
+        ["data", "more"].map(|dir| cluster.nodes[2].path(dir)).into_iter().find(|dir| !dir.join("moved-0").exists());
+    assert_repaired_after(&cluster, 2, "moved-0", || {
+        let topics = vec![AlterReplicaLogDirTopic { name: "moved".to_owned(), partitions: vec![0] }];
+        let dirs = vec![AlterReplicaLogDir { path: target.unwrap().display().to_string(), topics }];
+        cluster.client(2).send(&AlterReplicaLogDirsRequest { dirs });
+    });
+}
+
+#[test]
+fn a_coordinator_with_a_corrupt_log_hands_its_groups_over() {
+    let cluster = NodeCluster::start(3, "offsets.topic.num.partitions=1\noffsets.topic.replication.factor=3");
+    cluster.tool("topics create orders --assignment 0");
+    (0..3).for_each(|_| cluster.produce(0, "orders", b"x"));
+    cluster.tool("groups reset-offsets billing --topic orders --to-offset 2 --execute");
+    cluster.wait_for_isr("__consumer_offsets", &[0, 1, 2]);
+    let find = FindCoordinatorRequest { coordinator_keys: vec!["billing".to_owned()], ..Default::default() };
+    let leader = cluster.client(0).send(&find).coordinators[0].node_id;
+    let [next, last] = [(leader + 1) % 3, (leader + 2) % 3];
+    assert_repaired_after(&cluster, next as usize, "__consumer_offsets-0", || {
+        let replicas = format!("{next},{leader},{last}");
+        cluster.tool(&format!("partitions reassign move __consumer_offsets:0 --replicas {replicas} --execute"));
+        // The election may not last until the command has verified it.
+        let _ = logbus(["partitions", "elect", "__consumer_offsets:0", "--timeout", "3s", "-b", cluster.address(0)])
+            .output();
+    });
+    let describe =
+        || logbus(["groups", "describe", "billing", "-o", "json", "-b", cluster.address(0)]).output().unwrap();
+    assert!(wait_until(|| String::from_utf8_lossy(&describe().stdout).contains("\"lag\": 1")), "{:?}", describe());
 }

@@ -3,7 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use logbus::model::{ErrorCode, TimestampMs};
+use logbus::log::files::stray_dir_name;
+use logbus::model::{ErrorCode, Offset, TimestampMs, TopicName, TopicPartition};
+use logbus_removal::Conclusion;
+use logbus_removal::set_aside::{self, Manifest};
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
 use crate::support::node_cluster::NodeCluster;
@@ -119,6 +122,7 @@ fn a_replica_whose_directory_vanished_does_not_lead_and_is_copied_again() {
     fs::remove_dir_all(cluster.nodes[2].path("data/orders-0")).unwrap();
     [1, 2].into_iter().for_each(|id| cluster.nodes[id].restart());
     cluster.nodes[2].wait_for_log("the replica is offline until another one leads, because its directory is missing");
+    cluster.nodes[1].wait_for_status("ready");
     let elect = || logbus(["partitions", "elect", "orders:0", "--unclean", "--yes", "-b", cluster.address(0)]).output();
     assert!(wait_until(|| elect().is_ok() && cluster.isr(0, "orders") == [1, 2]));
     assert_eq!(cluster.client(1).read("orders", 0, 1), [b"a"]);
@@ -182,7 +186,7 @@ fn the_only_replica_reports_a_missing_directory_and_continues_at_its_old_end() {
 }
 
 #[test]
-fn a_log_that_older_metadata_does_not_know_is_set_aside_and_returns_with_the_metadata() {
+fn a_log_that_older_metadata_does_not_know_is_set_aside_and_can_be_restored_with_the_metadata() {
     let metadata = tempfile::tempdir().unwrap();
     let [current, old, new] = ["current", "old", "new"].map(|name| metadata.path().join(name));
     let mut broker = Broker::with(&[&format!("metadata.log.dir={}", current.display())]);
@@ -205,6 +209,16 @@ fn a_log_that_older_metadata_does_not_know_is_set_aside_and_returns_with_the_met
             produce(&broker, "orders", &["of another topic with this name"]);
         }
     }
+    assert_eq!(consume(&broker, "orders"), "", "only an operator puts a log back");
+    broker.terminate();
+    let storage = |args: &[&str]| {
+        command_result(logbus(["storage", "set-aside"]).arg(broker.data()).args(args).output().unwrap())
+    };
+    let listed: serde_json::Value = serde_json::from_str(&storage(&["-o", "json"]).out).unwrap();
+    let largest = listed["data"].as_array().unwrap().iter().max_by_key(|entry| entry["bytes"].as_u64()).unwrap();
+    let restored = storage(&["--restore", largest["id"].as_str().unwrap()]);
+    assert_eq!(restored.code, 0, "{restored:?}");
+    broker.restart();
     assert_eq!(consume(&broker, "orders"), "b c ");
 }
 
@@ -390,4 +404,85 @@ fn a_loss_is_reported_although_its_last_copy_was_reassigned_while_its_broker_was
     move_replica(&cluster, "orders", 1);
     cluster.nodes[2].restart();
     assert!(finding(cluster.address(0), "records-lost").contains("orders-0 lost the committed offset 1"));
+}
+
+#[test]
+fn a_copy_from_before_a_reassignment_does_not_replace_a_lost_disk() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut broker, [disk, other]) = with_two_disks(root.path(), &[]);
+    broker.terminate();
+    let name = TopicPartition::new(TopicName::new("orders").unwrap(), 0);
+    let stray = other.join(stray_dir_name(&name));
+    copy_dir(&disk.join("orders-0"), &other.join("copy"));
+    let manifest = Manifest::new(Conclusion::NotAssigned, Offset::ZERO, TimestampMs::now());
+    set_aside::replica(&other.join("copy"), &stray, &name, manifest).unwrap();
+    broker.restart();
+    produce(&broker, "orders", &["d"]);
+    broker.kill();
+
+    fs::remove_dir_all(&disk).unwrap();
+    broker.restart();
+    broker.wait_for_log("the last in-sync replica is offline because its log directory is missing");
+    finding(&broker.bootstrap(), "partitions-offline");
+    assert_eq!(logs_of(&other, "orders"), [stray]);
+}
+
+#[test]
+fn a_directory_that_is_put_back_after_a_kill_has_exactly_the_records_that_were_not_deleted() {
+    let mut broker = with_orders(&[]);
+    assert_eq!(tool(&broker, "topics trim orders --offset 1 --yes").code, 0);
+    broker.terminate();
+    let dir = broker.data().join("orders-0");
+    fs::rename(&dir, broker.data().join("away")).unwrap();
+    broker.restart();
+    produce(&broker, "orders", &["new"]);
+    // The log start offset is collected along with the high watermark, and any trim then writes it.
+    let high_watermarks = broker.data().join("replication-offset-checkpoint");
+    assert!(wait_until(|| fs::read_to_string(&high_watermarks).unwrap().contains("orders 0 4")));
+    TestClient::connect(&broker.bootstrap()).create("other", 1, &[]);
+    produce(&broker, "other", &["x", "y"]);
+    assert_eq!(tool(&broker, "topics trim other --offset 1 --yes").code, 0);
+    broker.kill();
+
+    fs::remove_dir_all(&dir).and_then(|()| fs::rename(broker.data().join("away"), &dir)).unwrap();
+    broker.restart();
+    assert_eq!(consume(&broker, "orders"), "b c ");
+}
+
+#[test]
+fn a_disk_that_is_retired_by_hand_leaves_no_empty_partition_offline() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut broker, [retired, kept]) = with_two_disks(root.path(), &[]);
+    TestClient::connect(&broker.bootstrap()).create("empty", 4, &[]);
+    // The controller knows the directory of each replica once the broker has started.
+    broker.terminate();
+    broker.restart();
+    assert_eq!(consume(&broker, "empty"), "");
+    broker.terminate();
+    let logs = fs::read_dir(&retired).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_dir());
+    logs.for_each(|log| fs::rename(log.path(), kept.join(log.file_name())).unwrap());
+    fs::remove_dir_all(&retired).unwrap();
+
+    broker.restart();
+    let health = || tool(&broker, "health --sample 0 --disk 100 --p99 10s");
+    assert!(wait_until(|| health().code == 0), "{:?}", health());
+    assert_eq!(consume(&broker, "orders"), "a b c ");
+}
+
+#[test]
+fn the_checkpoint_of_a_deleted_topic_says_nothing_about_its_successor() {
+    let mut cluster = NodeCluster::start(3, "");
+    cluster.tool("topics create orders --assignment 1:2");
+    (0..5).for_each(|_| cluster.produce(1, "orders", b"old"));
+    cluster.nodes[2].stop();
+    fs::remove_dir_all(cluster.nodes[2].path("data/orders-0")).unwrap();
+    cluster.tool("topics delete orders --yes");
+    cluster.tool("topics create orders --assignment 1:2");
+    cluster.produce(1, "orders", b"new");
+    cluster.nodes[2].restart();
+    cluster.nodes[2].wait_for_status("ready");
+    cluster.produce(1, "orders", b"newer");
+    cluster.nodes[2].stop();
+    let log = cluster.nodes[2].log();
+    assert!(!log.contains("records were lost") && !log.contains("directory is missing"), "{log}");
 }

@@ -293,10 +293,6 @@ impl Fetch {
             Err(ErrorCode::OffsetMovedToTieredStorage) => {
                 self.read_remote(target, partition, &request, self.max_bytes - left)
             }
-            // Another replica, which has an intact copy, will become the leader.
-            Err(ErrorCode::CorruptMessage) if self.broker.handle_corrupt_replica(partition) => {
-                self.error_read(target, ErrorCode::NotLeaderOrFollower)
-            }
             Err(code) => self.error_read(target, code),
         }
     }

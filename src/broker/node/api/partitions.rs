@@ -223,7 +223,7 @@ fn list_one(
     };
     // Release the lock, which an error needs in order to take the partition offline.
     drop(inner);
-    visible(found.map_err(|error| partition.on_lookup_error(&error))?).map(Lookup::Done)
+    visible(found.map_err(|error| partition.on_read_error(&error))?).map(Lookup::Done)
 }
 
 /// Handles DeleteRecords. A partition's result is ready once its low watermark has reached the requested offset.

@@ -38,7 +38,7 @@ use logbus_state::metadata::{
     RecoveryState, TRANSACTION_FEATURE,
 };
 use logbus_state::partition::{Assignment, ReplicaEligibility};
-use logbus_state::reconcile::Reconciliation;
+use logbus_state::reconcile::{Reconciliation, is_elected_without_log};
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
 
@@ -357,13 +357,13 @@ impl Broker {
                 LocalChange::Lead { topic, topic_id, partition, state, .. }
                 | LocalChange::Follow { topic, topic_id, partition, state } => {
                     let name = TopicPartition::new(topic.clone(), partition);
-                    if self.waits_for_missing_log(&name, topic_id, &state) {
+                    let is_given_up = is_elected_without_log(update, (topic_id, partition), self.id);
+                    if !is_given_up && self.waits_for_missing_log(&name, topic_id, &state) {
                         self.replicas.keep_offline(name);
                         continue;
                     }
                     let config = config_of(topic.as_str());
                     let directory = state.directory_of(self.id);
-                    let is_given_up = is_leader_after_data_loss(&state, self.id);
                     let assignment = assignment(&state);
                     // Until this process has registered, a leadership is that of the previous one.
                     let is_leader = state.leader == self.id && self.replicas.dirs().allows_writes();
@@ -392,12 +392,17 @@ impl Broker {
                     } else if is_given_up && self.has_left_lost_disk(&update.old, (topic_id, partition)) {
                         lost.push((
                             (topic_id, partition),
-                            "the only replica starts with an empty log, because its disk is gone",
+                            "the leader starts with an empty log, because its disk is gone",
                         ));
                     }
-                    self.report_directory(topic_id, partition, &state);
+                    if let Some(epoch) = update.changes.unclean_election(topic_id, partition)
+                        && let Ok(replica) = self.replicas.by_id(topic_id, partition)
+                    {
+                        replica.note_unclean_election(epoch);
+                    }
                     self.update_fetcher(topic_id, partition, &state);
-                    self.schedule_reopen_if_broken(topic_id, partition);
+                    self.report_directory(topic_id, partition, &state);
+                    self.schedule_repair(topic_id, partition);
                     self.update_coordinator(topic.as_str(), partition, is_leader.then_some(state.leader_epoch));
                 }
                 LocalChange::Remove { topic, topic_id, partition } => {
@@ -478,19 +483,24 @@ impl Broker {
         let leads_or_waits = state.leader == self.id || state.leader == BrokerId::NONE;
         match self.replicas.by_id(topic_id, partition) {
             Ok(follower) if !leads_or_waits => {
+                if follower.has_damage() && !follower.is_in_isr() {
+                    // A new start truncates the damage. That must precede the report of the replica's directory, after
+                    // which a fetch at its old end would let it rejoin the ISR.
+                    self.replication.leave((topic_id, partition));
+                }
                 self.replication.follow(&follower, state.leader, state.leader_epoch);
             }
             _ => self.replication.leave((topic_id, partition)),
         }
     }
 
-    /// Schedules another attempt to open a log that failed to open. It can be rebuilt once this replica has left the
-    /// ISR. That reads the whole log, so it runs in the background.
-    fn schedule_reopen_if_broken(&self, topic_id: Uuid, partition: i32) {
-        if let Ok(broken) = self.replicas.by_id(topic_id, partition)
-            && broken.is_broken()
+    /// Schedules the next step of a corrupt replica's repair, which depends on the ISR. It may read the whole log, so it
+    /// runs in the background.
+    fn schedule_repair(&self, topic_id: Uuid, partition: i32) {
+        if let Ok(replica) = self.replicas.by_id(topic_id, partition)
+            && (replica.is_broken() || replica.has_damage())
         {
-            self.replicas.open_later(broken);
+            self.replicas.open_later(replica);
         }
     }
 
@@ -523,11 +533,6 @@ impl Broker {
             }
         }
     }
-}
-
-/// Returns whether the broker is the only replica of a partition and was elected leader although its records are lost.
-fn is_leader_after_data_loss(state: &PartitionImage, id: BrokerId) -> bool {
-    state.leader == id && state.recovery == RecoveryState::Recovering && *state.replicas == [id]
 }
 
 fn assignment(state: &PartitionImage) -> Assignment {

@@ -32,8 +32,8 @@ pub struct Cleaner {
     throttler: Throttler,
     /// Partitions that are being cleaned.
     in_progress: Mutex<HashSet<PartitionKey>>,
-    /// Partitions marked as uncleanable.
-    uncleanable: Mutex<BTreeMap<TopicPartition, PartitionKey>>,
+    /// Partitions marked as uncleanable, with the truncation count of their log. A repair truncates it, which ends the mark.
+    uncleanable: Mutex<BTreeMap<TopicPartition, (PartitionKey, u64)>>,
     work: CleanerStats,
 }
 
@@ -59,7 +59,13 @@ impl CleanerStats {
 impl Cleaner {
     /// Returns whether the partition is uncleanable because its log is corrupt.
     pub fn is_uncleanable(&self, partition: &Partition) -> bool {
-        self.uncleanable.lock().get(partition.name()).is_some_and(|key| *key == partition.key())
+        let mark = self.uncleanable.lock().get(partition.name()).copied();
+        mark.is_some_and(|(key, truncations)| key == partition.key() && truncations == partition.lock().log.cuts())
+    }
+
+    fn mark_uncleanable(&self, partition: &Partition) {
+        let truncations = partition.lock().log.cuts();
+        self.uncleanable.lock().insert(partition.name().clone(), (partition.key(), truncations));
     }
 
     /// Returns the statistics since the broker started.

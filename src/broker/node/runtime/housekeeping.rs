@@ -408,7 +408,26 @@ pub fn close(broker: &Broker) {
         spend_reserve(&broker.config.metadata_log_dir());
     }
     let epoch = broker.metadata.peek().broker(broker.id).map_or(-1, |registration| registration.epoch);
+    create_missing_directories(broker);
     close_logs(&broker.mover, epoch);
+}
+
+/// Gives a directory to each empty replica that the metadata relies on, if there are several log directories. An operator
+/// who retires a disk moves its directories to another one, and a replica that is not among them counts as lost.
+fn create_missing_directories(broker: &Broker) {
+    let dirs = broker.replicas.dirs();
+    if dirs.iter().count() < 2 {
+        return;
+    }
+    let image = broker.metadata.image();
+    for_each_open(broker, |partition| {
+        let (topic_id, index) = partition.key();
+        let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return Ok(()) };
+        // A replica whose disk was replaced is in another directory, and must not pass for an empty one.
+        let is_in_place =
+            dirs.at(&partition.log_dir()).is_some_and(|dir| state.directory_of(broker.id) == Some(dir.id()));
+        if is_in_place && state.relies_on(broker.id) { partition.create_directory() } else { Ok(()) }
+    });
 }
 
 /// Closes all logs and future logs, and writes the clean shutdown markers with broker epoch `epoch`.

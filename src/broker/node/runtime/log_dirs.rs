@@ -288,6 +288,11 @@ impl LogDir {
         self.unclaimed.lock().iter().cloned().collect()
     }
 
+    /// Returns the partitions that had committed records here, and have no directory anywhere.
+    pub(super) fn missing(&self) -> Vec<TopicPartition> {
+        self.missing.lock().iter().cloned().collect()
+    }
+
     /// Claims a partition's directory for a local replica. Returns whether the directory exists.
     pub fn claim(&self, name: &TopicPartition) -> bool {
         self.missing.lock().remove(name);

@@ -166,6 +166,8 @@ pub struct Inner {
     log_start_advanced: bool,
     /// Whether the high watermark is still the checkpoint from before a crash, above which records may be committed.
     has_stale_high_watermark: bool,
+    /// The leader epoch of the latest unclean election that this broker has seen.
+    unclean_election: LeaderEpoch,
     /// Whether the log may have been restored from a copy, so that the other replicas did not keep tombstones for it.
     may_be_older_copy: bool,
     is_active: bool,
@@ -232,6 +234,7 @@ impl Partition {
             unopened,
             log_start_advanced: false,
             has_stale_high_watermark: unopened_after_crash,
+            unclean_election: LeaderEpoch::NONE,
             may_be_older_copy: false,
             is_active: false,
             mark_requested: false,

@@ -31,6 +31,8 @@ struct State {
     stopping: bool,
     /// Whether a full disk has rejected an append since the last handover.
     has_rejection: bool,
+    /// Whether a corrupt log waits for its repair.
+    has_repair: bool,
 }
 
 /// The owner of the log directories, which handles the events that cannot wait in the queue.
@@ -85,6 +87,12 @@ impl PendingMaintenance {
         self.wake.notify_one();
     }
 
+    /// Wakes the maintenance thread for the repair of a corrupt log, whose clients wait for it.
+    pub(super) fn repair_requested(&self) {
+        self.state.lock().has_repair = true;
+        self.wake.notify_one();
+    }
+
     /// Reports that a full disk rejected an append.
     pub(super) fn append_rejected(&self) {
         self.state.lock().has_rejection = true;
@@ -105,10 +113,10 @@ impl PendingMaintenance {
         std::mem::take(&mut self.state.lock().due)
     }
 
-    /// Waits until `until`, or until a partition requests a checkpoint. Returns `false` on shutdown.
+    /// Waits until `until`, or until a partition requests a checkpoint or a repair. Returns `false` on shutdown.
     pub fn wait(&self, until: Instant) -> bool {
         let mut state = self.state.lock();
-        while !state.stopping && state.due.unmarked.is_empty() {
+        while !state.stopping && state.due.unmarked.is_empty() && !std::mem::take(&mut state.has_repair) {
             if self.wake.wait_until(&mut state, until).timed_out() {
                 break;
             }

@@ -434,6 +434,7 @@ impl LogDirOwner for Replicas {
     fn log_broken(&self, (topic, index): PartitionKey) {
         if let Ok(partition) = self.by_id(topic, index) {
             self.open_later(partition);
+            self.maintenance.repair_requested();
         }
     }
 }

@@ -400,14 +400,18 @@ mod tests {
     }
 
     #[test]
-    fn lost_replica_is_not_recreated_if_other_replicas_exist() {
+    fn only_an_explicit_election_prefers_an_empty_replica_to_one_that_is_down() {
         let mut cluster = cluster();
         let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(2));
         cluster.apply(&decision.records);
         heartbeat(&mut cluster, 1, vec![Uuid(801)], None);
         assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE);
-        elect(&mut cluster, Some("orders"));
+        elect(&mut cluster, None);
         assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE, "broker 2 may come back with its records");
+        elect(&mut cluster, Some("orders"));
+        let elected = partition(&cluster, 0);
+        assert_eq!((elected.leader, elected.isr.as_slice()), (BrokerId(1), &[BrokerId(1)][..]));
+        assert_eq!((elected.directories[0], elected.recovery), (SECOND, RecoveryState::Recovering));
     }
 
     #[test]

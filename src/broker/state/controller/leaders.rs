@@ -128,32 +128,28 @@ impl<'a> TopicElections<'a> {
         let edit = PartitionEdit { election, ..edits.edit(index, partition, &acceptable) };
         let record = edit.record(partition.isr.clone());
         let accepts_data_loss = self.is_explicit && election == Election::Unclean;
-        let recreate = || if accepts_data_loss { recreate_only_replica(image, edits, index, partition) } else { None };
+        let recreate = || if accepts_data_loss { elect_empty_replica(image, edits, index, partition) } else { None };
         record.or_else(recreate).ok_or_else(|| error.into())
     }
 }
 
-/// Recreates a partition's only replica with an empty log when its log directory is lost. An explicit unclean election
-/// of the partition accepts that data loss. With more than one replica, another one may still return with the records.
-fn recreate_only_replica(
+/// Elects the first replica on an active broker, with an empty log in place of the one that is offline. Only an explicit
+/// unclean election of the partition accepts that loss, and only if no replica with a log can lead.
+fn elect_empty_replica(
     image: &MetadataImage,
     edits: &TopicEdits,
     index: PartitionId,
     partition: &PartitionImage,
 ) -> Option<PartitionChangeRecord> {
-    let [only] = *partition.replicas else { return None };
-    if !image.is_active(only) {
-        // The broker may restart with the directory.
-        return None;
-    }
-    let acceptable = |_: &PartitionImage, id: BrokerId| image.is_active(id);
+    let leader = partition.replicas.iter().copied().find(|id| image.is_active(*id))?;
+    let acceptable = |_: &PartitionImage, id: BrokerId| id == leader;
     let target = Target {
         isr: Replicas::new(),
-        directories: smallvec![(only, default_directory(image, only))],
+        directories: smallvec![(leader, default_directory(image, leader))],
         ..Target::of(partition)
     };
     let edit = edits.edit(index, partition, &acceptable);
-    PartitionEdit { election: Election::Unclean, unclean_shutdown: Some(only), ..edit }.change(target)
+    PartitionEdit { election: Election::Unclean, unclean_shutdown: Some(leader), ..edit }.change(target)
 }
 
 /// A periodic scan of all topics for partitions that need an election. It runs in batches of [`MAX_ELECTIONS`]. Each

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::image::{ConfigResource, MetadataImage};
-use super::topics::PartitionImage;
-use logbus_model::{BrokerId, PartitionId, TopicName, Uuid};
+use super::topics::{PartitionImage, RecoveryState};
+use logbus_model::{BrokerId, LeaderEpoch, PartitionId, TopicName, Uuid};
 
 /// The parts of an image that differ from the previous image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub struct MetadataChanges {
     topics: BTreeMap<Uuid, (Option<TopicName>, BTreeSet<PartitionId>)>,
     /// The epoch and the log directories that each broker had before its latest registration.
     pub(super) replaced: BTreeMap<BrokerId, (i64, Vec<Uuid>)>,
+    /// The leader epoch of each partition's latest unclean election.
+    unclean_elections: BTreeMap<(Uuid, PartitionId), LeaderEpoch>,
     /// Resources whose dynamic config was changed or removed.
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers that were registered, changed or unregistered.
@@ -81,6 +83,19 @@ impl MetadataChanges {
         entry.1.insert(partition);
     }
 
+    /// Records the unclean election that a partition's new state shows, if any.
+    pub(super) fn election(&mut self, id: Uuid, partition: PartitionId, state: &PartitionImage) {
+        if state.recovery == RecoveryState::Recovering {
+            self.unclean_elections.insert((id, partition), state.leader_epoch);
+        }
+    }
+
+    /// Returns the leader epoch of a partition's latest unclean election, if these changes show one.
+    #[doc(hidden)]
+    pub fn unclean_election(&self, id: Uuid, partition: PartitionId) -> Option<LeaderEpoch> {
+        self.unclean_elections.get(&(id, partition)).copied()
+    }
+
     /// Returns whether nothing relevant to a broker changed.
     pub fn is_empty(&self) -> bool {
         *self == MetadataChanges::default()
@@ -104,6 +119,7 @@ impl MetadataChanges {
             entry.1.extend(partitions);
         }
         self.replaced.extend(later.replaced);
+        self.unclean_elections.extend(later.unclean_elections);
         self.configs.extend(later.configs);
         self.brokers.extend(later.brokers);
         self.controllers |= later.controllers;
@@ -122,6 +138,7 @@ impl MetadataChanges {
             for (index, partition) in topic.iter() {
                 if before.and_then(|t| t.partition(index)) != Some(partition) {
                     changes.partition(*id, &topic.name, index);
+                    changes.election(*id, index, partition);
                 }
             }
         }

@@ -7,7 +7,7 @@ use super::rewrite::SourceSegment;
 use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
 use crate::scan::{LogEntry, SCAN_CHUNK, Scanner, Step};
-use crate::validity::Bounds;
+use crate::validity::{Bounds, undecodable};
 use logbus_wire::batch::{BatchError, BatchHeader};
 use logbus_wire::legacy::upconvert;
 
@@ -61,8 +61,7 @@ pub(super) fn for_each_batch(
         let proceeds = match &entry.header {
             Some(header) => visit(&entry, header, bytes)?,
             None => {
-                let (header, batch) =
-                    convert(bytes).map_err(|error| corrupt_batch(path, &entry, &error.to_string()))?;
+                let (header, batch) = convert(bytes).map_err(|error| undecodable(path, &entry, &error))?;
                 visit(&entry, &header, &batch)?
             }
         };
@@ -72,7 +71,7 @@ pub(super) fn for_each_batch(
     }
 }
 
-pub(super) fn corrupt_batch(path: &Path, entry: &LogEntry, reason: &str) -> LogError {
+fn corrupt_batch(path: &Path, entry: &LogEntry, reason: &str) -> LogError {
     let (position, offset) = (entry.position, entry.base_offset);
     LogError::corrupt(path, format!("invalid batch at position {position}, offset {offset}: {reason}"))
 }

@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::batches::{Throttler, corrupt_batch, for_each_batch};
+use super::batches::{Throttler, for_each_batch};
 use super::offset_map::KeyOffsets;
 use super::replace::Rewritten;
 use super::retain::{BatchFilter, FilterResult, LastRecord, Scratch};
@@ -23,9 +23,10 @@ use crate::open_files::OPEN_FILES;
 use crate::scan::{LogEntry, SCAN_CHUNK};
 use crate::segment::Segment;
 use crate::txn_index::{AbortedTxn, read_txn_index};
+use crate::validity::undecodable;
 use logbus_model::{Offset, ProducerId, TimestampMs};
 use logbus_removal::{Order, delete_file};
-use logbus_wire::batch::{BatchHeader, ControlRecordType, RecordsIter, decompressed};
+use logbus_wire::batch::{BatchError, BatchHeader, ControlRecordType, RecordsIter, decompressed};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 
 /// The compaction configs of a topic.
@@ -172,8 +173,7 @@ impl Compaction {
             let completed = for_each_batch(&path, source, pace, &mut |entry, header, bytes| {
                 if header.next_offset() > first_dirty {
                     check.on_batch(&path, header, bytes)?;
-                    let unreadable =
-                        |error: logbus_wire::batch::BatchError| corrupt_batch(&path, entry, &error.to_string());
+                    let unreadable = |error: BatchError| undecodable(&path, entry, &error);
                     let records = decompressed(header, bytes, &mut body, DEFAULT_DECOMPRESSED_LIMIT);
                     let mut records = RecordsIter::new(header, records.map_err(unreadable)?);
                     if header.is_control() {
@@ -270,7 +270,7 @@ impl Compaction {
                 }
                 let result = batch_filter
                     .filter_batch(header, bytes, transactions, &mut scratch)
-                    .map_err(|error| corrupt_batch(&path, entry, &error.to_string()))?;
+                    .map_err(|error| undecodable(&path, entry, &error))?;
                 out.is_changed |= is_converted;
                 out.changes_markers |= result != FilterResult::Keep && header.is_control();
                 match result {

@@ -16,6 +16,8 @@ use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::{TestClient, code};
 
 const SEGMENT: &str = "00000000000000000000.log";
+/// The records that a follower has before it falls behind. They include both transactions, whose markers take an offset each.
+const RECORDS_OF_FOLLOWER: u8 = 10;
 
 struct Operator {
     cluster: NodeCluster,
@@ -30,7 +32,7 @@ impl Operator {
             NodeCluster::start(nodes, &format!("transaction.partition.verification.enable=false\n{offsets}\n"));
         cluster.tool(&format!("topics create orders --assignment {assignment}"));
         let client = cluster.client(0);
-        (0..10).for_each(|n| produce(&client, n));
+        (0..RECORDS_OF_FOLLOWER).for_each(|n| produce(&client, n));
         let home = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink(logbus_bin(), home.path().join("logbus")).unwrap();
         Operator { cluster, home }
@@ -56,6 +58,7 @@ impl Operator {
         shell
             .args([flags, script])
             .env("PATH", format!("{}:{}", self.home.path().display(), std::env::var("PATH").unwrap()));
+        shell.env("END", (RECORDS_OF_FOLLOWER + 2).to_string());
         shell.env("PARTITION", "0").env("GROUP", "billing").env("LOGBUS_UNDO_DIR", self.home.path());
         shell.env("TOPIC", "orders").env("REPLICA", self.replica(0)).env("OTHER", self.replica(last));
         shell.env("KEEP", self.home.path()).env("LOGBUS_BOOTSTRAP_SERVER", self.cluster.address(last));
@@ -146,15 +149,55 @@ fn the_intact_committed_records_of_the_only_replica_are_written_back() {
     operator.damage(6);
     assert!(operator.succeed("Without a healthy replica", 0).err.contains("lost offset 8 "));
     operator.restart();
-    let replay = operator.succeed("Without a healthy replica", 1);
+    operator.succeed("Without a healthy replica", 1);
+    let replay = operator.succeed("Write the records back", 0);
     assert!(
         replay.err.contains("left out 2 records that consumers") && replay.err.contains("in 1 place"),
         "{replay:?}"
     );
-    assert_eq!(operator.succeed("Without a healthy replica", 2).out, "");
-    assert!(operator.succeed("Without a healthy replica", 3).out.contains("12"));
+    assert_eq!(operator.succeed("Write the records back", 1).out, "");
+    assert!(operator.succeed("Write the records back", 2).out.contains("12"));
     expected.retain(|(_, (key, ..))| !matches!(key.as_deref(), Some([_, 0 | 1 | 6])));
     let expected: Vec<_> = (12..).zip(expected.into_iter().map(|(_, content)| content)).collect();
     assert_eq!(records(&operator.replica(0)), expected);
     operator.succeed("Find the damage", 0);
+}
+
+/// Starts three nodes with replicas on nodes 0 and 1. Node 1 stops, and node 0 then gets five more records and is stopped with
+/// damage in the first.
+fn with_a_corrupt_leader_alone_in_the_isr() -> Operator {
+    let mut operator = Operator::start(3, "0:1");
+    operator.cluster.nodes[1].stop();
+    let client = operator.cluster.client(0);
+    (RECORDS_OF_FOLLOWER..RECORDS_OF_FOLLOWER + 5).for_each(|n| produce(&client, n));
+    operator.cluster.nodes[0].stop();
+    operator.damage(RECORDS_OF_FOLLOWER);
+    operator
+}
+
+fn keys(dir: &Path) -> Vec<u8> {
+    records(dir).into_iter().map(|(_, (key, ..))| key.unwrap()[1]).collect()
+}
+
+#[test]
+fn a_replica_that_is_behind_gets_only_the_records_that_it_lacks() {
+    let mut operator = with_a_corrupt_leader_alone_in_the_isr();
+    operator.cluster.nodes[1].restart();
+    operator.cluster.nodes[1].wait_for_status("ready");
+    operator.succeed("With a replica that is behind", 0);
+    operator.restart();
+    (0..3).for_each(|block| drop(operator.succeed("Write the records back", block)));
+    let expected: Vec<u8> = (0..RECORDS_OF_FOLLOWER + 5).filter(|key| *key != RECORDS_OF_FOLLOWER).collect();
+    assert_eq!([keys(&operator.replica(0)), keys(&operator.replica(1))], [expected.clone(), expected]);
+}
+
+#[test]
+fn a_partition_whose_other_broker_is_gone_continues_from_the_rescued_records() {
+    let mut operator = with_a_corrupt_leader_alone_in_the_isr();
+    operator.succeed("Without a healthy replica", 0);
+    operator.restart();
+    operator.succeed("Without a healthy replica", 1);
+    (0..3).for_each(|block| drop(operator.succeed("Write the records back", block)));
+    let is_rescued = |key: &u8| ![1, RECORDS_OF_FOLLOWER].contains(key);
+    assert_eq!(keys(&operator.replica(0)), Vec::from_iter((0..RECORDS_OF_FOLLOWER + 5).filter(is_rescued)));
 }

@@ -61,9 +61,8 @@ fn clean_next(broker: &Broker) -> bool {
         }
         Err(error) => {
             if matches!(error, LogError::Corrupt { .. }) {
-                error!(partition = %partition.name(), "marked the partition as uncleanable because its log is corrupt; it will keep growing until you \
-                     repair it and restart the broker");
-                broker.cleaner.uncleanable.lock().insert(partition.name().clone(), partition.key());
+                error!(partition = %partition.name(), "marked the partition as uncleanable because its log is corrupt; it will keep growing until it is repaired");
+                broker.cleaner.mark_uncleanable(&partition);
             }
             broker.replicas.handle_log_error(&partition, &error);
             return back_off(broker);

@@ -10,8 +10,9 @@ use tracing::error;
 
 use super::condition::Event;
 use super::{Inner, Partition};
+use crate::runtime::log_limit::limited;
 use logbus_log::files::{FileKind, segment_file_name};
-use logbus_log::{FileSlice, LogError};
+use logbus_log::{FileSlice, Log, LogError};
 use logbus_model::ErrorCode;
 
 impl Partition {
@@ -36,13 +37,34 @@ impl Partition {
         ErrorCode::KafkaStorageError
     }
 
-    /// Handles an error of a lookup by timestamp. After corruption, the rest of the log is still served.
-    pub(crate) fn on_lookup_error(&self, failure: &LogError) -> ErrorCode {
+    /// Handles an error of any reader of the log, and returns the error code for a client.
+    ///
+    /// Damage starts its repair here, and the rest of the log is still served. `Broker::handle_corrupt_replica` then has
+    /// the replica leave the ISR, and its fetcher sets the damaged part aside and fetches it again.
+    pub(crate) fn on_read_error(&self, failure: &LogError) -> ErrorCode {
+        self.on_read_error_locked(&mut self.inner.lock(), failure)
+    }
+
+    pub(super) fn on_read_error_locked(&self, inner: &mut Inner, failure: &LogError) -> ErrorCode {
         if !matches!(failure, LogError::Corrupt { .. }) {
-            return self.on_storage_error(failure);
+            return self.on_storage_error_locked(inner, failure);
         }
-        error!(partition = %self.name, error = %failure, "the log is corrupt; cannot look up an offset by timestamp");
-        ErrorCode::CorruptMessage
+        let Some(segment) = Log::segment_damaged_by(failure) else {
+            limited!(error, partition = %self.name, error = %failure, "cannot read the log");
+            return ErrorCode::CorruptMessage;
+        };
+        if inner.log.found_damaged(segment, failure) {
+            error!(partition = %self.name, error = %failure, "the log is corrupt; this replica fetches the range again if another one is in sync");
+            self.request_repair();
+        }
+        // Clients then retry, and find the replica that takes over.
+        if inner.state.assignment().isr.len() > 1 { ErrorCode::NotLeaderOrFollower } else { ErrorCode::CorruptMessage }
+    }
+
+    fn request_repair(&self) {
+        if let Some(owner) = self.background.maintenance.owner() {
+            owner.log_broken(self.key());
+        }
     }
 
     /// Returns whether `range` is in a current segment of this partition.
@@ -85,9 +107,7 @@ impl Partition {
         self.condition.apply(Event::Corrupted);
         // Maintenance stops tracking offline partitions, so it must be notified again later.
         (inner.is_active, inner.mark_requested) = (false, false);
-        if let Some(owner) = self.background.maintenance.owner() {
-            owner.log_broken(self.key());
-        }
+        self.request_repair();
     }
 
     /// Takes the partition offline without waiting for its lock. Returns `false` if the lock was held, in which case

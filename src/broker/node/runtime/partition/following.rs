@@ -10,9 +10,11 @@ use tracing::{info, warn};
 use super::{Inner, Partition, run_blocking};
 use crate::runtime::log_limit::limited;
 use crate::runtime::page_cache::REPORT_BYTES;
+use logbus_log::files::{FileKind, segment_file_name};
 use logbus_log::{AppendError, BatchToAppend, CatchUp, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_removal::Conclusion;
+use logbus_removal::set_aside::Manifest;
 use logbus_state::replication::{Action, AppendFailure, FetchOutcome, FollowerState, Position};
 use logbus_wire::batch::{BatchError, BatchHeader, batches, validate_crc};
 use logbus_wire::legacy::{equivalent_header, is_legacy};
@@ -105,7 +107,10 @@ impl Partition {
                     let checked = checked.map(|batches| self.retain_current_epoch(state, batches, now, backoff_ms));
                     self.append_fetched(&mut inner, state, response, checked, now, backoff_ms)
                 }
-                action => (self.truncate(&mut inner, state, action, now, backoff_ms), false),
+                action => {
+                    let leader_end = response.outcome.diverging.map(|(_, end)| end);
+                    (self.truncate(&mut inner, state, action, leader_end, now, backoff_ms), false)
+                }
             }
         };
         if flush_due && let Err(error) = run_blocking(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
@@ -131,7 +136,7 @@ impl Partition {
             return FollowerOutcome::Gone;
         }
         let action = state.located(request_epoch, found, &inner.log, now, backoff_ms);
-        self.truncate(&mut inner, state, action, now, backoff_ms)
+        self.truncate(&mut inner, state, action, None, now, backoff_ms)
     }
 
     /// Drops the batches that the leader did not write or inherit in the leader epoch of the request.
@@ -273,27 +278,26 @@ impl Partition {
         Ok(())
     }
 
+    /// Applies a truncation. `leader_end` is the end of the diverging epoch, if the leader has sent one.
     fn truncate(
         &self,
         inner: &mut Inner,
         state: &mut FollowerState,
         action: Action,
+        leader_end: Option<Offset>,
         now: TimestampMs,
         backoff_ms: i64,
     ) -> FollowerOutcome {
-        let (before, high_watermark) = (inner.log.end_offset(), inner.state.high_watermark());
+        let before = inner.log.end_offset();
         let (result, at) = match action {
             Action::Nothing | Action::Append => return FollowerOutcome::Nothing,
-            Action::Truncate(to) => (self.truncate_divergence(inner, to), to),
+            Action::Truncate(to) => (self.truncate_divergence(inner, to, leader_end.unwrap_or(to)), to),
             Action::StartOver(at) => (self.start_over(inner, at), at),
         };
         if let Err(error) = result {
             return self.handle_follower_error(inner, state, &error, now);
         }
-        if at < high_watermark && at < before {
-            warn!(partition = %self.name(), from = %before, to = %at, %high_watermark, "truncating to offset {at}, below the high watermark {high_watermark}, because the leader's log is \
-                 shorter (unclean leader election)");
-        } else if at > before {
+        if at > before {
             info!(partition = %self.name(), from = %before, to = %at, "truncating the whole log and starting at offset {at}");
         } else {
             info!(partition = %self.name(), from = %before, to = %at, "truncating to offset {at}, where the log diverges from the leader's");
@@ -330,15 +334,12 @@ impl Partition {
     /// Marks the log as corrupt if it has a leader epoch newer than the partition's. The leader could never find the
     /// diverging offset of such a log.
     fn check_leader_epochs(&self, inner: &mut Inner, epoch: LeaderEpoch) {
-        let Some(log) = inner.log.made_mut() else { return };
+        let Some(log) = inner.log.made() else { return };
         let Some(&(latest, start)) = log.leader_epochs().last().filter(|(latest, _)| *latest > epoch) else { return };
         let reason =
             format!("leader epoch {latest} at offset {start} is newer than the partition's leader epoch {epoch}");
-        let failure = LogError::Corrupt { path: log.dir().to_owned(), reason };
-        let segment = log.segment_of(start);
-        if log.found_damaged(segment, &failure) {
-            warn!(partition = %self.name(), error = %failure, "the log is corrupt");
-        }
+        let path = log.dir().join(segment_file_name(log.segment_of(start), FileKind::Log));
+        self.on_read_error_locked(inner, &LogError::Corrupt { path, reason });
     }
 
     /// Truncates the corrupt part of the log so that it is fetched again. This waits until the replica has left the
@@ -355,7 +356,9 @@ impl Partition {
         let catch_up = inner.config.compaction.map(|_| CatchUp::Unverified);
         let high_watermark = inner.state.high_watermark();
         let result = inner.log.set_catch_up(catch_up).and_then(|()| {
-            inner.log.set_aside_from(from, Conclusion::Corrupt, None, TimestampMs::now())?;
+            let now = TimestampMs::now();
+            let manifest = Manifest::new(Conclusion::Corrupt, inner.log.start_offset(), now);
+            inner.log.set_aside_from(from, manifest, now)?;
             inner.log.expect_records_to(high_watermark)
         });
         self.note_set_aside(&inner.log);

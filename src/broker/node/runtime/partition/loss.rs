@@ -7,9 +7,10 @@ use tracing::{error, info, warn};
 use super::{Inner, Partition};
 use logbus_log::files::stray_dir_name;
 use logbus_log::{Log, LogError};
-use logbus_model::{Offset, TimestampMs, TopicPartition};
+use logbus_model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use logbus_removal::set_aside::{self, Manifest, Offsets};
 use logbus_removal::{Conclusion, Order};
+use logbus_state::divergence::Divergence;
 
 impl Partition {
     /// Records the loss of the committed records that the log lacks. Call it once no leader can supply them.
@@ -72,29 +73,44 @@ impl Partition {
         Ok(())
     }
 
-    /// Truncates a follower's log where it diverges from the leader's.
-    pub(super) fn truncate_divergence(&self, inner: &mut Inner, to: Offset) -> Result<(), LogError> {
-        let (now, is_uncertain) = (TimestampMs::now(), inner.has_stale_high_watermark);
+    /// Records the leader epoch of an unclean election, which may have discarded committed records of earlier epochs.
+    pub(crate) fn note_unclean_election(&self, epoch: LeaderEpoch) {
+        self.inner.lock().unclean_election = epoch;
+    }
+
+    /// Truncates a follower's log where it diverges from the leader's. `leader_end` is as in [`Divergence`].
+    pub(super) fn truncate_divergence(
+        &self,
+        inner: &mut Inner,
+        to: Offset,
+        leader_end: Offset,
+    ) -> Result<(), LogError> {
+        let now = TimestampMs::now();
         let high_watermark = inner.state.high_watermark();
         let Some(log) = inner.log.made_mut() else { return inner.log.truncate_to(to, now) };
+        let end = log.end_offset();
+        let from = to.max(log.start_offset());
         let committed = log.committed_to().map_or(high_watermark, |known| known.max(high_watermark));
-        let lost = Offsets::between(to.max(log.start_offset()), committed).filter(|_| to < log.end_offset());
-        if lost.is_none() && !is_uncertain {
+        if to >= end || (from >= committed && !inner.has_stale_high_watermark) {
             return log.delete_from(to, Order::Uncommitted, now).map(drop);
         }
+        let divergence = Divergence { from, committed, leader_end, is_compacted: inner.config.compaction.is_some() };
+        let lost = divergence.lost().and_then(|lost| Offsets::between(lost.start, lost.end));
+        // A leader that was elected cleanly has every committed record.
+        let is_doubtful = lost.is_none() && log.epoch_at(from).is_some_and(|epoch| epoch < inner.unclean_election);
+        let manifest = Manifest {
+            lost,
+            unconfirmed_end: is_doubtful.then_some(end.0),
+            ..Manifest::new(Conclusion::Diverged, log.start_offset(), now)
+        };
         log.forget_expected_records_above(to)?;
-        let end = log.end_offset();
-        if log.set_aside_from(to, Conclusion::Diverged, lost, now)? {
-            match lost {
-                Some(lost) => {
-                    self.report_loss(lost, "the leader does not have them, so this replica has set its copy aside")
-                }
-                None => {
-                    warn!(partition = %self.name, from = %to, to = %end, "set aside records that the leader does not have; they may have been committed before this broker crashed");
-                }
-            }
-            self.note_set_aside(log);
+        log.set_aside_from(to, manifest, now)?;
+        if let Some(lost) = lost {
+            self.report_loss(lost, "the leader does not have them, so this replica has set its copy aside");
+        } else if is_doubtful {
+            warn!(partition = %self.name, from = %to, to = %end, "set aside records that the leader does not have; they may have been committed before an unclean election");
         }
+        self.note_set_aside(log);
         Ok(())
     }
 

@@ -1,7 +1,6 @@
 //! The partition's side of a move to another log directory: copying to the future log, and swapping the two logs
 //! (`Partition.maybeReplaceCurrentWithFutureReplica`, `LogManager.replaceCurrentWithFutureLog`).
 
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -106,20 +105,14 @@ impl Partition {
         if let Some(page_cache) = self.background.page_cache.as_ref().filter(|_| !slice.hot) {
             page_cache.read((&slice).into());
         }
-        let read = read(&slice);
+        let read = self.read_verified(&slice);
         let mut inner = self.lock();
         self.check_movable()?;
         if inner.log.cuts() != truncations {
             // The range may now hold different records.
             return Ok(0);
         }
-        let bytes = match read {
-            Ok(bytes) => bytes,
-            Err(e) => {
-                let error = read_error(inner.log.path(), e);
-                return Err(self.source_error(&mut inner, &error));
-            }
-        };
+        let bytes = read.map_err(|error| self.unreadable_source(&mut inner, copy, error))?;
         drop(inner);
         append(copy, &bytes, now)
     }
@@ -200,8 +193,7 @@ impl Partition {
             Err(ReadError::Log(error)) => return Err(self.unreadable_source(inner, copy, error)),
         };
         if let Some(slice) = rest.filter(|slice| slice.upper_bound >= inner.log.end_offset()) {
-            let read = read(&slice).map_err(|e| read_error(inner.log.path(), e));
-            let bytes = read.map_err(|error| self.source_error(inner, &error))?;
+            let bytes = self.read_verified(&slice).map_err(|error| self.unreadable_source(inner, copy, error))?;
             append(copy, &bytes, now)?;
         }
         let same_end = copy.end_offset() == inner.log.end_offset();
@@ -231,7 +223,10 @@ impl Partition {
     /// other replicas.
     fn unreadable_source(&self, inner: &mut Inner, copy: &Log, error: LogError) -> CopyError {
         match error {
-            LogError::Corrupt { .. } => CopyError::Records { from: copy.end_offset(), cause: error.into() },
+            LogError::Corrupt { .. } => {
+                self.on_read_error_locked(inner, &error);
+                CopyError::Records { from: copy.end_offset(), cause: error.into() }
+            }
             error => self.source_error(inner, &error),
         }
     }
@@ -256,16 +251,6 @@ fn prepare_swap(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), L
         copy.set_catch_up(if is_catching_up { current.catch_up()? } else { None })?;
     }
     copy.checkpoint_unsynced()
-}
-
-fn read(slice: &FileSlice) -> io::Result<Vec<u8>> {
-    let mut bytes = vec![0; slice.len];
-    slice.read_exact_at(&mut bytes, 0)?;
-    Ok(bytes)
-}
-
-const fn read_error(path: PathBuf, source: io::Error) -> LogError {
-    LogError::Io { action: "read", path, source }
 }
 
 /// Appends batches from the current log to the future log.

@@ -256,6 +256,14 @@ impl Partition {
         LogError::Corrupt { path: dir.join(PARTITION_METADATA_FILE), reason }
     }
 
+    /// Creates the directory of a log that has none yet, unless its records may be in tiered storage.
+    pub(crate) fn create_directory(&self) -> Result<(), LogError> {
+        if self.has_log() || self.awaits_remote_metadata.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        self.ensure_topic_id(&mut self.inner.lock())
+    }
+
     /// Writes `partition.metadata` before the first append. Empty partitions do not need it.
     pub(super) fn ensure_topic_id(&self, inner: &mut Inner) -> Result<(), LogError> {
         if !self.has_topic_id.load(Ordering::Acquire) {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tracing::error;
+use parking_lot::MutexGuard;
 
 use super::{Inner, Partition, run_blocking};
 use crate::runtime::session_changes::SessionChanges;
@@ -128,10 +128,13 @@ impl Partition {
     fn read_checked(&self, request: &ReadRequest, is_counted: bool) -> Result<ReadResult, ErrorCode> {
         loop {
             let (mut result, truncations) = self.read_unchecked(request, is_counted)?;
-            let Some(slice) = result.records.as_ref().filter(|slice| slice.is_unchecked()) else { return Ok(result) };
-            if let Some(valid) = self.validate_range(slice, truncations)? {
+            if let Some(slice) = result.records.as_ref().filter(|slice| slice.is_unchecked()) {
+                let Some(valid) = self.validate_range(slice, truncations)? else { continue };
                 result.records = Some(valid);
-                return Ok(result);
+            }
+            match result.records.as_ref().filter(|slice| result.aborted.is_some() && !slice.hot) {
+                Some(slice) if !self.verify_aborts(request.offset, slice, truncations)? => {}
+                _ => return Ok(result),
             }
         }
     }
@@ -203,7 +206,7 @@ impl Partition {
             Ok(slice) => {
                 if let (Some(aborted), Some(slice)) = (&mut result.aborted, &slice) {
                     let found = inner.log.aborted_transactions(request.offset, slice.upper_bound);
-                    *aborted = found.map_err(|error| self.handle_read_error(&mut inner, slice.segment_base, &error))?;
+                    *aborted = found.map_err(|error| self.on_read_error_locked(&mut inner, &error))?;
                 }
                 if let (Some(slice), true) = (&slice, is_counted) {
                     inner.clients.get_or_insert_default().traffic.record_read(slice.len);
@@ -217,10 +220,7 @@ impl Partition {
             }
             Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange.into()),
             Err(ReadError::Log(LogError::NotCached { path, position })) => Err(LookupError::NotCached(path, position)),
-            Err(ReadError::Log(error)) => {
-                let segment = inner.log.segment_of(request.offset);
-                Err(self.handle_read_error(&mut inner, segment, &error).into())
-            }
+            Err(ReadError::Log(error)) => Err(self.on_read_error_locked(&mut inner, &error).into()),
         }
     }
 
@@ -241,19 +241,25 @@ impl Partition {
                 inner.log.mark_verified(&valid);
                 Ok(Some(valid))
             }
-            Err(error) => Err(self.handle_read_error(&mut inner, slice.segment_base, &error)),
+            Err(error) => Err(self.on_read_error_locked(&mut inner, &error)),
         }
     }
 
-    /// Handles a read error. Corruption is not a disk failure, so the rest of the log is still served.
-    fn handle_read_error(&self, inner: &mut Inner, segment: Offset, failure: &LogError) -> ErrorCode {
-        if !matches!(failure, LogError::Corrupt { .. }) {
-            return self.on_storage_error_locked(inner, failure);
+    /// Compares the aborted transactions of a fetched range with their markers, unless that was done before. Returns
+    /// `false` if the log was truncated in the meantime.
+    fn verify_aborts(&self, from: Offset, slice: &FileSlice, truncations: u64) -> Result<bool, ErrorCode> {
+        let mut inner = self.inner.lock();
+        let Some(mut verification) = inner.log.begin_abort_verification(from, slice) else { return Ok(true) };
+        let dir = inner.log.path();
+        let mut scanned = Ok(());
+        while inner.log.cuts() == truncations {
+            let next = scanned.and_then(|()| inner.log.next_abort_range(&mut verification));
+            let Some(range) = next.map_err(|error| self.on_read_error_locked(&mut inner, &error))? else {
+                return Ok(true);
+            };
+            scanned = MutexGuard::unlocked(&mut inner, || run_blocking(|| verification.scan(&range, &dir)));
         }
-        if inner.log.found_damaged(segment, failure) {
-            error!(partition = %self.name, error = %failure, "the log is corrupt; fetches of this range will fail with CORRUPT_MESSAGE");
-        }
-        ErrorCode::CorruptMessage
+        Ok(false)
     }
 
     /// Returns whether this replica leads and has the offset, but may not serve it yet.
@@ -345,19 +351,26 @@ impl Partition {
             leader_only: true,
             follower: None,
         };
-        let result = self.read(&request)?;
-        let Some(slice) = result.records else { return Ok((Bytes::new(), offset)) };
-        let mut copy = vec![0; slice.len];
-        slice.read_exact_at(&mut copy, 0).map_err(|source| match source.kind() {
-            // Only a follower's log is truncated.
-            std::io::ErrorKind::UnexpectedEof => ErrorCode::NotLeaderOrFollower,
-            _ => {
-                let path = self.log_dir().join(self.name.to_string());
-                self.on_storage_error(&LogError::Io { action: "read the log in", path, source })
+        loop {
+            let (result, truncations) = self.read_unchecked(&request, false)?;
+            let Some(slice) = result.records else { return Ok((Bytes::new(), offset)) };
+            let copy = self.read_verified(&slice);
+            let mut inner = self.inner.lock();
+            if inner.log.cuts() == truncations {
+                let copy = copy.map_err(|error| self.on_read_error_locked(&mut inner, &error))?;
+                let next = last_entry(&copy).map_or(offset, |entry| entry.last_offset.next());
+                return Ok((copy.into(), next));
             }
-        })?;
-        let next = last_entry(&copy).map_or(offset, |entry| entry.last_offset.next());
-        Ok((copy.into(), next))
+        }
+    }
+
+    /// Returns a copy of the valid batches at the start of a range. The result does not count if the log was truncated in
+    /// the meantime.
+    pub(super) fn read_verified(&self, slice: &FileSlice) -> Result<Vec<u8>, LogError> {
+        let dir = self.log_dir().join(self.name.to_string());
+        let mut bytes = vec![0; slice.check_all(&dir)?];
+        slice.read_exact_at(&mut bytes, 0).map_err(|source| LogError::Io { action: "read", path: dir, source })?;
+        Ok(bytes)
     }
 }
 

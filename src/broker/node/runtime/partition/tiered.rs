@@ -1,8 +1,6 @@
 //! The partition's side of tiered storage. Plans are made without its lock, so each step checks that the log is still
 //! the one that was planned.
 
-use tracing::error;
-
 use super::{Inner, Partition, ReadResult};
 use logbus_log::tiered::{RemotePart, SegmentToCopy};
 use logbus_log::{AbortedTxn, ClosedSegment, Log, LogError, TimestampOffset};
@@ -147,13 +145,6 @@ impl Partition {
         (inner.version() == planned.version).then(|| inner.log.rebuild_snapshot(offset)).transpose()
     }
 
-    /// Records that the segment at `base` is corrupt, so that it is fetched again once another replica leads.
-    pub(crate) fn mark_corrupt(&self, base: Offset, failure: &LogError) {
-        if self.lock().log.found_damaged(base, failure) {
-            error!(partition = %self.name, error = %failure, "the log is corrupt; the segment is not copied to tiered storage");
-        }
-    }
-
     /// Empties a follower's log and continues it after the remote part. Returns `false` if it no longer follows in
     /// `epoch`, or has reached the leader's disk in the meantime.
     pub(crate) fn restart_after_remote(
@@ -218,6 +209,6 @@ impl Partition {
         let found = (inner.log.local_start_offset() == range.local_start).then(|| read(&inner.log)).transpose();
         // An error needs the lock in order to take the partition offline.
         drop(inner);
-        found.map_err(|error| self.on_lookup_error(&error))
+        found.map_err(|error| self.on_read_error(&error))
     }
 }

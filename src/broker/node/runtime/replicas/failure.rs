@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::path::Path;
 
 use tokio::sync::watch;
-use tracing::{error, warn};
+use tracing::warn;
 
 use super::Replicas;
 use crate::runtime::log_dirs::LogDir;
@@ -55,11 +55,8 @@ impl Replicas {
             if let Some(dir) = self.dirs.at(&partition.log_dir()) {
                 dir.disk_space().mark_full(dir.path());
             }
-        } else if matches!(failure, LogError::Corrupt { .. }) {
-            // Only reads of the corrupt range fail.
-            error!(partition = %partition.name(), error = %failure, "the log is corrupt");
         } else if !partition.is_offline() {
-            partition.on_storage_error(failure);
+            partition.on_read_error(failure);
         }
     }
 

@@ -204,11 +204,7 @@ fn promote(dir: &LogDir, name: &TopicPartition, topic_id: Uuid) -> Result<bool, 
     Ok(true)
 }
 
-/// Returns a log's entry for `log-start-offset-checkpoint`. It is zero if the base offset of the first segment
-/// implies it, and no earlier segment can come back after a power cut.
+/// Returns a log's entry for `log-start-offset-checkpoint`.
 pub fn log_start_line(log: &Log) -> Offset {
-    let start = log.start_offset();
-    let is_implied =
-        !log.is_tiered() && !log.has_unsynced_entries() && log.segments().next().is_none_or(|(base, _)| start <= base);
-    if is_implied { Offset::ZERO } else { start }
+    log.start_offset_checkpoint()
 }

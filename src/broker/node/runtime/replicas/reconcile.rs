@@ -3,12 +3,11 @@
 use std::collections::HashSet;
 use std::path::PathBuf;
 
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 
 use super::Replicas;
-use super::removal::has_topic_id;
 use crate::runtime::log_dirs::LogDir;
-use logbus_log::files::{self, LogOwner, read_log_owner};
+use logbus_log::files::{LogOwner, read_log_owner};
 use logbus_log::storage::METADATA_DIR;
 use logbus_log::{FoundLog, LogError};
 use logbus_model::{Offset, TimestampMs, TopicPartition};
@@ -28,6 +27,10 @@ impl Replicas {
                 self.reconcile_log(dir, &name, strays.contains(&name), metadata)
                     .unwrap_or_else(|error| self.cannot_reconcile(dir, &name, &error));
             }
+            for name in dir.missing().iter().filter(|name| metadata.may_be_recreated(name)) {
+                dir.claim(name);
+                dir.checkpoints().lock().forget(name);
+            }
             for name in dir.unclaimed_futures() {
                 self.reconcile_future(dir, &name, metadata)
                     .unwrap_or_else(|error| self.cannot_reconcile(dir, &name, &error));
@@ -38,7 +41,7 @@ impl Replicas {
         for name in twice.collect::<Vec<_>>() {
             self.choose_among_copies(&name, metadata);
         }
-        self.take_back_strays(metadata, &linked);
+        self.track_strays(&linked);
     }
 
     fn cannot_reconcile(&self, dir: &LogDir, name: &TopicPartition, failure: &LogError) {
@@ -116,47 +119,17 @@ impl Replicas {
         }
     }
 
-    /// Starts tracking the stray logs. One that an older copy of the metadata did not know becomes the replica's log again,
-    /// if the metadata now relies on records that this broker would otherwise lack.
-    fn take_back_strays(&self, metadata: Reconciliation<'_>, linked: &HashSet<PathBuf>) {
-        let mut strays: Vec<_> =
-            self.dirs.iter().flat_map(|dir| dir.strays().iter().map(move |log| (dir, log))).collect();
+    /// Starts tracking the stray logs. Only an operator puts one back, because it may be older than it looks.
+    fn track_strays(&self, linked: &HashSet<PathBuf>) {
         // A stray log that a live one links to must not expire.
-        strays
-            .retain(|(_, log)| linked.is_empty() || !log.path.canonicalize().is_ok_and(|path| linked.contains(&path)));
-        strays.sort_by_cached_key(|(_, log)| Manifest::read(&log.path).ok().flatten().map(|manifest| -manifest.at_ms));
-        for (dir, log) in strays {
-            match self.take_back(dir, log, metadata) {
-                Ok(true) => {}
-                Ok(false) => self.note_set_aside(&log.path),
-                Err(failure) => {
-                    self.note_set_aside(&log.path);
-                    self.cannot_reconcile(dir, &log.partition, &failure);
-                }
+        let is_linked =
+            |log: &FoundLog| !linked.is_empty() && log.path.canonicalize().is_ok_and(|path| linked.contains(&path));
+        for dir in self.dirs.iter() {
+            for log in dir.strays().iter().filter(|log| !is_linked(log)) {
+                repair_manifest(log).unwrap_or_else(|error| self.cannot_reconcile(dir, &log.partition, &error));
+                self.note_set_aside(&log.path);
             }
         }
-    }
-
-    fn take_back(&self, dir: &LogDir, stray: &FoundLog, metadata: Reconciliation<'_>) -> Result<bool, LogError> {
-        let Some(manifest) = read_or_repair_manifest(stray)? else { return Ok(false) };
-        let full_name = manifest.partition.as_deref().and_then(files::parse_dir_name);
-        let name = &full_name.map_or_else(|| stray.partition.clone(), |(name, _)| name);
-        let Some((topic_id, state)) = metadata.assigned(name) else { return Ok(false) };
-        let is_needed = matches!(manifest.reason, Conclusion::NotAssigned | Conclusion::UnknownTopic)
-            && state.relies_on(self.broker_id)
-            && state.directory_of(self.broker_id).is_none_or(|id| id == dir.id() || !self.dirs.is_online(id))
-            && self.dirs.all_online()
-            && self.dirs.copies_of(name).next().is_none()
-            && self.dirs.holding_future(name, None).is_none();
-        if !is_needed || !has_topic_id(&stray.path, topic_id) {
-            return Ok(false);
-        }
-        logbus_log::files::distrust_checkpoints(&stray.path, Offset(manifest.log_start))?;
-        logbus_removal::rename(&stray.path, &dir.partition_path(name))?;
-        files::sync_dir(dir.path())?;
-        dir.release(name);
-        info!(partition = %name, dir = %stray.path.display(), "restored a log that was set aside, because the metadata assigns it to this broker again");
-        Ok(true)
     }
 }
 
@@ -164,13 +137,12 @@ fn is_metadata_log(name: &TopicPartition) -> bool {
     METADATA_DIR.strip_suffix("-0") == Some(name.topic.as_str())
 }
 
-/// Reads a stray log's manifest. One that a power cut has torn is written again, or the log would never expire.
-fn read_or_repair_manifest(stray: &FoundLog) -> Result<Option<Manifest>, LogError> {
+/// Writes a stray log's manifest again if a power cut has torn it, or the log would never expire.
+fn repair_manifest(stray: &FoundLog) -> Result<(), LogError> {
     match Manifest::read(&stray.path) {
         Err(error) if error.source.raw_os_error().is_none() => {
-            let manifest = Manifest::new(Conclusion::NotAssigned, Offset::ZERO, TimestampMs::now());
-            Ok(manifest.write(&stray.path).map(|()| Some(manifest))?)
+            Ok(Manifest::new(Conclusion::NotAssigned, Offset::ZERO, TimestampMs::now()).write(&stray.path)?)
         }
-        read => Ok(read?),
+        read => Ok(read.map(drop)?),
     }
 }

@@ -10,6 +10,7 @@ use logbus_log::files::{LEADER_EPOCH_FILE, read_leader_epochs};
 use logbus_model::Offset;
 use logbus_removal::set_aside::{Manifest, Offsets};
 use logbus_set_aside::Entry;
+use logbus_state::divergence::Divergence;
 use logbus_state::metadata::MetadataImage;
 use logbus_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
@@ -17,7 +18,7 @@ use logbus_wire::messages::offset_for_leader_epoch::{
 
 /// Records the result in the entry's manifest. If the leader does not respond, the next check tries again.
 pub(super) async fn confirm_with_leader(broker: &Broker, image: &MetadataImage, entry: &Entry) -> Option<()> {
-    let manifest = entry.manifest.as_ref()?;
+    let manifest = entry.manifest.as_ref().filter(|_| entry.is_replica)?;
     let end = Offset(manifest.unconfirmed_end?);
     let state = image.topic_by_id(entry.topic_id?)?.partition(entry.partition.partition)?;
     let epochs = read_leader_epochs(&entry.path.join(LEADER_EPOCH_FILE)).ok()?;
@@ -35,7 +36,10 @@ pub(super) async fn confirm_with_leader(broker: &Broker, image: &MetadataImage, 
 
     // The logs agree up to the end of the last epoch that both have.
     let own_end = epochs.iter().find(|(own, _)| own.0 > found.leader_epoch).map_or(end, |(_, start)| *start);
-    let lost = Offsets::between(own_end.min(Offset(found.end_offset)), end);
+    let leader_end = Offset(found.end_offset);
+    let is_compacted = broker.topic_config(image, entry.partition.topic.as_str()).cleanup_policy.compact;
+    let divergence = Divergence { from: own_end.min(leader_end), committed: end, leader_end, is_compacted };
+    let lost = divergence.lost().and_then(|lost| Offsets::between(lost.start, lost.end));
     if let Some(Offsets { first, end }) = lost {
         error!(partition = %entry.partition, "committed records were lost at offsets {first} to {}: the leader does not have them, but a replica that this \
              broker has set aside does. See `logbus storage set-aside`", end - 1);

@@ -98,10 +98,6 @@ impl LiveSharePartition {
                 let remote = (!records.is_empty()).then_some((Batches::Remote(records), end));
                 Ok(LogRead { batches: remote.or(read.batches), loading, ..read })
             }
-            // Another replica, which has an intact copy, will become the leader.
-            (ErrorCode::CorruptMessage, _) if broker.handle_corrupt_replica(&self.partition) => {
-                Err(ErrorCode::NotLeaderOrFollower)
-            }
             _ => Err(code),
         }
     }

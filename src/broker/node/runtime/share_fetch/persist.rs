@@ -208,7 +208,7 @@ impl LiveSharePartition {
             Some(tiering) => tiering.offset_for_timestamp(&self.partition, timestamp, None).await?,
             None => {
                 let found = run_blocking(|| self.partition.lock().log.offset_for_timestamp(timestamp));
-                found.map_err(|error| self.partition.on_lookup_error(&error))?
+                found.map_err(|error| self.partition.on_read_error(&error))?
             }
         };
         Ok(found.map_or(latest, |found| found.offset.min(latest)))

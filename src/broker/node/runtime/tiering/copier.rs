@@ -55,8 +55,7 @@ impl Tiering {
                 // A truncation or retention may have taken the files away.
                 Err(_) if !partition.still_leads(&planned.log, local.end) => return Err(StepError::Superseded),
                 Err(StepError::Log(error @ LogError::Corrupt { .. })) => {
-                    partition.mark_corrupt(local.base, &error);
-                    broker.handle_corrupt_replica(partition);
+                    partition.on_read_error(&error);
                     return Err(error.into());
                 }
                 result => result?,
