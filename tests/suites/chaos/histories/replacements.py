@@ -74,7 +74,8 @@ def replace_node(world: World) -> None:
         return
     node = world.dice.choice(candidates)
     is_dynamic_voter = world.has_dynamic_quorum and node.id in world.voters
-    cause = world.choose({"metadata": 1, "flipped bit": 2, "disks": 2, "wrong format": 8 * is_dynamic_voter})
+    causes = {"metadata": 1, "flipped bit": 2, "disks": 2 if node.id in world.voters else 6}
+    cause = world.choose({**causes, "wrong format": 8 * is_dynamic_voter})
     take_down(world, node)
     online.meanwhile(world, 0, 1)
     if cause == "flipped bit":
