@@ -84,9 +84,9 @@ def _note_lost_replica(world: World, partition: Expected, node: Server) -> None:
         allow_loss(world, partition)
         partition.forget_trims()
     ends = [_stored_end(other, partition) for other in _other_replicas(world, partition, node)]
-    if partition.at_risk_from is not None:
-        ends.append(partition.at_risk_from)
-    partition.at_risk_from = min(ends, default=0)
+    # If no other replica is left, all records are at risk.
+    since = min(ends, default=0)
+    partition.at_risk_from = since if partition.at_risk_from is None else min(since, partition.at_risk_from)
 
 
 def wipe(world: World, node: Server, disks: list[Disk]) -> None:

@@ -91,7 +91,7 @@ def elect_unclean(world: World, partition: Expected) -> bool:
 
 
 def _accept_loss(world: World, partitions: list[Expected]) -> None:
-    """Gets partitions back into service after their only copy was taken away, as docs/broker/README.md describes."""
+    """Gets partitions back into service after their only copy was taken away, as docs/broker/disks.md describes."""
     for partition in partitions:
         elect_unclean(world, partition)
         write_to(world, partition, world.dice.randint(1, 4))
