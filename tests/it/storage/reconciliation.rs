@@ -186,7 +186,7 @@ fn the_only_replica_reports_a_missing_directory_and_continues_at_its_old_end() {
 }
 
 #[test]
-fn a_log_that_older_metadata_does_not_know_is_set_aside_and_can_be_restored_with_the_metadata() {
+fn a_log_that_older_metadata_does_not_know_is_set_aside_and_returns_with_the_metadata() {
     let metadata = tempfile::tempdir().unwrap();
     let [current, old, new] = ["current", "old", "new"].map(|name| metadata.path().join(name));
     let mut broker = Broker::with(&[&format!("metadata.log.dir={}", current.display())]);
@@ -209,16 +209,6 @@ fn a_log_that_older_metadata_does_not_know_is_set_aside_and_can_be_restored_with
             produce(&broker, "orders", &["of another topic with this name"]);
         }
     }
-    assert_eq!(consume(&broker, "orders"), "", "only an operator puts a log back");
-    broker.terminate();
-    let storage = |args: &[&str]| {
-        command_result(logbus(["storage", "set-aside"]).arg(broker.data()).args(args).output().unwrap())
-    };
-    let listed: serde_json::Value = serde_json::from_str(&storage(&["-o", "json"]).out).unwrap();
-    let largest = listed["data"].as_array().unwrap().iter().max_by_key(|entry| entry["bytes"].as_u64()).unwrap();
-    let restored = storage(&["--restore", largest["id"].as_str().unwrap()]);
-    assert_eq!(restored.code, 0, "{restored:?}");
-    broker.restart();
     assert_eq!(consume(&broker, "orders"), "b c ");
 }
 
@@ -407,14 +397,18 @@ fn a_loss_is_reported_although_its_last_copy_was_reassigned_while_its_broker_was
 }
 
 #[test]
-fn a_copy_from_before_a_reassignment_does_not_replace_a_lost_disk() {
+fn a_copy_that_was_set_aside_does_not_replace_a_lost_disk() {
+    [Conclusion::NotAssigned, Conclusion::UnknownTopic].into_iter().for_each(assert_stays_set_aside);
+}
+
+fn assert_stays_set_aside(reason: Conclusion) {
     let root = tempfile::tempdir().unwrap();
     let (mut broker, [disk, other]) = with_two_disks(root.path(), &[]);
     broker.terminate();
     let name = TopicPartition::new(TopicName::new("orders").unwrap(), 0);
     let stray = other.join(stray_dir_name(&name));
     copy_dir(&disk.join("orders-0"), &other.join("copy"));
-    let manifest = Manifest::new(Conclusion::NotAssigned, Offset::ZERO, TimestampMs::now());
+    let manifest = Manifest::new(reason, Offset::ZERO, TimestampMs::now());
     set_aside::replica(&other.join("copy"), &stray, &name, manifest).unwrap();
     broker.restart();
     produce(&broker, "orders", &["d"]);

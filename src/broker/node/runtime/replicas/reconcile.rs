@@ -3,16 +3,18 @@
 use std::collections::HashSet;
 use std::path::PathBuf;
 
-use tracing::{error, warn};
+use tracing::{error, info, warn};
 
 use super::Replicas;
+use super::removal::has_topic_id;
 use crate::runtime::log_dirs::LogDir;
-use logbus_log::files::{LogOwner, read_log_owner};
+use logbus_log::files::{self, LogOwner, read_log_owner};
 use logbus_log::storage::METADATA_DIR;
 use logbus_log::{FoundLog, LogError};
 use logbus_model::{Offset, TimestampMs, TopicPartition};
 use logbus_removal::set_aside::Manifest;
 use logbus_removal::{Conclusion, Order};
+use logbus_state::metadata::DirectoryId;
 use logbus_state::reconcile::{Reconciliation, Verdict};
 
 impl Replicas {
@@ -41,7 +43,7 @@ impl Replicas {
         for name in twice.collect::<Vec<_>>() {
             self.choose_among_copies(&name, metadata);
         }
-        self.track_strays(&linked);
+        self.track_strays(metadata, &linked);
     }
 
     fn cannot_reconcile(&self, dir: &LogDir, name: &TopicPartition, failure: &LogError) {
@@ -119,17 +121,60 @@ impl Replicas {
         }
     }
 
-    /// Starts tracking the stray logs. Only an operator puts one back, because it may be older than it looks.
-    fn track_strays(&self, linked: &HashSet<PathBuf>) {
+    /// Starts tracking the stray logs, except those that return to their partition.
+    fn track_strays(&self, metadata: Reconciliation<'_>, linked: &HashSet<PathBuf>) {
         // A stray log that a live one links to must not expire.
         let is_linked =
             |log: &FoundLog| !linked.is_empty() && log.path.canonicalize().is_ok_and(|path| linked.contains(&path));
         for dir in self.dirs.iter() {
-            for log in dir.strays().iter().filter(|log| !is_linked(log)) {
-                repair_manifest(log).unwrap_or_else(|error| self.cannot_reconcile(dir, &log.partition, &error));
-                self.note_set_aside(&log.path);
+            let mut strays: Vec<_> = dir.strays().iter().filter(|log| !is_linked(log)).collect();
+            strays.sort_by_cached_key(|log| Manifest::read(&log.path).ok().flatten().map(|manifest| -manifest.at_ms));
+            for log in strays {
+                let has_returned = self.return_if_topic_is_known(dir, log, metadata);
+                if !has_returned.inspect_err(|error| self.cannot_reconcile(dir, &log.partition, error)).unwrap_or(false)
+                {
+                    self.note_set_aside(&log.path);
+                }
             }
         }
+    }
+
+    /// Puts back a log that a start on older metadata has set aside, if it is the very log that the current metadata relies
+    /// on: it is in the assigned directory, and no other has taken its place. Any other stray log may be outdated.
+    fn return_if_topic_is_known(
+        &self,
+        dir: &LogDir,
+        stray: &FoundLog,
+        metadata: Reconciliation<'_>,
+    ) -> Result<bool, LogError> {
+        let manifest = read_or_repair_manifest(stray)?;
+        let Some(manifest) = manifest.filter(|manifest| manifest.reason == Conclusion::UnknownTopic) else {
+            return Ok(false);
+        };
+        let full_name = manifest.partition.as_deref().and_then(files::parse_dir_name);
+        let name = &full_name.map_or_else(|| stray.partition.clone(), |(name, _)| name);
+        let Some((topic_id, state)) = metadata.assigned(name) else { return Ok(false) };
+        // Before metadata.version 3.7, the controller knows no directories.
+        let is_assigned_here = state
+            .directory_of(self.broker_id)
+            .is_none_or(|id| [dir.id(), DirectoryId::MIGRATING, DirectoryId::UNASSIGNED].contains(&id));
+        let has_no_successor = self.dirs.all_online()
+            && self.dirs.copies_of(name).next().is_none()
+            && self.dirs.holding_future(name, None).is_none()
+            && self.dirs.missing_log(name).is_none();
+        if !(state.relies_on(self.broker_id)
+            && is_assigned_here
+            && has_no_successor
+            && has_topic_id(&stray.path, topic_id))
+        {
+            return Ok(false);
+        }
+        files::distrust_checkpoints(&stray.path, Offset(manifest.log_start))?;
+        logbus_removal::rename(&stray.path, &dir.partition_path(name))?;
+        files::sync_dir(dir.path())?;
+        dir.release(name);
+        info!(partition = %name, dir = %stray.path.display(), "restored a log that was set aside, because the metadata has its topic again");
+        Ok(true)
     }
 }
 
@@ -137,12 +182,13 @@ fn is_metadata_log(name: &TopicPartition) -> bool {
     METADATA_DIR.strip_suffix("-0") == Some(name.topic.as_str())
 }
 
-/// Writes a stray log's manifest again if a power cut has torn it, or the log would never expire.
-fn repair_manifest(stray: &FoundLog) -> Result<(), LogError> {
+/// Reads a stray log's manifest. One that a power cut has torn is written again, or the log would never expire.
+fn read_or_repair_manifest(stray: &FoundLog) -> Result<Option<Manifest>, LogError> {
     match Manifest::read(&stray.path) {
         Err(error) if error.source.raw_os_error().is_none() => {
-            Ok(Manifest::new(Conclusion::NotAssigned, Offset::ZERO, TimestampMs::now()).write(&stray.path)?)
+            let manifest = Manifest::new(Conclusion::NotAssigned, Offset::ZERO, TimestampMs::now());
+            Ok(manifest.write(&stray.path).map(|()| Some(manifest))?)
         }
-        read => Ok(read.map(drop)?),
+        read => Ok(read?),
     }
 }
