@@ -28,10 +28,17 @@ fn findings(cluster: &NodeCluster) -> Vec<String> {
 
 /// Overwrites the only key until the cleaner of `leader` has removed every earlier record.
 fn overwrite_until_compacted(cluster: &NodeCluster, leader: usize) {
+    (0..3).for_each(|_| cluster.produce(leader, "table", b"early"));
     (0..4).for_each(|_| cluster.produce(leader, "table", &[b'x'; 600_000]));
     let first = cluster.nodes[leader].path("data/table-0/00000000000000000000.log");
     let is_compacted = |bytes: Vec<u8>| !bytes.windows(5).any(|part| part == b"early");
     assert!(wait_until(|| fs::read(&first).is_ok_and(is_compacted)));
+}
+
+/// Writes a key that is never overwritten, so that a copy of the compacted log still has the first epoch.
+fn write_cold_key(cluster: &NodeCluster) {
+    let mut produce = logbus(["produce", "table", "--key", "cold", "-b", cluster.address(0)]);
+    assert_eq!(run_with_stdin(&mut produce, "value\n").code, 0);
 }
 
 fn reassign(cluster: &NodeCluster, replicas: Vec<i32>) {
@@ -83,6 +90,23 @@ fn a_crashed_leader_drops_its_tail_without_a_warning_after_the_others_have_compa
 }
 
 #[test]
+fn a_crashed_leader_drops_its_tail_although_the_new_leader_has_copied_a_compacted_log() {
+    let mut cluster = NodeCluster::start(3, &format!("{QUICK_CHECKS}\nbroker.session.timeout.ms=60000"));
+    cluster.tool(&format!("topics create table --assignment 2:1 {COMPACTED}"));
+    write_cold_key(&cluster);
+    kill_leader_with_a_tail(&mut cluster);
+    overwrite_until_compacted(&cluster, 1);
+    reassign(&cluster, vec![0]);
+    cluster.wait_for_isr("table", &[0]);
+    reassign(&cluster, vec![0, 2]);
+
+    cluster.nodes[2].restart();
+    cluster.wait_for_isr("table", &[0, 2]);
+    assert!(has_record(&cluster, 2, b"cold") && !has_record(&cluster, 2, b"unreplicated"));
+    assert_eq!(findings(&cluster), [""; 0]);
+}
+
+#[test]
 fn a_tail_that_an_unclean_election_discards_is_reported_although_no_checkpoint_shows_it() {
     let mut cluster = NodeCluster::start(3, "replica.high.watermark.checkpoint.interval.ms=3600000");
     cluster.tool("topics create table --assignment 2:1");
@@ -103,9 +127,7 @@ fn an_epoch_that_compaction_emptied_is_not_reported_as_lost() {
     for replicas in [vec![0, 2], vec![0]] {
         let mut cluster = NodeCluster::start(3, QUICK_CHECKS);
         cluster.tool(&format!("topics create table --assignment 1:2 {COMPACTED}"));
-        // This key stays, so the new replica gets the first epoch and lacks only the second.
-        let mut produce = logbus(["produce", "table", "--key", "cold", "-b", cluster.address(0)]);
-        assert_eq!(run_with_stdin(&mut produce, "value\n").code, 0);
+        write_cold_key(&cluster);
         reassign(&cluster, vec![2, 1]);
         let elect = || logbus(["partitions", "elect", "table:0", "-b", cluster.address(0)]).output().unwrap();
         let send = || code(&cluster.client(2).produce("table", 0, batch_of(b"early", TimestampMs::now())));

@@ -180,11 +180,13 @@ impl Partition {
                     Err(failure) => (self.handle_follower_error(inner, state, &failure, now), false),
                 };
             }
-            Ok(batches) if inner.config.compaction.is_some() => match self.clear_if_stale(inner, response, &batches) {
-                Ok(true) => return (self.after_truncation(inner, state), false),
-                Ok(false) => self.append_batches(inner, &batches, TimestampMs::now()),
-                Err(failure) => Err(AppendError::Log(failure)),
-            },
+            Ok(batches) if inner.config.compaction.is_some() => {
+                match self.truncate_for_compaction(inner, response, &batches) {
+                    Ok(true) => return (self.after_truncation(inner, state), false),
+                    Ok(false) => self.append_batches(inner, &batches, TimestampMs::now()),
+                    Err(failure) => Err(AppendError::Log(failure)),
+                }
+            }
             Ok(batches) => self.append_batches(inner, &batches, TimestampMs::now()),
             Err(error) => Err(AppendError::Batch(error)),
         };

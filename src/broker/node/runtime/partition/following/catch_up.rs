@@ -1,21 +1,57 @@
-//! A follower of a compacted topic copies the log again if it may have missed a tombstone or a transaction marker.
+//! A follower of a compacted topic fetches again what compaction on the leader may hide from it: a divergence, or a missed
+//! tombstone or transaction marker.
 
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::super::{Inner, Partition};
 use super::LeaderResponse;
 use logbus_log::{BatchToAppend, CatchUp, LogError};
 use logbus_model::{Offset, TimestampMs};
+use logbus_removal::Order;
 
 impl Partition {
+    /// Removes what a follower must fetch again before it appends `batches`. Returns whether it removed anything.
+    pub(super) fn truncate_for_compaction(
+        &self,
+        inner: &mut Inner,
+        response: &LeaderResponse,
+        batches: &[BatchToAppend<'_>],
+    ) -> Result<bool, LogError> {
+        Ok(self.truncate_unconfirmed(inner, response, batches)? || self.clear_if_stale(inner, response, batches)?)
+    }
+
     /// Records that the log on disk may be an older copy of the one that this broker last had.
     pub(crate) fn suspect_older_copy(&self) {
         self.inner.lock().may_be_older_copy = true;
     }
 
+    /// Truncates a lagging follower to its high watermark, unless the leader's next batch continues its last epoch. Returns
+    /// whether it did.
+    ///
+    /// A leader that copied a compacted log starts each epoch at its first remaining batch, so its epochs do not show whether
+    /// the records before that batch diverge. It has committed beyond this log, so it has all that must be kept.
+    fn truncate_unconfirmed(
+        &self,
+        inner: &mut Inner,
+        response: &LeaderResponse,
+        batches: &[BatchToAppend<'_>],
+    ) -> Result<bool, LogError> {
+        let high_watermark = inner.state.high_watermark();
+        let Some(log) = inner.log.made_mut() else { return Ok(false) };
+        let end = log.end_offset();
+        let committed = high_watermark.max(log.start_offset()).max(log.committed_to().unwrap_or_default());
+        let is_continued =
+            || batches.first().is_some_and(|next| log.epoch_at(end + -1) == Some(next.header.leader_epoch));
+        if end <= committed || response.high_watermark <= end || is_continued() {
+            return Ok(false);
+        }
+        info!(partition = %self.name(), from = %end, to = %committed, "truncating to the high watermark, because the leader may have compacted the records that diverge");
+        log.delete_from(committed, Order::Uncommitted, TimestampMs::now())
+    }
+
     /// Records where a lagging follower's records come from, before `batches` are appended. Returns `true` if it cleared the
     /// log instead, because the leader compacted offsets that this replica cannot safely skip.
-    pub(super) fn clear_if_stale(
+    fn clear_if_stale(
         &self,
         inner: &mut Inner,
         response: &LeaderResponse,
