@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use crate::cluster::Side;
 use crate::{Refusal, Result};
 use logbus_client::{ClientError, Cluster, Metadata, Partition, Target, Topics};
 use logbus_model::{CollectRows as _, ErrorCode};
@@ -130,42 +131,63 @@ pub async fn preview_with_candidates(
         cluster.visibility().await?.ignoring_cluster().ignoring_groups().require("cannot preview all elections")?;
         let all = topics.iter().flat_map(|(name, topic)| topic.partitions.iter().map(move |p| (name, p)));
         // The controller gives up a log only if the request names its partition.
-        let all = all.map(|(name, p)| row(name, p.index, predict(kind, p, &BTreeSet::new())));
+        let all = all.map(|(name, p)| row(name, p.index, predict(kind, p, &EmptyLeaders::default())));
         return Ok(all.filter(|row| row.election.outcome != ElectionOutcome::NotNeeded).collect());
     };
     let unlisted = requested.iter().map(|(name, _)| name.clone()).filter(|name| !topics.contains_key(name));
     cluster.check_not_hidden(&unlisted.collect::<Vec<_>>()).await?;
     let find = |(name, index): &(String, i32)| topics.get(name)?.partitions.iter().find(|p| p.index == *index);
-    let recreating = match kind {
-        ElectionType::Preferred => BTreeSet::new(),
+    let empty_leaders = match kind {
+        ElectionType::Preferred => EmptyLeaders::default(),
         ElectionType::Unclean => {
             let leaderless = Vec::from_iter(requested.iter().filter_map(find).filter(|p| p.leader < 0));
-            live_logbus_brokers(cluster, &metadata, &leaderless).await?
+            EmptyLeaders::read(cluster, &metadata, &leaderless).await?
         }
     };
     let predicted = |at: &(String, i32)| {
         let partition = find(at).ok_or(refused(ErrorCode::UnknownTopicOrPartition));
-        row(&at.0, at.1, partition.and_then(|partition| predict(kind, partition, &recreating)))
+        row(&at.0, at.1, partition.and_then(|partition| predict(kind, partition, &empty_leaders)))
     };
     Ok(requested.iter().map(predicted).collect())
 }
 
-/// Returns the live brokers that have an offline replica of these partitions, and run logbus. Unlike Apache Kafka, they
-/// can lead with an empty log.
-async fn live_logbus_brokers(
-    cluster: &Cluster,
-    metadata: &Metadata,
-    partitions: &[&Partition],
-) -> Result<BTreeSet<i32>> {
-    let offline = partitions.iter().flat_map(|partition| &partition.offline).copied();
-    let mut brokers = BTreeSet::new();
-    for id in offline.filter(|id| metadata.brokers.contains_key(id)).to_set() {
-        // Only logbus has this API, and checking for it needs no ACL.
-        if cluster.connection(Target::Broker(id)).await?.version_of::<DescribeLoadRequest>().is_ok() {
-            brokers.insert(id);
+/// The brokers that decide whether an offline replica can lead with an empty log, which only logbus allows.
+#[derive(Debug, Default)]
+struct EmptyLeaders {
+    /// The live brokers that run logbus.
+    live: BTreeSet<i32>,
+    /// The registered brokers that are down. They may return with the records.
+    down: BTreeSet<i32>,
+}
+
+impl EmptyLeaders {
+    async fn read(cluster: &Cluster, metadata: &Metadata, partitions: &[&Partition]) -> Result<EmptyLeaders> {
+        let offline = partitions.iter().flat_map(|partition| &partition.offline).copied();
+        let mut brokers = EmptyLeaders::default();
+        for id in offline.filter(|id| metadata.brokers.contains_key(id)).to_set() {
+            // Only logbus has this API, and checking for it needs no ACL.
+            if cluster.connection(Target::Broker(id)).await?.version_of::<DescribeLoadRequest>().is_ok() {
+                brokers.live.insert(id);
+            }
         }
+        if !brokers.live.is_empty() {
+            let registered = crate::cluster::nodes(cluster, Side::Brokers, true).await?.nodes;
+            brokers.down = registered.iter().filter(|node| node.fenced).map(|node| node.id).to_set();
+        }
+        Ok(brokers)
     }
-    Ok(brokers)
+
+    fn elect(&self, replicas: &[i32]) -> Result<Candidate, ElectionOutcome> {
+        let code = ErrorCode::EligibleLeadersNotAvailable;
+        let broker = *replicas.iter().find(|id| self.live.contains(id)).ok_or(refused(code))?;
+        let Some(down) = replicas.iter().find(|id| self.down.contains(id)) else {
+            return Ok(Candidate { broker, starts_empty: true });
+        };
+        let text = format!(
+            "Broker {down} is down and may have the records. Start it, or unregister it if it is gone for good."
+        );
+        Err(ElectionOutcome::Refused(Refusal { code, message: Some(text) }))
+    }
 }
 
 fn row(topic: &str, partition: i32, predicted: Result<Candidate, ElectionOutcome>) -> ElectionRow {
@@ -179,11 +201,10 @@ const fn refused(code: ErrorCode) -> ElectionOutcome {
 }
 
 /// Applies the controller's election rules, as far as the metadata allows. Returns the outcome if no replica is elected.
-/// The brokers in `recreating` can replace an offline log with an empty one.
 fn predict(
     kind: ElectionType,
     partition: &Partition,
-    recreating: &BTreeSet<i32>,
+    empty_leaders: &EmptyLeaders,
 ) -> Result<Candidate, ElectionOutcome> {
     let is_online = |id: &i32| !partition.offline.contains(id);
     let with_log = |broker| Candidate { broker, starts_empty: false };
@@ -197,9 +218,7 @@ fn predict(
         (ElectionType::Unclean, _) if partition.leader >= 0 => Err(ElectionOutcome::NotNeeded),
         (ElectionType::Unclean, _) => {
             let online = partition.replicas.iter().copied().find(is_online).map(with_log);
-            let first_live = partition.replicas.iter().copied().find(|id| recreating.contains(id));
-            let empty = first_live.map(|broker| Candidate { broker, starts_empty: true });
-            online.or(empty).ok_or(refused(ErrorCode::EligibleLeadersNotAvailable))
+            online.map_or_else(|| empty_leaders.elect(&partition.replicas), Ok)
         }
     }
 }
@@ -221,7 +240,7 @@ mod tests {
     }
 
     fn leader_after(kind: ElectionType, partition: &Partition) -> Result<i32, ElectionOutcome> {
-        predict(kind, partition, &BTreeSet::new()).map(|candidate| candidate.broker)
+        predict(kind, partition, &EmptyLeaders::default()).map(|candidate| candidate.broker)
     }
 
     #[test]
@@ -245,8 +264,12 @@ mod tests {
 
     #[test]
     fn an_empty_replica_leads_only_if_none_with_a_log_can() {
-        let predicted = |offline| predict(ElectionType::Unclean, &partition(-1, &[], offline), &BTreeSet::from([2]));
-        assert_eq!(predicted(&[2]), Ok(Candidate { broker: 1, starts_empty: false }));
-        assert_eq!(predicted(&[2, 1]), Ok(Candidate { broker: 2, starts_empty: true }));
+        let predicted = |offline, down: &[i32]| {
+            let brokers = EmptyLeaders { live: BTreeSet::from([2]), down: down.iter().copied().collect() };
+            predict(ElectionType::Unclean, &partition(-1, &[], offline), &brokers)
+        };
+        assert_eq!(predicted(&[2], &[]), Ok(Candidate { broker: 1, starts_empty: false }));
+        assert_eq!(predicted(&[2, 1], &[]), Ok(Candidate { broker: 2, starts_empty: true }));
+        assert!(matches!(predicted(&[2, 1], &[1]), Err(ElectionOutcome::Refused(_))));
     }
 }

@@ -400,14 +400,18 @@ mod tests {
     }
 
     #[test]
-    fn only_an_explicit_election_prefers_an_empty_replica_to_one_that_is_down() {
+    fn an_empty_replica_is_elected_only_once_the_broker_that_is_down_is_unregistered() {
         let mut cluster = cluster();
         let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(2));
         cluster.apply(&decision.records);
         heartbeat(&mut cluster, 1, vec![Uuid(801)], None);
         assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE);
-        elect(&mut cluster, None);
+        elect(&mut cluster, Some("orders"));
         assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE, "broker 2 may come back with its records");
+        let decision = super::super::unregister_broker(&cluster.ctx(), BrokerId(2)).unwrap();
+        cluster.apply(&decision.records);
+        elect(&mut cluster, None);
+        assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE, "the request does not name the partition");
         elect(&mut cluster, Some("orders"));
         let elected = partition(&cluster, 0);
         assert_eq!((elected.leader, elected.isr.as_slice()), (BrokerId(1), &[BrokerId(1)][..]));

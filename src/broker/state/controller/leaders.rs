@@ -127,21 +127,33 @@ impl<'a> TopicElections<'a> {
         let edits = self.edits.get_or_insert_with(|| TopicEdits::new(self.ctx, topic));
         let edit = PartitionEdit { election, ..edits.edit(index, partition, &acceptable) };
         let record = edit.record(partition.isr.clone());
-        let accepts_data_loss = self.is_explicit && election == Election::Unclean;
-        let recreate = || if accepts_data_loss { elect_empty_replica(image, edits, index, partition) } else { None };
-        record.or_else(recreate).ok_or_else(|| error.into())
+        match record {
+            Some(record) => Ok(record),
+            None if self.is_explicit && election == Election::Unclean => {
+                elect_empty_replica(image, edits, index, partition)
+            }
+            None => Err(error.into()),
+        }
     }
 }
 
 /// Elects the first replica on an active broker, with an empty log in place of the one that is offline. Only an explicit
-/// unclean election of the partition accepts that loss, and only if no replica with a log can lead.
+/// unclean election of the partition accepts that loss, and not while a broker that is down may return with the records.
 fn elect_empty_replica(
     image: &MetadataImage,
     edits: &TopicEdits,
     index: PartitionId,
     partition: &PartitionImage,
-) -> Option<PartitionChangeRecord> {
-    let leader = partition.replicas.iter().copied().find(|id| image.is_active(*id))?;
+) -> Result<PartitionChangeRecord, Refusal> {
+    let code = ErrorCode::EligibleLeadersNotAvailable;
+    let replicas = || partition.replicas.iter().copied();
+    let leader = replicas().find(|id| image.is_active(*id)).ok_or(code)?;
+    if let Some(down) = replicas().find(|id| image.broker(*id).is_some_and(|broker| !broker.is_active())) {
+        let text = format!(
+            "Broker {down} is down and may have the records. Start it, or unregister it if it is gone for good."
+        );
+        return Err(Refusal::new(code, text));
+    }
     let acceptable = |_: &PartitionImage, id: BrokerId| id == leader;
     let target = Target {
         isr: Replicas::new(),
@@ -149,7 +161,8 @@ fn elect_empty_replica(
         ..Target::of(partition)
     };
     let edit = edits.edit(index, partition, &acceptable);
-    PartitionEdit { election: Election::Unclean, unclean_shutdown: Some(leader), ..edit }.change(target)
+    let edit = PartitionEdit { election: Election::Unclean, unclean_shutdown: Some(leader), ..edit };
+    edit.change(target).ok_or_else(|| code.into())
 }
 
 /// A periodic scan of all topics for partitions that need an election. It runs in batches of [`MAX_ELECTIONS`]. Each

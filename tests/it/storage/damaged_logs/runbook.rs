@@ -11,7 +11,7 @@ use logbus::wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMa
 
 use super::cases::flip;
 use super::truth::Truth;
-use crate::support::harness::{CommandResult, command_result, logbus_bin, repository, wait_until};
+use crate::support::harness::{CommandResult, command_result, logbus, logbus_bin, repository, wait_until};
 use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::{TestClient, code};
 
@@ -58,7 +58,7 @@ impl Operator {
         shell
             .args([flags, script])
             .env("PATH", format!("{}:{}", self.home.path().display(), std::env::var("PATH").unwrap()));
-        shell.env("END", (RECORDS_OF_FOLLOWER + 2).to_string());
+        shell.env("END", (RECORDS_OF_FOLLOWER + 2).to_string()).env("GONE", "1");
         shell.env("PARTITION", "0").env("GROUP", "billing").env("LOGBUS_UNDO_DIR", self.home.path());
         shell.env("TOPIC", "orders").env("REPLICA", self.replica(0)).env("OTHER", self.replica(last));
         shell.env("KEEP", self.home.path()).env("LOGBUS_BOOTSTRAP_SERVER", self.cluster.address(last));
@@ -149,7 +149,6 @@ fn the_intact_committed_records_of_the_only_replica_are_written_back() {
     operator.damage(6);
     assert!(operator.succeed("Without a healthy replica", 0).err.contains("lost offset 8 "));
     operator.restart();
-    operator.succeed("Without a healthy replica", 1);
     let replay = operator.succeed("Write the records back", 0);
     assert!(
         replay.err.contains("left out 2 records that consumers") && replay.err.contains("in 1 place"),
@@ -196,6 +195,9 @@ fn a_partition_whose_other_broker_is_gone_continues_from_the_rescued_records() {
     let mut operator = with_a_corrupt_leader_alone_in_the_isr();
     operator.succeed("Without a healthy replica", 0);
     operator.restart();
+    let refused =
+        logbus(["partitions", "elect", "orders:0", "--unclean", "--yes", "-b", operator.cluster.address(2)]).output();
+    assert!(command_result(refused.unwrap()).err.contains("Broker 1 is down and may have the records"));
     operator.succeed("Without a healthy replica", 1);
     (0..3).for_each(|block| drop(operator.succeed("Write the records back", block)));
     let is_rescued = |key: &u8| ![1, RECORDS_OF_FOLLOWER].contains(key);

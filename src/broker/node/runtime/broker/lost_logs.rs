@@ -18,8 +18,8 @@ impl Broker {
         if state.directory_of(self.id) != Some(DirectoryId::LOST) {
             let TopicPartition { topic, partition } = name;
             tracing::error!(partition = %name, dir = %dir.partition_path(name).display(), "the replica is offline until another one leads, because its directory is missing. Restore it and restart \
-                 the broker, or start another replica. `logbus partitions elect {topic}:{partition} --unclean` then elects \
-                 that one, or this one with an empty log if no other is up");
+                 the broker, or start another replica and, if needed, run `logbus partitions elect {topic}:{partition} \
+                 --unclean`");
             self.directories.submit((topic_id, name.partition), DirectoryId::LOST);
         }
         true
