@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
+import math
 import os
 import re
 from collections.abc import Iterator
@@ -89,7 +90,7 @@ def check_replica(world: World, partition: Expected, node: Server, leader_start:
         raise Violation("leftover", f"broker {node.id} has two live directories of {partition}")
     local = [record for record in committed(logs[0]) if record.offset >= max(start, leader_start)]
     partition.check_allowed(local, where)
-    local_start = logs[0][0].first if logs[0] else partition.end
+    local_start = logs[0][0].first if logs[0] else math.inf
     remote = [record for segment in remote_segments(world, partition) for record in segment]
     partition.check_present([*(record for record in remote if record.offset < local_start), *local], where)
     if partition.is_compacted:

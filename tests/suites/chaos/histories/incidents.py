@@ -99,9 +99,16 @@ def wipe(world: World, node: Server, disks: list[Disk]) -> None:
     world.has_damaged_files = True
 
 
+def _unregister(world: World, dead: Server) -> None:
+    online.request(world, "UnregisterBroker", lambda broker: wire.unregister(broker, dead.id), BROKER_ID_NOT_REGISTERED)
+
+
 def _end_risk(world: World, partition: Expected, since: int) -> None:
     """Does what the manual says about a partition that stays offline although all its brokers are back."""
     partition.at_risk_from = None
+    if since == 0 and world.dead and world.dead.id in partition.replicas:
+        # The controller elects no empty replica while that broker may still return.
+        _unregister(world, world.dead)
     if elect_unclean(world, partition) and not partition.is_internal:
         if since < partition.end:
             # The evidence of this loss was on the lost disk.
@@ -123,7 +130,7 @@ def _replace_dead_broker(world: World, dead: Server) -> None:
         online.recreate_topic(world, name)
     if world.has_dynamic_quorum:
         world.change_voter(dead, is_voter=False)
-    online.request(world, "UnregisterBroker", lambda broker: wire.unregister(broker, dead.id), BROKER_ID_NOT_REGISTERED)
+    _unregister(world, dead)
     world.did("replace a dead broker", f"{dead.id} with {new.id}")
 
 

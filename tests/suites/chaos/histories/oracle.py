@@ -109,6 +109,8 @@ class Expected:
     # The keys and values of requests without an acknowledgement, which may have been appended anywhere.
     unacknowledged: set[tuple[bytes | None, bytes | None]] = field(default_factory=set)
     aborted: set[Record] = field(default_factory=set)
+    # Records whose successor with the same key may be lost. A replica may have compacted them away before that.
+    orphaned: set[Record] = field(default_factory=set)
     trimmed: list[Record] = field(default_factory=list)
     start: int = 0
     # The offset after the latest acknowledged write, or 0 after a loss.
@@ -152,6 +154,8 @@ class Expected:
 
     def allow_loss(self, since: int = 0) -> None:
         """Allows the records from an offset on to be missing."""
+        lost_keys = {record.key for record in self.required if record.offset >= since}
+        self.orphaned.update(record for record in self.required if record.offset < since and record.key in lost_keys)
         self.doubted += [record for record in self.required if record.offset >= since]
         self.required = [record for record in self.required if record.offset < since]
         self.end, self.has_lost = 0, True
@@ -195,6 +199,7 @@ class Expected:
         if self.is_compacted:
             superseded = {record.key for record in self.doubted}
             needed = [last for key, last in self.latest().items() if last.value is not None and key not in superseded]
+            needed = [record for record in needed if record not in self.orphaned]
         present = set(found)
         if missing := sorted((record for record in needed if record not in present), key=lambda record: record.offset):
             raise Violation("lost-record", f"{self} lacks {describe(missing)} {where}; it has {len(found)} records")
