@@ -13,9 +13,9 @@ pub enum Verdict {
     Hosted,
     /// The broker has seen the record that deletes its topic.
     TopicDeleted,
-    /// Its topic exists, but this broker has no such replica.
+    /// Its partition exists, but this broker has no replica of it.
     NotAssigned,
-    /// The metadata does not have its topic. That is no proof of a deletion, because the metadata may be an older copy.
+    /// The metadata does not have its partition. That is no proof of a deletion: the metadata may be an older copy.
     UnknownTopic,
 }
 
@@ -45,7 +45,7 @@ impl<'a> Reconciliation<'a> {
             Verdict::TopicDeleted
         } else if self.assigned(name).is_some_and(|(id, _)| id == topic_id) {
             Verdict::Hosted
-        } else if self.image.topic_by_id(topic_id).is_some() {
+        } else if self.image.topic_by_id(topic_id).is_some_and(|topic| topic.partition(name.partition).is_some()) {
             Verdict::NotAssigned
         } else {
             Verdict::UnknownTopic

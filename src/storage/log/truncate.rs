@@ -46,6 +46,18 @@ impl Log {
         self.remove_from(offset, &disposal, now)
     }
 
+    /// Ends a log that was truncated inside a gap or a batch after its last batch instead. A follower then fetches the offsets
+    /// in between, which it lacks if the header of the removed batch was corrupt.
+    ///
+    /// # Errors
+    /// [`LogError`]. The log is then fenced.
+    #[doc(hidden)]
+    pub fn truncate_to_last_batch(&mut self, now: TimestampMs) -> Result<(), LogError> {
+        let last = self.segments.iter().rfind(|segment| segment.size > 0);
+        let end = last.map(Segment::next_offset).transpose()?.unwrap_or_default().max(self.local_start_offset());
+        self.delete_from(end, Order::Empty, now).map(drop)
+    }
+
     /// Prepares to set `bytes` aside. Empty segments need no manifest, unless it records a loss.
     pub(super) fn disposal_for(&mut self, manifest: &Manifest, bytes: u64) -> Result<Disposal, LogError> {
         if bytes == 0 && manifest.lost.is_none() {

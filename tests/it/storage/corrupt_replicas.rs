@@ -231,3 +231,26 @@ fn a_coordinator_with_a_corrupt_log_hands_its_groups_over() {
         || logbus(["groups", "describe", "billing", "-o", "json", "-b", cluster.address(0)]).output().unwrap();
     assert!(wait_until(|| String::from_utf8_lossy(&describe().stdout).contains("\"lag\": 1")), "{:?}", describe());
 }
+
+#[test]
+fn a_follower_whose_last_batch_claims_later_offsets_fetches_it_again() {
+    let mut cluster = NodeCluster::start(3, "");
+    // The last bytes of the base offset and of the last offset delta.
+    let topics = [("base", 7), ("delta", 26)];
+    for (topic, _) in topics {
+        cluster.tool(&format!("topics create {topic} --assignment 1:2"));
+        (0..2).for_each(|_| cluster.produce(1, topic, b"value"));
+    }
+    cluster.nodes[2].stop();
+    let replica =
+        |cluster: &NodeCluster, node: usize, topic| segments(&cluster.nodes[node].path(&format!("data/{topic}-0")));
+    for (topic, byte) in topics {
+        let segment = replica(&cluster, 2, topic).remove(0);
+        flip(&segment, batch_positions(&segment)[1] + byte, 2);
+    }
+    cluster.nodes[2].restart();
+    for (topic, _) in topics {
+        let bytes = |node| replica(&cluster, node, topic).iter().flat_map(fs::read).collect::<Vec<_>>().concat();
+        assert!(wait_until(|| bytes(2) == bytes(1)), "{topic}: {}", cluster.nodes[2].log());
+    }
+}

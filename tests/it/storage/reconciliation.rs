@@ -212,6 +212,44 @@ fn a_log_that_older_metadata_does_not_know_is_set_aside_and_returns_with_the_met
     assert_eq!(consume(&broker, "orders"), "b c ");
 }
 
+#[test]
+fn a_partition_that_older_metadata_does_not_know_returns_although_another_disk_is_offline() {
+    let root = tempfile::tempdir().unwrap();
+    let [current, old, new] = ["metadata", "old", "new"].map(|name| root.path().join(name));
+    let (mut broker, disks) = with_two_disks(root.path(), &[]);
+    broker.terminate();
+    copy_dir(&current, &old);
+    broker.restart();
+    assert_eq!(tool(&broker, "topics alter orders --partitions 2 --yes").code, 0);
+    let append = |broker: &Broker| {
+        let (client, mut offset) = (TestClient::connect(&broker.bootstrap()), -1);
+        assert!(wait_until(|| {
+            offset = client.produce("orders", 1, batch_of(b"d", TimestampMs::now())).base_offset;
+            offset >= 0
+        }));
+        offset
+    };
+    assert_eq!(append(&broker), 0);
+    let segment = current.join("__cluster_metadata-0").join(FIRST_SEGMENT);
+    let assigns_directory = |line: &str| {
+        ["PARTITION_CHANGE_RECORD", r#""partitionId":1,"#, "directories"].iter().all(|part| line.contains(part))
+    };
+    let dump = || logbus(["kafka-dump-log", "--cluster-metadata-decoder", "--files"]).arg(&segment).output().unwrap();
+    assert!(wait_until(|| command_result(dump()).out.lines().any(assigns_directory)));
+
+    for (keep_as, restore) in [(&new, &old), (&old, &new)] {
+        broker.terminate();
+        fs::rename(&current, keep_as).unwrap();
+        fs::rename(restore, &current).unwrap();
+        if restore == &new {
+            let lock = disks.iter().find(|disk| disk.join("orders-0").exists()).unwrap().join(".lock");
+            fs::remove_file(&lock).and_then(|()| fs::create_dir(&lock)).unwrap();
+        }
+        broker.restart();
+    }
+    assert_eq!(append(&broker), 1);
+}
+
 /// Starts a broker with the log directories `a` and `b`. Returns it with the one that holds `orders` first.
 fn with_two_disks(root: &Path, settings: &[&str]) -> (Broker, [PathBuf; 2]) {
     let dirs = format!("log.dirs={0}/a,{0}/b", root.display());

@@ -307,8 +307,12 @@ def restore_older_disk(world: World) -> None:
     node, disk = _victim(world)
     copy = _hot_copy(world, node, data(disk))
     world.say(f"copy {disk.name} of broker {node.id}")
+    reported = {partition.key for partition in world.all_partitions() if partition.has_lost or partition.looks_lost}
     meanwhile(world, 2, 4)
     world.settle()
+    for partition in world.all_partitions():
+        # The copy brings back the report of a real loss, even if its topic has been recreated since.
+        partition.looks_lost |= partition.key in reported
     only = _only_on(world, node, disk)
     take_down(world, node)
     _put_back(copy, data(disk))
@@ -405,6 +409,8 @@ def interrupt_move(world: World) -> None:
                 raise Violation("destroyed", f"{len(missing)} records of {partition} are gone from the unfinished copy")
     throttle(None)
     if fate == "unavailable":
+        # If the controller had just learned of the new directory, the copy has become the log and may lack its end.
+        partition.looks_lost |= partition in only and (data(target) / str(partition)).is_dir()
         take_down(world, node, "stop")
         source.mount_again()
         bring_up(world, node)

@@ -92,7 +92,8 @@ impl Partition {
         let from = to.max(log.start_offset());
         let committed = log.committed_to().map_or(high_watermark, |known| known.max(high_watermark));
         if to >= end || (from >= committed && !inner.has_stale_high_watermark) {
-            return log.delete_from(to, Order::Uncommitted, now).map(drop);
+            let has_removed = log.delete_from(to, Order::Uncommitted, now)?;
+            return if has_removed { log.truncate_to_last_batch(now) } else { Ok(()) };
         }
         let divergence = Divergence { from, committed, leader_end, is_compacted: inner.config.compaction.is_some() };
         let lost = divergence.lost().and_then(|lost| Offsets::between(lost.start, lost.end));
@@ -111,7 +112,7 @@ impl Partition {
             warn!(partition = %self.name, from = %to, to = %end, "set aside records that the leader does not have; they may have been committed before an unclean election");
         }
         self.note_set_aside(log);
-        Ok(())
+        log.truncate_to_last_batch(now)
     }
 
     fn report_loss(&self, Offsets { first, end }: Offsets, cause: &str) {

@@ -22,6 +22,7 @@ use super::types::{
     LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, Voter, effective_voters, epoch_of, offset_of,
 };
 use super::{MetadataDisk, QuorumError};
+use crate::runtime::log_limit::limited;
 use logbus_log::LogError;
 use logbus_log::storage::CheckpointName;
 
@@ -60,7 +61,7 @@ impl PeerHandler {
     /// Handles one request.
     pub(super) async fn handle(&self, raw: Bytes) -> Bytes {
         let admitted = self.identity.admit(raw, self.voters.borrow().as_deref().unwrap_or(&self.initial_voters));
-        let response = match admitted {
+        let response = match admitted.and_then(|request| self.check_committed(request)) {
             Ok(request) => self.serve(request).await,
             Err(reason) => return PeerResponse::Rejected(reason).write().into(),
         };
@@ -68,6 +69,25 @@ impl PeerHandler {
             tracing::warn!("failed to serve a request from another voter: {reason}");
         }
         response.write().into()
+    }
+
+    /// Rejects a leader that has other records where this voter has committed ones. Voters that have lost their logs can
+    /// elect one. openraft assumes that they never do, and would take the records for equal.
+    fn check_committed(&self, request: PeerRequest) -> Result<PeerRequest, String> {
+        let (PeerRequest::Append(append) | PeerRequest::Heartbeat(append)) = &request else { return Ok(request) };
+        let Some(committed) = self.raft.metrics().borrow_watched().last_applied else { return Ok(request) };
+        let mut ids = append.prev_log_id.iter().chain(append.entries.iter().map(|entry| &entry.log_id));
+        let Some(other) = ids.find(|id| id.index <= committed.index && epoch_of(id) > epoch_of(&committed)) else {
+            return Ok(request);
+        };
+        let reason = format!(
+            "the leader, node {}, lacks the metadata that node {} has committed at offset {}",
+            request.sender(),
+            self.identity.node_id,
+            offset_of(other)
+        );
+        limited!(error, "{reason}. Copy this node's metadata log before you restart it, which discards those records");
+        Err(reason)
     }
 
     async fn serve(&self, request: PeerRequest) -> PeerResponse {

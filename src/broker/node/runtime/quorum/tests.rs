@@ -268,6 +268,21 @@ async fn node_with_a_new_directory_id_is_not_a_voter() {
 }
 
 #[tokio::test]
+async fn voter_rejects_a_leader_that_contradicts_its_committed_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&formatted(dir.path())).await;
+    for n in 0..3 {
+        node.quorum.propose(node.epoch, vec![topic(n).to_value(0)]).await.unwrap().await.unwrap();
+    }
+    let (vote, prev_log_id) = (Vote::new_committed(9, 2), Some(log_id(LeaderEpoch(9), Offset(1))));
+    let append = AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
+    let request = PeerRequest::Append(append).write("cluster", 1, DIRECTORY).unwrap();
+    let response = PeerResponse::read(node.quorum.answer_peer(request.into()).await).unwrap();
+    assert!(matches!(&response, PeerResponse::Rejected(why) if why.contains("at offset 1")), "{response:?}");
+    node.quorum.shutdown().await;
+}
+
+#[tokio::test]
 async fn observer_becomes_a_voter_for_its_own_directory_id_and_watchers_stay_subscribed() {
     let dir = tempfile::tempdir().unwrap();
     let settings = QuorumSettings { metadata_dir: dir.path().join("joins"), ..formatted(dir.path()) };

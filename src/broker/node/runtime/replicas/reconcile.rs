@@ -154,12 +154,12 @@ impl Replicas {
         let full_name = manifest.partition.as_deref().and_then(files::parse_dir_name);
         let name = &full_name.map_or_else(|| stray.partition.clone(), |(name, _)| name);
         let Some((topic_id, state)) = metadata.assigned(name) else { return Ok(false) };
-        // Before metadata.version 3.7, the controller knows no directories.
-        let is_assigned_here = state
-            .directory_of(self.broker_id)
-            .is_none_or(|id| [dir.id(), DirectoryId::MIGRATING, DirectoryId::UNASSIGNED].contains(&id));
-        let has_no_successor = self.dirs.all_online()
-            && self.dirs.copies_of(name).next().is_none()
+        let is_assigned_here = match state.directory_of(self.broker_id) {
+            // Before metadata.version 3.7, the controller knows no directories, so an offline one may have the log.
+            None | Some(DirectoryId::MIGRATING | DirectoryId::UNASSIGNED) => self.dirs.all_online(),
+            Some(assigned) => assigned == dir.id(),
+        };
+        let has_no_successor = self.dirs.copies_of(name).next().is_none()
             && self.dirs.holding_future(name, None).is_none()
             && self.dirs.missing_log(name).is_none();
         if !(state.relies_on(self.broker_id)
@@ -173,7 +173,7 @@ impl Replicas {
         logbus_removal::rename(&stray.path, &dir.partition_path(name))?;
         files::sync_dir(dir.path())?;
         dir.release(name);
-        info!(partition = %name, dir = %stray.path.display(), "restored a log that was set aside, because the metadata has its topic again");
+        info!(partition = %name, dir = %stray.path.display(), "restored a log that was set aside, because the metadata has its partition again");
         Ok(true)
     }
 }
