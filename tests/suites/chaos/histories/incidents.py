@@ -70,11 +70,18 @@ def can_lose(world: World, node: Server, disks: list[Disk]) -> bool:
     if any(partition.flip for partition in world.all_partitions()):
         return False
     for partition in world.internal.values():
-        if set(disks_with(node, partition)) & set(disks) and not _is_served_without(world, partition, node):
-            ends = [_stored_end(other, partition) for other in _other_replicas(world, partition, node)]
-            if not ends or min(ends) < _stored_end(node, partition):
-                return False
+        is_at_risk = set(disks_with(node, partition)) & set(disks) and not _is_served_without(world, partition, node)
+        if is_at_risk and _surviving_end(world, partition, node) < _stored_end(node, partition):
+            return False
     return True
+
+
+def _surviving_end(world: World, partition: Expected, node: Server) -> int:
+    """Returns the end of the shortest log that an unclean election may choose after a node has lost its replica."""
+    if world.dead and world.dead.id in partition.replicas:
+        # The node may have been out of sync. It then starts an empty log, which Kafka would elect like any other.
+        return 0
+    return min((_stored_end(other, partition) for other in _other_replicas(world, partition, node)), default=0)
 
 
 def _note_lost_replica(world: World, partition: Expected, node: Server) -> None:
@@ -83,9 +90,7 @@ def _note_lost_replica(world: World, partition: Expected, node: Server) -> None:
     if partition.replicas == [node.id]:
         allow_loss(world, partition)
         partition.forget_trims()
-    ends = [_stored_end(other, partition) for other in _other_replicas(world, partition, node)]
-    # If no other replica is left, all records are at risk.
-    since = min(ends, default=0)
+    since = _surviving_end(world, partition, node)
     partition.at_risk_from = since if partition.at_risk_from is None else min(since, partition.at_risk_from)
 
 
