@@ -8,10 +8,11 @@ use std::path::Path;
 use logbus::config::{Scope, Setting, effect, table};
 
 /// The code of a node.
-const NODE: [&str; 7] = [
+const NODE: [&str; 8] = [
     "broker/node",
     "broker/state",
     "admin/embedded",
+    "clients/node_client",
     "cli/native/commands/broker.rs",
     "storage/tiering/rules.rs",
     "storage/segment_objects/config.rs",
