@@ -97,7 +97,7 @@ fn a_corrupt_local_segment_is_not_copied() {
     std::os::unix::fs::FileExt::write_all_at(&fs::File::options().write(true).open(segment).unwrap(), b"?", 100)
         .unwrap();
     tiered.cluster.tool("configs set --topic t remote.log.copy.disable=false --yes");
-    tiered.cluster.nodes[0].wait_for_log("the segment is not copied");
+    tiered.cluster.nodes[0].wait_for_log("the log is corrupt");
     tiered.wait_for_objects(&[0]);
 }
 
