@@ -7,6 +7,8 @@ NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout
 CONSOLE_TESTS := $(patsubst %,tests/console/%.test.js,alerts clients console editors grants manage)
 SUITES := $(sort $(patsubst tests/suites/%/run,%,$(wildcard tests/suites/*/run)))
 ARGS :=
+# Many tests wait for servers, so one at a time per core would leave the cores idle.
+TEST_THREADS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 2)
 
 # scripts/skip collects the skipped tests in this file.
 export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
@@ -31,33 +33,26 @@ unit: ## Run the tests that need no installed tools and start no process
 	cargo test --profile quick --test it house
 
 check: export CARGO_INCREMENTAL = 1
-check: lint ## Run the linters and unit tests incrementally, for use while you work
+check: lint-scripts clippy ## Run the linters and unit tests incrementally, for use while you work
 	cargo test --profile quick --lib
 
-# Many tests wait for servers, so one thread per core would leave the cores idle.
-test test-release: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
-
-# Installing mostly waits for the network, so it runs beside the build. The tests wait a lot too, so the linters run
-# beside them and get the CPU time that they leave.
+# The stages never overlap, so that a test does not compete with a compiler or a browser.
 test: ## Run the quick tier, which every change must pass; installs what it needs
 	@rm -f $(LOGBUS_TEST_SKIP_LOG)
-	$(MAKE) --no-print-directory -j2 setup-quick test-build
-	$(MAKE) --no-print-directory --output-sync -j4 test-suites lint-when-idle
+	@scripts/stages test-prepare test-rust test-tools test-console
 	@scripts/skip --summary
 
-# The tests' profile, so that build scripts and macros are compiled only once.
-lint: ## Check formatting, and run clippy and the shell, Python and JavaScript linters
-	cargo fmt --check
-	scripts/lint
-	cargo clippy --profile quick --all-targets -- -D warnings
+lint: ## Check formatting, lints, types and the library's API; installs what it needs
+	@scripts/stages setup-quick lint-scripts clippy test-api
 
 golden: ## Regenerate the committed generated files; review the diff before you commit
 	UPDATE_GOLDEN=1 INSTA_UPDATE=always cargo test --profile quick
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: setup test test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
+test-full: setup test lint code-size test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
 	chaos-xfs histories test-dist package-test
 test-full: ## Run both tiers, as root (several hours)
+	cargo test --profile quick --doc
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	DAMAGED_LOGS=10000 LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it damaged_logs::
 	LOGBUS_LAG_DAYS=0..1000 cargo test --profile fast --package logbus-alerts --lib simulation::
@@ -81,23 +76,17 @@ setup-quick: ## Install only the tools of the quick tier
 test-build: ## Build the tests and target/quick/logbus
 	MAKEFLAGS= MFLAGS= cargo test --profile quick --no-run
 
-# The parity cases need little CPU time. Chromium needs too much to start before the Rust tests have ended.
-# Kafka runs last: beside Chromium it stalls for seconds, and the commands then report a broker as unreachable.
-test-suites: parity-stored commands-quick after-rust-sql-quick after-rust-test-console
-	$(MAKE) --no-print-directory versions-smoke
+# Installing mostly waits for the network, so it runs beside the build.
+test-prepare: ## Run `setup-quick` and `test-build`
+	@$(MAKE) --no-print-directory -j2 setup-quick test-build
 
-test-rust: ## Run the quick tier's Rust tests
-	MAKEFLAGS= MFLAGS= cargo test --profile quick
+# With a fixed seed, a property test cannot fail by chance. `make soak` tries other seeds.
+test-rust: export PROPTEST_RNG_SEED ?= 1
+test-rust: ## Run the quick tier's Rust tests, after `make test-prepare` (ARGS=NAME for those whose name contains NAME)
+	PATH="$$PATH:$(CURDIR)/.cache/nextest/bin" cargo nextest run --cargo-profile quick --test-threads $(TEST_THREADS) $(ARGS)
 
-after-rust-%: test-rust
-	$(MAKE) --no-print-directory $*
-
-lint-when-idle:
-	nice -n 19 $(MAKE) --no-print-directory test-api lint
-
-test-api: ## Compare the library's public API with that of the latest release
-	python3 -m unittest discover --quiet tests/api
-	tests/api/check.py
+test-tools: ## Run the quick parts of the suites, after `make test-prepare`
+	@$(MAKE) --no-print-directory --output-sync -j3 parity-stored commands-quick sql-quick versions-coverage
 
 test-console: ## Drive every view and action of the web console in Chromium, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) --test-concurrency=2 $(CONSOLE_TESTS)
@@ -111,8 +100,22 @@ commands-quick: ## Run a few hundred generated command lines, after `make setup 
 sql-quick: ## Compare a few hundred generated queries with SQLite and DuckDB, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) tests/suites/sql/run --quick
 
-versions-smoke: ## Run the main commands on Kafka 3.6, after `make setup test-build`
-	LOGBUS_BIN=$(QUICK) tests/suites/versions/run --smoke
+versions-coverage: ## Check that tests/suites/versions has a row for every command and route, after `make test-build`
+	LOGBUS_BIN=$(QUICK) tests/suites/versions/run --coverage
+
+##@ Parts of `make lint`
+
+lint-scripts: ## Check formatting, and run the shell, Python and JavaScript linters and type checkers
+	cargo fmt --check
+	scripts/lint
+
+# The tests' profile, so that build scripts and macros are compiled only once.
+clippy: ## Run clippy on all Rust code
+	cargo clippy --profile quick --all-targets -- -D warnings
+
+test-api: ## Compare the library's public API with that of the latest release
+	python3 -m unittest discover --quiet tests/api
+	tests/api/check.py
 
 ##@ Suites: `make test-NAME` runs tests/suites/NAME/run on the release binary
 
@@ -133,6 +136,13 @@ test-restart: ARGS = $(RESTART)
 test-versions: ARGS = $(VERSIONS)
 
 ##@ More tests
+
+versions-smoke: ## Run the main commands on Kafka 3.6, after `make setup test-build`
+	LOGBUS_BIN=$(QUICK) tests/suites/versions/run --smoke
+
+# The slow tests wait for JVMs and for large amounts of data.
+test-release test-timing flights runbooks: export LOGBUS_TEST_WAIT_SECONDS ?= 300
+test-release test-portable: export RUST_TEST_THREADS ?= $(TEST_THREADS)
 
 test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
 	LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it -- --include-ignored
@@ -166,10 +176,12 @@ test-json-schema: ## Run the official JSON Schema tests from the checkout in SUI
 	JSON_SCHEMA_SUITE="$$(cd "$(SUITE)" && pwd)" cargo test --profile quick -p logbus-schema --lib -- --ignored --nocapture json::tests::official
 
 # Its own directory, because the build would replace the binary that the other tests run.
-test-portable: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
 test-portable: setup ## Run the Rust tests on Linux with the code for macOS (PORTABLE="--test it bench" for less)
 	cargo clippy --profile quick --target-dir $(TARGET)/portable -p logbus-platform --features portable --all-targets -- -D warnings
 	cargo test --profile quick --target-dir $(TARGET)/portable --features portable $(PORTABLE)
+
+code-size: ## Fail if the machine code has grown by 5% since it was recorded (ARGS=--record to record it)
+	scripts/code_size.py $(ARGS)
 
 cross-check: ## Compile for macOS and Linux on ARM, without linking (CROSS=aarch64-apple-darwin for one)
 	scripts/cross-check $(or $(CROSS),aarch64-apple-darwin aarch64-unknown-linux-gnu)

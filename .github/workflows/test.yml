@@ -12,8 +12,17 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    env:
+      # A skipped test fails unless tests/harness/skips/excused.txt lists its reason.
+      LOGBUS_TEST_NO_SKIPS: "1"
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      # The tests' profile builds no incremental state, so the dependencies are all that is worth keeping.
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-nextest
       - run: make test
+      - run: make lint

@@ -46,7 +46,7 @@ fn a_stalled_group_fails_however_small_its_lag() {
     let (broker, frontends) = start();
     let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { produced: |_| 9.0, stuck_at: 6.0, ..STEADY });
     frontends.agree_on(&["fail group-stalled:g"]);
-    let health = frontends.run("health --disk 100 --p99 1m");
+    let health = frontends.run("health --disk 100");
     assert!(health.code == 5 && health.out.contains("group g is stalled"), "{}", health.out);
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::records::get_records;
 use crate::support::admin_daemon::AdminDaemon;
-use crate::support::harness::{Broker, TEST_TIMEOUT, logbus, wait_until};
+use crate::support::harness::{Broker, logbus, test_timeout, wait_until};
 use crate::support::http::HttpResponse;
 
 /// A daemon for one broker that has the topic `t` with two partitions.
@@ -45,7 +45,7 @@ impl Api {
     /// Sends the head of a chunked request.
     fn open_stream(&self, topic: &str, headers: &str) -> Stream {
         let mut socket = TcpStream::connect(self.daemon.authority()).unwrap();
-        socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        socket.set_read_timeout(Some(test_timeout())).unwrap();
         let head = format!("POST {}/topics/{topic}/records HTTP/1.1\r\nHost: {}\r\n", self.at, self.daemon.authority());
         write!(socket, "{head}Content-Type: application/json\r\nTransfer-Encoding: chunked\r\n{headers}\r\n").unwrap();
         Stream { socket: BufReader::new(socket), lines: Vec::new() }

@@ -15,7 +15,7 @@ use logbus::wire::messages::api_versions::ApiVersionsRequest;
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 use logbus::wire::schema::Message as _;
 
-use crate::support::harness::{Broker, TEST_TIMEOUT, logbus};
+use crate::support::harness::{Broker, logbus, test_timeout};
 use crate::support::memory::MemoryGrowth;
 
 fn framed(key: ApiKey, version: i16, correlation_id: i32, body: &[u8]) -> Vec<u8> {
@@ -42,8 +42,8 @@ fn batch() -> Bytes {
 
 fn connect(broker: &Broker) -> TcpStream {
     let stream = TcpStream::connect(broker.bootstrap()).unwrap();
-    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-    stream.set_write_timeout(Some(TEST_TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(test_timeout())).unwrap();
+    stream.set_write_timeout(Some(test_timeout())).unwrap();
     stream
 }
 

@@ -8,7 +8,7 @@ use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use logbus::wire::compression::{Codec, Compression};
 
-use crate::support::harness::{Broker, TEST_TIMEOUT, command_result, logbus, wait_until};
+use crate::support::harness::{Broker, command_result, logbus, test_timeout, wait_until};
 use crate::support::test_client::{TestClient, batch_of, code};
 
 /// ApiVersions v0: length; API key 18, version 0; correlation id; no client id.
@@ -16,7 +16,7 @@ const API_VERSIONS_REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0x
 
 fn connect(broker: &Broker) -> TcpStream {
     let stream = TcpStream::connect(broker.bootstrap()).unwrap();
-    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(test_timeout())).unwrap();
     stream
 }
 
@@ -119,7 +119,7 @@ fn connections_over_max_connections_wait_for_one_to_close() {
     assert_eq!(waits.kind(), std::io::ErrorKind::WouldBlock, "the connection is open but gets no response");
     assert!(is_served(&first) && is_served(&second), "existing connections stay open");
     drop(first);
-    third.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    third.set_read_timeout(Some(test_timeout())).unwrap();
     third.read_exact(&mut [0; 4]).unwrap();
     assert_eq!(lines_with(&broker, "max.connections reached"), 1, "log:\n{}", broker.log());
 }

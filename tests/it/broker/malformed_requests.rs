@@ -14,7 +14,7 @@ use logbus::wire::codec::{DecodeError, Reader};
 use logbus::wire::header::RequestHeader;
 use logbus::wire::schema::{Message, Request};
 
-use crate::support::harness::{Broker, TEST_TIMEOUT, has_live_broker};
+use crate::support::harness::{Broker, has_live_broker, test_timeout};
 use crate::support::mutation::{EXTREME_LENGTHS, SeededRng, fuzz_rounds, mutate};
 
 /// An API key with the encoder of its default request and its decoder.
@@ -109,7 +109,7 @@ fn decoders_reject_mutated_requests_and_batches_without_panic() {
 /// Sends bytes, shuts down the write side, and returns the number of bytes received until the broker closes.
 fn send_raw(address: &str, bytes: &[u8]) -> usize {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(test_timeout())).unwrap();
     // The broker may close the connection before it has read everything.
     let _ = stream.write_all(bytes);
     let _ = stream.shutdown(Shutdown::Write);

@@ -6,7 +6,7 @@ use logbus::client::{
     ClientConfig, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt, Topics,
 };
 
-use crate::support::harness::{Broker, TEST_TIMEOUT, logbus};
+use crate::support::harness::{Broker, logbus, test_timeout};
 
 fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
@@ -143,7 +143,7 @@ fn long_log_is_checkpointed_during_writes_and_survives_a_kill() {
     let (records, bytes) = (180, 500_000);
     runtime.block_on(produce(&broker, "long", 0, records, bytes));
     let file = broker.data().join("logbus-written-offset-checkpoint");
-    let end = std::time::Instant::now() + TEST_TIMEOUT;
+    let end = std::time::Instant::now() + test_timeout();
     let checkpointed = loop {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
         if let Some(offset) = text.lines().find_map(|line| line.strip_prefix("long 0 ")) {

@@ -16,7 +16,7 @@ use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse,
 use logbus::wire::messages::metadata::MetadataRequest;
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 
-use crate::support::harness::{Broker, TEST_TIMEOUT, wait_until};
+use crate::support::harness::{Broker, test_timeout, wait_until};
 use crate::support::http::get;
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::{TestClient, batch_of};
@@ -119,7 +119,7 @@ fn producer_with_acks_0_is_throttled_too() {
     assert!(wait_until(|| produce(&other, -1, 90_000).throttle_time_ms > 0), "the default user quota applies");
     // Use a raw socket, because a request without a response cannot be awaited.
     let mut stream = TcpStream::connect(broker.bootstrap()).unwrap();
-    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(test_timeout())).unwrap();
     drop(silent);
     let sent_at = Instant::now();
     stream.write_all(&produce_with_acks_0(300_000)).unwrap();
@@ -202,7 +202,7 @@ fn controller_mutation_quota_is_shared_across_brokers() {
 /// Returns `true` if the broker responds on a new connection, and `false` if it closes it.
 fn accepts_connection(broker: &Broker) -> bool {
     let mut stream = TcpStream::connect(broker.bootstrap()).unwrap();
-    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(test_timeout())).unwrap();
     // The broker may have closed already.
     let _ = stream.write_all(&API_VERSIONS_REQUEST);
     stream.read_exact(&mut [0; 4]).is_ok()
@@ -231,6 +231,6 @@ fn listener_has_its_own_max_connections() {
     assert!(second.read_exact(&mut [0; 4]).is_err(), "only one connection is allowed");
     first.send(&MetadataRequest::default());
     drop(first);
-    second.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    second.set_read_timeout(Some(test_timeout())).unwrap();
     second.read_exact(&mut [0; 4]).unwrap();
 }

@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use crate::support::apache_kafka::{class_path, program};
-use crate::support::harness::{TEST_TIMEOUT, logbus, run_with_stdin, wait_until};
+use crate::support::harness::{logbus, run_with_stdin, test_timeout, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
 const WORDS: [&str; 7] = ["broker", "log", "record", "offset", "leader", "replica", "epoch"];
@@ -92,7 +92,7 @@ fn streams_application_counts_and_joins_exactly_once_when_it_and_a_broker_are_ki
     drop(first);
     // The second instance has no local state. It restores from the changelogs while the leader of one of them is down.
     cluster.run_ok(&format!("kill {}", cluster.leader("counts", 0)));
-    let second = Application::start(&libs, &cluster, directory.path(), "second", TEST_TIMEOUT);
+    let second = Application::start(&libs, &cluster, directory.path(), "second", test_timeout());
     send_part(&cluster, base_time, 2);
 
     let mut counts: BTreeMap<&str, Vec<usize>> = BTreeMap::new();

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::json;
 
-use crate::support::harness::{Broker, TEST_TIMEOUT, logbus, wait_until};
+use crate::support::harness::{Broker, logbus, test_timeout, wait_until};
 use crate::support::http::{HttpResponse, cluster, get, request, request_as};
 
 #[test]
@@ -183,7 +183,7 @@ fn events_are_streamed_until_the_broker_stops() {
     let mut broker = Broker::start();
     let admin = broker.admin().trim_start_matches("http://").to_owned();
     let mut stream = TcpStream::connect(&admin).unwrap();
-    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(test_timeout())).unwrap();
     write!(stream, "GET {}/events HTTP/1.1\r\nHost: {admin}\r\n\r\n", cluster(&broker)).unwrap();
     let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
     assert_eq!(lines.next().as_deref(), Some("HTTP/1.1 200 OK"));

@@ -85,7 +85,7 @@ fn health_wait_reset_copy_and_reports_work_on_apache_kafka() {
     done(&kafka, "groups reset-offsets g --topic from --to-latest --execute");
     let reset = done(&kafka, "groups reset-offsets g --topic from --to-earliest --execute");
     let line = reset.err.lines().find_map(|line| line.strip_prefix("to undo: logbus ")).unwrap().to_owned();
-    let health = run(&kafka, "health --disk 100 --p99 10s -o json");
+    let health = run(&kafka, "health --disk 100 -o json");
     let checks = json(&health);
     let lag = checks.as_array().unwrap().iter().find(|check| check["check"] == "consumer lag").unwrap();
     assert_eq!((health.code, &lag["level"], &lag["value"]), (0, &"warn".into(), &2000.0.into()), "{}", health.err);

@@ -163,7 +163,7 @@ fn a_profile_keeps_its_connect_clusters_apart() {
         "next: logbus connect describe --connect-cluster etl orders -C prod",
     );
     assert_contains(
-        &sandbox.exits(5, "health --sample 0 --disk 100 --p99 10s -o json -C prod").out,
+        &sandbox.exits(5, "health --sample 0 --disk 100 -o json -C prod").out,
         "connector-failed:etl/orders",
     );
     let top = command_result(sandbox.command("top --once -i 100ms -o json -C prod").output().unwrap()).out;
@@ -180,7 +180,7 @@ fn a_profile_keeps_its_connect_clusters_apart() {
     etl.state().is_down = true;
     let partial = sandbox.exits(4, "connect list -o name -C prod");
     assert!(partial.out == "cdc/orders\n" && partial.err.contains("Connect cluster etl: "), "{}", partial.err);
-    sandbox.exits(4, "health --sample 0 --disk 100 --p99 10s -C prod");
+    sandbox.exits(4, "health --sample 0 --disk 100 -C prod");
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn requests_fail_over_and_an_unreachable_cluster_is_exit_code_3() {
 #[test]
 fn health_and_top_report_a_failed_task_and_never_pass_without_a_response() {
     let (sandbox, broker) = (Sandbox::new(&[]), Broker::start());
-    let health = format!("health --sample 0 --disk 100 --p99 10s -b {}", broker.bootstrap());
+    let health = format!("health --sample 0 --disk 100 -b {}", broker.bootstrap());
     let top = format!("top --once -i 100ms --size 120x30 -b {}", broker.bootstrap());
     let level = |code| {
         let checks: Value = serde_json::from_str(&sandbox.exits(code, &format!("{health} -o json")).out).unwrap();

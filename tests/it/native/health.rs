@@ -27,13 +27,13 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     let lines = "x\n".repeat(1_500);
     assert_eq!(run_with_stdin(&mut logbus(["produce", "orders", "-b", &broker.bootstrap()]), &lines).code, 0);
     // The test machine's disk may be nearly full.
-    let healthy = run(&broker, "health --sample 200ms --disk 100 --p99 10s -o wide");
+    let healthy = run(&broker, "health --sample 200ms --disk 100 -o wide");
     assert_eq!((healthy.code, healthy.err.as_str()), (0, ""), "{}", healthy.out);
     let fine = healthy.out.lines().any(|line| line.starts_with("ok") && line.contains("under-replicated partitions"));
     assert!(fine, "{}", healthy.out);
 
     run(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
-    let warned = run(&broker, "health --sample 200ms --disk 100 --p99 10s -o json");
+    let warned = run(&broker, "health --sample 200ms --disk 100 -o json");
     assert_eq!(warned.code, 0, "a warning is not a failure: {}", warned.err);
     let all = checks(&warned.out);
     let lag = check(&all, "consumer lag");
@@ -43,16 +43,16 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     assert_eq!(check(&all, "ISR changes")["level"], "ok");
     assert_eq!(check(&all, "network")["level"], "unknown");
 
-    let strict = run(&broker, "health --sample 0 --disk 100 --p99 10s --strict");
+    let strict = run(&broker, "health --sample 0 --disk 100 --strict");
     assert_eq!(strict.code, 5);
-    let failed = run(&broker, "health --sample 0 --disk 100 --p99 10s --lag 1000");
+    let failed = run(&broker, "health --sample 0 --disk 100 --lag 1000");
     assert_eq!(failed.code, 5);
     assert!(failed.out.starts_with("1 finding:\nFAIL  group billing lags"), "{}", failed.out);
     let expected = "error: the cluster is unhealthy: consumer lag\nhint: `logbus lag billing` shows more\n";
     assert_eq!(failed.err, expected);
 
     run(&broker, "configs set --topic orders min.insync.replicas=2");
-    let under = run(&broker, "health --sample 0 --disk 100 --p99 10s -o json");
+    let under = run(&broker, "health --sample 0 --disk 100 -o json");
     let found = checks(&under.out);
     assert_eq!(
         (under.code, &check(&found, "partitions under min ISR")["value"]),
@@ -99,7 +99,7 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
     cluster.run_ok("kill 3");
     assert_eq!(cluster.try_tool("wait --until recovered=3 --timeout 6s --interval 100ms").code, 5);
     let shrunk = || {
-        let ran = cluster.try_tool("health --sample 0 --disk 100 --p99 10s -o json");
+        let ran = cluster.try_tool("health --sample 0 --disk 100 -o json");
         let all = checks(&ran.out);
         let value = |name| check(&all, name)["value"].as_f64().unwrap_or(0.0);
         ran.code == 5 && value("under-replicated partitions") >= 3.0 && value("fenced brokers") == 1.0

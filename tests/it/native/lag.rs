@@ -155,7 +155,7 @@ fn health_and_wait_agree_on_time_limits_and_ignored_groups() {
     let outcome = |properties: &str| {
         std::fs::write(file.path(), properties).unwrap();
         let with_file = |words: &str| run(&broker, &format!("{words} --command-config {}", file.path().display()));
-        let health = with_file("health --disk 100 --p99 10s");
+        let health = with_file("health --disk 100");
         assert!(health.out.lines().all(|line| line.chars().count() <= 80), "{}", health.out);
         // `wait` has the default limits, which the test machine's disk may exceed.
         let waited = with_file("wait --until healthy --timeout 3s");
@@ -179,7 +179,7 @@ fn no_gate_passes_a_running_group_that_has_no_verdict_yet() {
     // The record is too old for a consumer that keeps up, and too young for a stall.
     assert_eq!(client.produce("t", 0, batch_of(b"x", TimestampMs(TimestampMs::now().0 - 15_000))).error_code, 0);
     let gates = [
-        ("health --strict --disk 100 --p99 10s", 4, "not known yet"),
+        ("health --strict --disk 100", 4, "not known yet"),
         ("wait --until healthy --timeout 9s", 5, "group g is not known yet"),
         ("wait --until lag-below=0 g --timeout 1s", 5, "1 record behind"),
         ("runbook consumer-lag g", 5, ""),

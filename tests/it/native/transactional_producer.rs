@@ -12,7 +12,7 @@ use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, Topi
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{TEST_TIMEOUT, command_result, logbus, wait_until};
+use crate::support::harness::{command_result, logbus, test_timeout, wait_until};
 
 fn run(kafka: &ApacheKafka, words: &str) -> String {
     let words = words.replace("@B", &kafka.bootstrap());
@@ -67,7 +67,7 @@ fn leave_hanging(kafka: &ApacheKafka) {
             topic_data: vec![topic],
         };
         let connection = cluster.connection(Target::Any).await.unwrap();
-        let response = connection.send_in(&request, 11, TEST_TIMEOUT).await.unwrap();
+        let response = connection.send_in(&request, 11, test_timeout()).await.unwrap();
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     });
 }

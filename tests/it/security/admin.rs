@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::support::browser::Tab;
 use crate::support::harness::{
-    Broker, TEST_TIMEOUT, command_result, free_port, logbus, run_with_stdin, skip, wait_until,
+    Broker, command_result, free_port, logbus, run_with_stdin, skip, test_timeout, wait_until,
 };
 use crate::support::http::{HttpResponse, exchange, send_to};
 use crate::support::local_cluster::LocalCluster;
@@ -153,7 +153,7 @@ fn only_brokers_can_send_envelope_requests() {
         assert!(connection.version_of::<EnvelopeRequest>().is_err(), "Envelope must not be advertised");
         let metadata = Bytes::from_static(&[0, 3, 0, 1, 0, 0, 0, 7, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]);
         let envelope = enclose(&root, [127, 0, 0, 1].into(), metadata);
-        connection.send_in(&envelope, 0, TEST_TIMEOUT).await
+        connection.send_in(&envelope, 0, test_timeout()).await
     });
     assert!(matches!(result, Err(ClientError::Disconnected { .. })), "{result:?}");
     broker.wait_for_log("API key 58 is not supported");

@@ -16,8 +16,8 @@ use logbus::wire::messages::metadata::MetadataRequest;
 
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{
-    CommandResult, TEST_TIMEOUT, collect, command_result, free_port, logbus, repository, run_with_stdin, signal_term,
-    skip, wait_for_exit, wait_until,
+    CommandResult, collect, command_result, free_port, logbus, repository, run_with_stdin, signal_term, skip,
+    test_timeout, wait_for_exit, wait_until,
 };
 use crate::support::tls_proxy::fixture;
 
@@ -264,7 +264,7 @@ fn every_client_reads_what_it_wrote_with_and_without_a_certificate() {
 /// Sends `bytes` and returns everything that the server sends back. The server must close the connection.
 fn response_to(port: u16, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect(("localhost", port)).unwrap();
-    socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    socket.set_read_timeout(Some(test_timeout())).unwrap();
     socket.write_all(bytes).unwrap();
     let mut response = Vec::new();
     match socket.read_to_end(&mut response) {

@@ -15,7 +15,7 @@ use self::mutator::{Mutator, tls_client};
 use super::logins::raw_connection::RawConnection;
 use super::oauth::provider;
 use super::secured_node::{ALICE, SecuredNode};
-use crate::support::harness::{TEST_TIMEOUT, wait_until};
+use crate::support::harness::{test_timeout, wait_until};
 use crate::support::mutation::{SeededRng, fuzz_rounds};
 
 /// Returns the number of open files of a process and its resident memory in KiB.
@@ -33,7 +33,7 @@ fn serves(node: &SecuredNode) -> bool {
         alice.plain(ALICE.0, ALICE.1).error_code == 0 && alice.send(&ListGroupsRequest::default(), 4).is_some();
     let mut client = tls_client(false);
     let mut socket = TcpStream::connect(("127.0.0.1", node.ssl)).unwrap();
-    socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    socket.set_read_timeout(Some(test_timeout())).unwrap();
     let mut secured = rustls::Stream::new(&mut client, &mut socket);
     // ApiVersions, version 0, without a client id.
     let sent = secured.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff]);

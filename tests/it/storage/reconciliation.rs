@@ -496,7 +496,7 @@ fn a_disk_that_is_retired_by_hand_leaves_no_empty_partition_offline() {
     fs::remove_dir_all(&retired).unwrap();
 
     broker.restart();
-    let health = || tool(&broker, "health --sample 0 --disk 100 --p99 10s");
+    let health = || tool(&broker, "health --sample 0 --disk 100");
     assert!(wait_until(|| health().code == 0), "{:?}", health());
     assert_eq!(consume(&broker, "orders"), "a b c ");
 }

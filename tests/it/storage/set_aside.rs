@@ -81,7 +81,7 @@ fn set_copy_aside(broker: &Broker, topic: &str, manifest: Manifest) -> PathBuf {
 
 /// Returns the exit code of `health`, its findings' IDs and its output.
 fn health(broker: &Broker) -> (i32, Vec<String>, String) {
-    let result = run(broker, "health --sample 0 --disk 100 --p99 10s --strict -o json");
+    let result = run(broker, "health --sample 0 --disk 100 --strict -o json");
     let checks = data(&result);
     let findings = checks.as_array().unwrap().iter().flat_map(|check| check["findings"].as_array().unwrap());
     (result.code, findings.map(|found| found["id"].as_str().unwrap().to_owned()).collect(), result.out)

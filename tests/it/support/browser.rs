@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use super::harness::{TEST_TIMEOUT, free_port, skip, wait_until};
+use super::harness::{free_port, skip, test_timeout, wait_until};
 
 /// Lists the open tabs. Reads by `Content-Length`, because the browser keeps the connection open after the response.
 fn tabs(authority: &str) -> std::io::Result<Value> {
@@ -54,7 +54,7 @@ impl Tab {
         let url = url.expect("the browser lists its page");
         let path = url.strip_prefix(&format!("ws://{authority}")).unwrap();
         let mut socket = TcpStream::connect(&authority).unwrap();
-        socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        socket.set_read_timeout(Some(test_timeout())).unwrap();
         let key = "Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==";
         write!(socket, "GET {path} HTTP/1.1\r\nHost: {authority}\r\n{key}\r\n\r\n").unwrap();
         let mut head = Vec::new();

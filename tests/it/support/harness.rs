@@ -1,18 +1,26 @@
 //! Runs a real broker process for a test, with its own directory and free ports. The test chooses how it stops.
 
-use std::ffi::OsStr;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::ffi::{OsStr, OsString};
+use std::hash::{BuildHasher, RandomState};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, LazyLock, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 pub use super::skips::{asserts_timing, skip, skip_privileged};
 
-/// Maximum time that a test waits for a hung process. A passing test never waits this long.
-pub const TEST_TIMEOUT: Duration = Duration::from_secs(300);
+/// The ports of servers. They are below the ephemeral range, because an outgoing connection could otherwise take one
+/// while its server restarts, and a client that connects too early could connect to itself.
+const PORTS: Range<u16> = 20_000..32_000;
+
+/// Returns how long a test waits for something that is stuck: a minute, or `LOGBUS_TEST_WAIT_SECONDS`.
+pub fn test_timeout() -> Duration {
+    let seconds = std::env::var("LOGBUS_TEST_WAIT_SECONDS").map(|text| text.parse().expect("a number of seconds"));
+    Duration::from_secs(seconds.unwrap_or(60))
+}
 
 /// Returns the binary under test: `LOGBUS_BIN` if it is set, otherwise the one from this build.
 pub fn logbus_bin() -> PathBuf {
@@ -26,12 +34,14 @@ pub fn repository() -> &'static Path {
 
 /// Returns a `logbus` command that is isolated from the user's environment.
 pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
+    // Keeps undo files out of the repository and apart from those of other tests. Process IDs repeat within a run.
+    static STATE: LazyLock<PathBuf> =
+        LazyLock::new(|| Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("state-{:016x}", random())));
+    let args = args.into_iter().map(|arg| arg.as_ref().to_owned()).collect();
     let mut command = Command::new(logbus_bin());
-    command.args(args).env_remove("LOGBUS_BOOTSTRAP_SERVER").env_remove("LOGBUS_PROFILE");
+    command.args(without_latency_limit(args)).env_remove("LOGBUS_BOOTSTRAP_SERVER").env_remove("LOGBUS_PROFILE");
     command.env_remove("LOGBUS_CONNECT_URL").env_remove("LOGBUS_SCHEMA_REGISTRY");
-    // Keep undo files out of the repository and separate from other test runs.
-    command.env("LOGBUS_UNDO_DIR", format!("{}/undo-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
-    command.env("XDG_STATE_HOME", format!("{}/state-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
+    command.env("LOGBUS_UNDO_DIR", STATE.join("undo")).env("XDG_STATE_HOME", STATE.join("home"));
     // Ignore the user's connection profiles.
     command.env("XDG_CONFIG_HOME", "/dev/null/config");
     // Mock servers are on loopback, and must not be reached through the developer's proxy.
@@ -45,6 +55,20 @@ pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
     command.env("AWS_CONFIG_FILE", "/dev/null").env("AWS_SHARED_CREDENTIALS_FILE", "/dev/null");
     command.env("AWS_EC2_METADATA_DISABLED", "true");
     command
+}
+
+/// Raises the latency limit of `health`, which would otherwise fail on a busy machine. A test of that limit passes its
+/// own `--p99`.
+fn without_latency_limit(mut args: Vec<OsString>) -> Vec<OsString> {
+    let is_health = args.iter().find(|arg| *arg != "cluster").is_some_and(|arg| arg == "health");
+    if is_health && !args.iter().any(|arg| arg == "--p99") {
+        args.extend(["--p99".into(), "1m".into()]);
+    }
+    args
+}
+
+fn random() -> u64 {
+    RandomState::new().hash_one(std::process::id())
 }
 
 /// Exit code and output of a command.
@@ -78,16 +102,21 @@ pub fn run_with_stdin(command: &mut Command, input: &str) -> CommandResult {
     command_result(child.wait_with_output().expect("the command is our child"))
 }
 
-/// Returns a free port that no test has received before. The port is below the ephemeral range, because an outgoing
-/// connection could otherwise take it while its server restarts, and a client that connects too early could connect to
-/// itself.
+/// Returns a free TCP port, and reserves it until this process ends.
+///
+/// A port looks free until its server listens. The tests in every language therefore hold the UDP port with the same
+/// number, which keeps all other test processes from choosing it.
 pub fn free_port() -> u16 {
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
-    // Concurrent test processes start at different ports.
-    let first = std::process::id().wrapping_mul(397);
+    static RESERVED: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
     loop {
-        let port = 20_000 + (first.wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed)) % 12_000) as u16;
+        let port = PORTS.start + (random() % PORTS.len() as u64) as u16;
+        let reservation = match UdpSocket::bind(("127.0.0.1", port)) {
+            Ok(socket) => socket,
+            Err(error) if error.kind() == ErrorKind::AddrInUse => continue,
+            Err(error) => panic!("cannot reserve port {port}: {error}"),
+        };
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+            RESERVED.lock().expect("nothing panics under this lock").push(reservation);
             return port;
         }
     }
@@ -214,7 +243,7 @@ fn spawn(data: &Path, kafka: u16, admin: u16, overrides: &[String]) -> (Child, A
         }
     });
     let log = || stderr.lock().expect("the reader does not panic").clone();
-    let Ok(ready) = receiver.recv_timeout(TEST_TIMEOUT) else {
+    let Ok(ready) = receiver.recv_timeout(test_timeout()) else {
         let _ = child.kill();
         let _ = child.wait();
         panic!("the broker never became ready; log:\n{}", log());
@@ -294,12 +323,10 @@ pub fn wait_for_exit(child: &mut Child) -> Option<ExitStatus> {
     status
 }
 
-/// Polls a condition until it is true. Returns `false` if [`TEST_TIMEOUT`] expires first.
-/// `LOGBUS_TEST_WAIT_SECONDS` shortens that while you debug a test.
+/// Polls a condition until it is true. Returns `false` if [`test_timeout`] expires first.
 pub fn wait_until(mut condition: impl FnMut() -> bool) -> bool {
     let began = Instant::now();
-    let seconds = std::env::var("LOGBUS_TEST_WAIT_SECONDS").map(|text| text.parse().expect("a number of seconds"));
-    while began.elapsed() < seconds.clone().map_or(TEST_TIMEOUT, Duration::from_secs) {
+    while began.elapsed() < test_timeout() {
         if condition() {
             return true;
         }

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use crate::support::harness::{Broker, TEST_TIMEOUT};
+use crate::support::harness::{Broker, test_timeout};
 
 /// Status and body of an HTTP response.
 pub struct HttpResponse {
@@ -45,7 +45,7 @@ pub fn exchange(
     headers: &str,
 ) -> std::io::Result<(String, HttpResponse)> {
     let mut stream = TcpStream::connect(authority)?;
-    stream.set_read_timeout(Some(TEST_TIMEOUT))?;
+    stream.set_read_timeout(Some(test_timeout()))?;
     let head = format!("{method} {path} HTTP/1.1\r\n{headers}Connection: close\r\n");
     let content_headers = format!("Content-Type: application/json\r\nContent-Length: {}\r\n\r\n", body.len());
     stream.write_all(format!("{head}{content_headers}{body}").as_bytes())?;

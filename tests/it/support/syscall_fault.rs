@@ -44,7 +44,7 @@ impl InjectedFault {
         let (sender, receiver) = std::sync::mpsc::channel();
         std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| drop(sender.send(line))));
         // strace prints "attached" once it has stopped all existing threads.
-        match receiver.recv_timeout(crate::support::harness::TEST_TIMEOUT) {
+        match receiver.recv_timeout(crate::support::harness::test_timeout()) {
             Ok(line) if line.contains("attached") => Some(InjectedFault(child)),
             other => {
                 let _ = child.kill();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::harness::TEST_TIMEOUT;
+use crate::support::harness::test_timeout;
 use bytes::Bytes;
 use logbus::client::{
     ClientConfig, Cluster, Connection, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt,
@@ -51,12 +51,12 @@ impl TestClient {
 
     /// Sends a request in the given version.
     pub fn send_version<R: Request>(&self, request: &R, version: i16) -> R::Response {
-        self.runtime.block_on(self.connection.send_in(request, version, TEST_TIMEOUT)).unwrap()
+        self.runtime.block_on(self.connection.send_in(request, version, test_timeout())).unwrap()
     }
 
     /// Sends two requests without waiting for the first response.
     pub fn send_pipelined<R: Request>(&self, requests: [&R; 2], version: i16) -> [R::Response; 2] {
-        let send = |request| self.connection.send_in(request, version, TEST_TIMEOUT);
+        let send = |request| self.connection.send_in(request, version, test_timeout());
         let (first, second) = self.runtime.block_on(async { tokio::join!(send(requests[0]), send(requests[1])) });
         [first.unwrap(), second.unwrap()]
     }
@@ -129,7 +129,7 @@ impl TestClient {
         self.runtime.block_on(async {
             let mut consumer = Consumer::assign(self.cluster.clone(), ConsumerConfig::default(), at).await.unwrap();
             let mut values: Vec<Vec<u8>> = Vec::new();
-            let deadline = tokio::time::Instant::now() + crate::support::harness::TEST_TIMEOUT;
+            let deadline = tokio::time::Instant::now() + crate::support::harness::test_timeout();
             while values.len() < count && tokio::time::Instant::now() < deadline {
                 for records in consumer.poll(Duration::from_millis(500)).await.unwrap() {
                     let after = records

@@ -27,6 +27,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--situation", action="append", choices=situations, help="may be repeated (default: all)")
     parser.add_argument("--rows", type=re.compile, default="", metavar="REGEX", help="match row names or commands")
     parser.add_argument("--smoke", action="store_true", help=f"run only the main rows, on Kafka {SMOKE_RELEASE}")
+    parser.add_argument("--coverage", action="store_true", help="only check that every command and route has a row")
     parser.add_argument("--list", action="store_true", help="print the selected rows instead of running them")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the data and logs in DIR/RELEASE")
     parser.add_argument("--verbose", action="store_true", help="also print the rows that pass")
@@ -51,7 +52,8 @@ def main() -> int:
 
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     failures = coverage.gaps(coverage.commands(logbus) | coverage.routes(logbus), ROWS, EXEMPTIONS)
-    for release in arguments.release or ([SMOKE_RELEASE] if arguments.smoke else RELEASES):
+    releases = arguments.release or ([SMOKE_RELEASE] if arguments.smoke else RELEASES)
+    for release in [] if arguments.coverage else releases:
         try:
             failures += run_release(release, logbus, selection, arguments.keep and arguments.keep / release)
         except Exception:  # noqa: BLE001 - The other releases still run.

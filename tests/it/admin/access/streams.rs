@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use serde_json::json;
 
 use super::{CONSOLE, Client, ROLES, Setup, basic, password_line};
-use crate::support::harness::{Broker, TEST_TIMEOUT};
+use crate::support::harness::{Broker, test_timeout};
 
 /// A chunked request that stays open.
 pub(super) struct Stream(TcpStream);
@@ -15,7 +15,7 @@ pub(super) struct Stream(TcpStream);
 impl Stream {
     pub(super) fn open(client: &Client, method: &str, path: &str) -> Stream {
         let mut socket = TcpStream::connect(&client.authority).unwrap();
-        socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        socket.set_read_timeout(Some(test_timeout())).unwrap();
         let body =
             if method == "GET" { "" } else { "Content-Type: application/json\r\nTransfer-Encoding: chunked\r\n" };
         write!(socket, "{method} {path} HTTP/1.1\r\nHost: {}\r\n{}{body}\r\n", client.authority, client.headers)

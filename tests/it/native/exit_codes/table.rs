@@ -43,7 +43,7 @@ pub(crate) const TABLE: &[Row] = &[
         ],
     ),
     row("cluster describe", "", true, &[]),
-    row("cluster health", "--sample 0 --disk 100 --p99 10s", true, &[]),
+    row("cluster health", "--sample 0 --disk 100", true, &[]),
     row("cluster id", "", true, &[]),
     row("log-dirs describe", "", true, &[("77", "broker 77 is fenced or not registered")]),
     row("metrics list", "", false, &[]),
@@ -273,7 +273,7 @@ pub(crate) const TABLE: &[Row] = &[
         true,
         &[("-f /nowhere/cluster.yaml", "cannot read /nowhere/cluster.yaml: ")],
     ),
-    row("health", "--sample 0 --disk 100 --p99 10s", true, &[]),
+    row("health", "--sample 0 --disk 100", true, &[]),
     row("wait", "--until no-moves", true, &[]),
     row(
         "top",

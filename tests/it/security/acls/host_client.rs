@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
-use crate::support::harness::TEST_TIMEOUT;
+use crate::support::harness::test_timeout;
 use logbus::wire::codec::{Reader, Writer};
 use logbus::wire::header::{RequestHeader, read_response_header};
 use logbus::wire::schema::{Message as _, Request};
@@ -50,7 +50,7 @@ impl HostClient {
             socket.connect(SocketAddr::from((Ipv4Addr::LOCALHOST, self.port))).await.unwrap().into_std().unwrap()
         });
         connected.set_nonblocking(false).unwrap();
-        connected.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        connected.set_read_timeout(Some(test_timeout())).unwrap();
         connected
     }
 }

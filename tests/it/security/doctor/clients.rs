@@ -237,7 +237,7 @@ fn health_warns_about_a_certificate_that_expires_soon() {
 
     let health = |words: &str| {
         let file = setup.files.path().join("client.properties");
-        let mut command = logbus(["health", "--sample", "0", "--disk", "100", "--p99", "10s", "-o", "json"]);
+        let mut command = logbus(["health", "--sample", "0", "--disk", "100", "-o", "json"]);
         command.args(words.split_whitespace()).args(["-b", &format!("localhost:{}", setup.old), "--command-config"]);
         let ran = command_result(command.arg(file).output().unwrap());
         let output: serde_json::Value = serde_json::from_str(&ran.out).unwrap();

@@ -12,14 +12,14 @@ use logbus::wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAut
 use logbus::wire::messages::sasl_handshake::SaslHandshakeRequest;
 use logbus::wire::schema::{Message as _, Request};
 
-use crate::support::harness::TEST_TIMEOUT;
+use crate::support::harness::test_timeout;
 
 pub struct RawConnection(TcpStream);
 
 impl RawConnection {
     pub fn connect(port: u16) -> RawConnection {
         let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        stream.set_read_timeout(Some(test_timeout())).unwrap();
         stream.set_nodelay(true).unwrap();
         RawConnection(stream)
     }

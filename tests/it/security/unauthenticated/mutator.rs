@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
 
 use crate::security::logins::raw_connection::RawConnection;
-use crate::support::harness::TEST_TIMEOUT;
+use crate::support::harness::test_timeout;
 use crate::support::mutation::{SeededRng, mutate};
 use crate::support::tls_proxy::fixture;
 
@@ -57,7 +57,7 @@ impl Mutator {
     fn send_tls_handshake(&self, dice: &mut SeededRng) {
         let mut client = tls_client(dice.next_below(2) == 0);
         let mut socket = TcpStream::connect(("127.0.0.1", self.ssl)).unwrap();
-        socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+        socket.set_read_timeout(Some(test_timeout())).unwrap();
         for left in (0..=dice.next_below(2)).rev() {
             let mut flight = Vec::new();
             while client.wants_write() {
