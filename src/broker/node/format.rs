@@ -9,7 +9,7 @@ use logbus_config::BrokerConfig;
 use logbus_log::LogError;
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, format_storage};
-use logbus_model::{TimestampMs, Uuid};
+use logbus_model::{CollectRows as _, TimestampMs, Uuid};
 use logbus_state::metadata::{LATEST_METADATA_VERSION, bootstrap_records, record_version};
 
 /// Returns the bootstrap records of a new cluster's metadata log, which set its feature levels.
@@ -24,7 +24,7 @@ pub fn bootstrap_values() -> Vec<Bytes> {
 /// Fails if a directory cannot be read or written, or belongs to another node.
 pub fn format_if_new(config: &BrokerConfig) -> Result<(), FormatError> {
     let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
-    let all: BTreeSet<_> = log_dirs.iter().chain([&metadata_dir]).collect();
+    let all: BTreeSet<_> = log_dirs.iter().chain([&metadata_dir]).to_set();
     let found = all.iter().map(|dir| MetaProperties::read(dir)).collect::<Result<Vec<_>, LogError>>()?;
     // The directories of a broker from ZooKeeper mode are not those of a standalone node.
     if found.iter().all(Option::is_some) || found.iter().flatten().any(MetaProperties::is_version_0) {

@@ -19,6 +19,7 @@ pub mod groups;
 pub mod housekeeping;
 pub mod internal_topics;
 mod isr_proposals;
+pub(crate) mod join;
 pub mod lifecycle;
 pub mod log_dirs;
 pub(crate) mod log_limit;

@@ -248,7 +248,7 @@ impl Server {
             }
         }
         if let Some(tiering) = self.broker.replicas.tiering().cloned() {
-            let _ = tokio::task::spawn_blocking(move || tiering.stop()).await;
+            let _ = logbus_tasks::spawn_blocking(move || tiering.stop()).await;
         }
         // Transfer quorum leadership while the listeners are open, because the new leader announces itself through
         // them.
@@ -265,14 +265,14 @@ impl Server {
         self.broker.replicas.futures().stop();
         self.broker.cleaner.stop();
         for thread in self.threads.drain(..) {
-            let _ = tokio::task::spawn_blocking(move || thread.join()).await;
+            let _ = logbus_tasks::spawn_blocking(move || thread.join()).await;
         }
         let broker = Arc::clone(&self.broker);
         let close_logs = move || {
             housekeeping::close(&broker);
             broker.audit.stop();
         };
-        let _ = tokio::task::spawn_blocking(close_logs).await;
+        let _ = logbus_tasks::spawn_blocking(close_logs).await;
         self.quorum.shutdown().await;
         info!("shutdown completed");
     }
@@ -307,7 +307,7 @@ async fn join_cluster(broker: &Broker, lifecycle: Option<&Lifecycle>, sockets: B
         return Ok(Listening::new());
     };
     let (reports, metadata) = (Arc::clone(&broker.directories), Arc::clone(&broker.metadata));
-    tokio::spawn(directory_reports::run(reports, broker.id, metadata, broker.controller.clone()));
+    logbus_tasks::spawn(directory_reports::run(reports, broker.id, metadata, broker.controller.clone()));
     // Clients and followers connect as soon as they see that the broker is unfenced, which can be before it does.
     lifecycle.wait_until_caught_up().await;
     let sockets = listen(sockets, &broker.config)?;
@@ -315,6 +315,6 @@ async fn join_cluster(broker: &Broker, lifecycle: Option<&Lifecycle>, sockets: B
     broker.metadata.wait_unfenced(broker.id).await;
     broker.replicas.started();
     broker.replication.start();
-    tokio::spawn(isr::run(broker.isr_context(), Arc::new(broker.controller.clone())));
+    logbus_tasks::spawn(isr::run(broker.isr_context(), Arc::new(broker.controller.clone())));
     Ok(sockets)
 }

@@ -67,7 +67,7 @@ const MAX_LAG_MS: u64 = 800;
 /// Longer than any test waits, so a test fails if it is blocked by a fetch that waits for records.
 const FOREVER_MS: u64 = 600_000;
 /// Timeout for a hung test. A passing test never reaches it.
-const TEST_TIMEOUT: Duration = Duration::from_secs(120);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn batch(value: &[u8]) -> Bytes {
     let mut builder = BatchBuilder::new(BuilderOptions::default());

@@ -16,6 +16,7 @@ use super::remote::draw_rules;
 use super::rng::Rng;
 use super::time::{MS, Micros, SECOND};
 use super::world::World;
+use logbus_model::CollectRows as _;
 
 /// Options of a run.
 #[derive(Clone, Copy, Debug)]
@@ -196,7 +197,7 @@ fn report(seed: u64, steps: u64, mut world: World, nemesis: &Nemesis) -> (SeedRe
         events: world.events,
         simulated_s: seconds(world.now),
         steps,
-        faults: faults.collect(),
+        faults: faults.to_map(),
         messages_lost: network.cut + network.lost,
         messages_copied: network.copied,
         messages_delayed: network.held + network.slowed,

@@ -2,6 +2,7 @@
 //!
 //! The root is never created: if it is missing, a share is probably not mounted.
 
+use std::any::Any;
 use std::fs::{self, File};
 use std::hash::{BuildHasher as _, DefaultHasher, Hasher as _, RandomState};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -25,6 +26,8 @@ const MAX_THREADS: usize = 16;
 const STAGING_MARK: &str = "#staging-";
 
 type Result<T> = std::result::Result<T, Failure>;
+type AnyOutput = Box<dyn Any + Send>;
+type AnyWork = Box<dyn FnOnce(&Path) -> Result<AnyOutput> + Send>;
 
 #[derive(Clone)]
 pub(crate) struct Directory {
@@ -60,10 +63,16 @@ impl Directory {
 
     /// Calls `work` with the root on a blocking thread, and waits for it until the deadline.
     async fn run<T: Send + 'static>(&self, work: impl FnOnce(&Path) -> Result<T> + Send + 'static) -> Result<T> {
+        let output = self.run_boxed(Box::new(move |root| Ok(Box::new(work(root)?) as AnyOutput))).await?;
+        Ok(*output.downcast().expect("the output has the type of its work"))
+    }
+
+    /// The part of [`Directory::run`] that is compiled once.
+    async fn run_boxed(&self, work: AnyWork) -> Result<AnyOutput> {
         let root = Arc::clone(&self.root);
         let finished = tokio::time::timeout(self.timeout, async {
             let permit = Arc::clone(&self.threads).acquire_owned().await;
-            let thread = tokio::task::spawn_blocking(move || {
+            let thread = logbus_tasks::spawn_blocking(move || {
                 let _permit = permit;
                 work(&root).map_err(|failure| check_root(&root).err().unwrap_or(failure))
             });

@@ -3,6 +3,8 @@
 //! A [`Bucket`] is a directory in S3, Cloud Storage or Azure (`cloud`, on top of `object_store`), or in a file system
 //! (`directory`). `settings` chooses the endpoint and the credentials, `transport` sends the requests, and `diagnosis`
 //! turns a failure into one line. A missing bucket is never reported as a missing object or as an empty listing.
+//!
+//! The methods return boxed futures, because an `async fn` is compiled again in each crate that awaits it.
 
 mod buffers;
 mod cloud;
@@ -29,6 +31,8 @@ use cloud::Cloud;
 use directory::Directory;
 use error::Failure;
 pub use error::{BucketError, BucketErrorKind};
+use logbus_client::BoxFuture;
+use logbus_model::SortRows as _;
 pub use upload::Upload;
 pub use url::{BucketUrl, is_url};
 
@@ -131,23 +135,31 @@ impl Bucket {
     }
 
     /// Like [`Bucket::get`], but also returns the version.
-    pub async fn get_versioned(&self, key: &str, max_bytes: u64) -> Result<(Bytes, Version), BucketError> {
-        let result = match &self.store {
-            Store::Cloud(cloud) => cloud.get(key, max_bytes).await,
-            Store::Directory(directory) => directory.get(key, max_bytes).await,
-        };
-        result.map_err(|failure| self.error("read", key, failure))
+    pub fn get_versioned<'a>(
+        &'a self,
+        key: &'a str,
+        max_bytes: u64,
+    ) -> BoxFuture<'a, Result<(Bytes, Version), BucketError>> {
+        Box::pin(async move {
+            let result = match &self.store {
+                Store::Cloud(cloud) => cloud.get(key, max_bytes).await,
+                Store::Directory(directory) => directory.get(key, max_bytes).await,
+            };
+            result.map_err(|failure| self.error("read", key, failure))
+        })
     }
 
     /// Reads exactly this range. An object that ends earlier is [`BucketErrorKind::Invalid`].
-    pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, BucketError> {
-        let result = match &self.store {
-            _ if range.start == range.end => Ok(Bytes::new()),
-            _ if range.start > range.end => Err(Failure::invalid("the range ends before it starts")),
-            Store::Cloud(cloud) => cloud.get_range(key, range).await,
-            Store::Directory(directory) => directory.get_range(key, range).await,
-        };
-        result.map_err(|failure| self.error("read", key, failure))
+    pub fn get_range<'a>(&'a self, key: &'a str, range: Range<u64>) -> BoxFuture<'a, Result<Bytes, BucketError>> {
+        Box::pin(async move {
+            let result = match &self.store {
+                _ if range.start == range.end => Ok(Bytes::new()),
+                _ if range.start > range.end => Err(Failure::invalid("the range ends before it starts")),
+                Store::Cloud(cloud) => cloud.get_range(key, range).await,
+                Store::Directory(directory) => directory.get_range(key, range).await,
+            };
+            result.map_err(|failure| self.error("read", key, failure))
+        })
     }
 
     /// Writes an object atomically. It is durable when this returns.
@@ -177,55 +189,70 @@ impl Bucket {
         }
     }
 
-    async fn put_if(&self, key: &str, bytes: Bytes, condition: Condition) -> Result<Version, BucketError> {
-        let result = match &self.store {
-            Store::Cloud(cloud) => cloud.put(key, bytes, condition).await,
-            Store::Directory(directory) => directory.put(key, bytes, condition).await,
-        };
-        result.map_err(|failure| self.error("write", key, failure))
+    fn put_if<'a>(
+        &'a self,
+        key: &'a str,
+        bytes: Bytes,
+        condition: Condition,
+    ) -> BoxFuture<'a, Result<Version, BucketError>> {
+        Box::pin(async move {
+            let result = match &self.store {
+                Store::Cloud(cloud) => cloud.put(key, bytes, condition).await,
+                Store::Directory(directory) => directory.put(key, bytes, condition).await,
+            };
+            result.map_err(|failure| self.error("write", key, failure))
+        })
     }
 
     /// Deletes an object. A missing object is not an error.
-    pub async fn delete(&self, key: &str) -> Result<(), BucketError> {
-        let result = match &self.store {
-            Store::Cloud(cloud) => cloud.delete(key).await,
-            Store::Directory(directory) => directory.delete(key).await,
-        };
-        match result {
-            Err(failure) if failure.kind != BucketErrorKind::NotFound => Err(self.error("delete", key, failure)),
-            _ => Ok(()),
-        }
+    pub fn delete<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), BucketError>> {
+        Box::pin(async move {
+            let result = match &self.store {
+                Store::Cloud(cloud) => cloud.delete(key).await,
+                Store::Directory(directory) => directory.delete(key).await,
+            };
+            match result {
+                Err(failure) if failure.kind != BucketErrorKind::NotFound => Err(self.error("delete", key, failure)),
+                _ => Ok(()),
+            }
+        })
     }
 
     /// Like [`Bucket::delete`]. In a file system, it also removes the staging files that a killed writer left for this
     /// key, and syncs the deletion. The object must have no writer.
-    pub async fn delete_for_good(&self, key: &str) -> Result<(), BucketError> {
-        let Store::Directory(directory) = &self.store else { return self.delete(key).await };
-        directory.delete_for_good(key).await.map_err(|failure| self.error("delete", key, failure))
+    pub fn delete_for_good<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), BucketError>> {
+        Box::pin(async move {
+            let Store::Directory(directory) = &self.store else { return self.delete(key).await };
+            directory.delete_for_good(key).await.map_err(|failure| self.error("delete", key, failure))
+        })
     }
 
     /// Lists the objects in a directory and below it, sorted by key. `""` lists everything.
-    pub async fn list(&self, directory: &str) -> Result<Vec<Object>, BucketError> {
-        let directory = directory.trim_end_matches('/');
-        let result = match &self.store {
-            Store::Cloud(cloud) => cloud.list(directory).await,
-            Store::Directory(root) => root.list(directory).await,
-        };
-        let mut objects = result.map_err(|failure| self.error("list", directory, failure))?;
-        objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
-        Ok(objects)
+    pub fn list<'a>(&'a self, directory: &'a str) -> BoxFuture<'a, Result<Vec<Object>, BucketError>> {
+        Box::pin(async move {
+            let directory = directory.trim_end_matches('/');
+            let result = match &self.store {
+                Store::Cloud(cloud) => cloud.list(directory).await,
+                Store::Directory(root) => root.list(directory).await,
+            };
+            let mut objects = result.map_err(|failure| self.error("list", directory, failure))?;
+            objects.sort_rows_by(|a, b| a.key.cmp(&b.key));
+            Ok(objects)
+        })
     }
 
     /// Deletes everything in a directory. In a file system, that includes unfinished uploads and empty directories.
-    pub async fn delete_all(&self, directory: &str) -> Result<(), BucketError> {
-        const MAX_CONCURRENT: usize = 8;
-        let directory = directory.trim_end_matches('/');
-        for objects in self.list(directory).await?.chunks(MAX_CONCURRENT) {
-            let deletions: Vec<_> = objects.iter().map(|object| self.delete(&object.key)).collect();
-            futures_util::future::try_join_all(deletions).await?;
-        }
-        let Store::Directory(root) = &self.store else { return Ok(()) };
-        root.remove_tree(directory).await.map_err(|failure| self.error("delete", directory, failure))
+    pub fn delete_all<'a>(&'a self, directory: &'a str) -> BoxFuture<'a, Result<(), BucketError>> {
+        Box::pin(async move {
+            const MAX_CONCURRENT: usize = 8;
+            let directory = directory.trim_end_matches('/');
+            for objects in self.list(directory).await?.chunks(MAX_CONCURRENT) {
+                let deletions: Vec<_> = objects.iter().map(|object| self.delete(&object.key)).collect();
+                futures_util::future::try_join_all(deletions).await?;
+            }
+            let Store::Directory(root) = &self.store else { return Ok(()) };
+            root.remove_tree(directory).await.map_err(|failure| self.error("delete", directory, failure))
+        })
     }
 
     /// Starts to write an object of any size. It appears when [`Upload::finish`] succeeds.

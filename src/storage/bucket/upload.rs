@@ -3,13 +3,14 @@
 use bytes::Bytes;
 use object_store::MultipartUpload;
 use tokio::runtime::Handle;
-use tokio::task::JoinSet;
 
 use crate::buffers::BUFFERS;
 use crate::cloud::Cloud;
 use crate::directory::Staged;
 use crate::error::{BucketError, Failure};
 use crate::{Bucket, Store};
+use logbus_client::BoxFuture;
+use logbus_tasks::JoinSet;
 
 /// Size of every part but the last. S3 requires at least 5 MiB, and some stores require equal sizes.
 pub(crate) const PART_BYTES: usize = 6 << 20;
@@ -55,43 +56,49 @@ impl Upload {
     }
 
     /// Like [`Upload::write`], for borrowed bytes.
-    pub async fn write_slice(&mut self, mut bytes: &[u8]) -> Result<(), BucketError> {
-        self.check_intact()?;
-        self.is_broken = true;
-        while !bytes.is_empty() {
-            if self.buffer.len() == PART_BYTES {
-                self.send_part().await.map_err(|failure| self.error(failure))?;
+    pub fn write_slice<'a>(&'a mut self, mut bytes: &'a [u8]) -> BoxFuture<'a, Result<(), BucketError>> {
+        Box::pin(async move {
+            self.check_intact()?;
+            self.is_broken = true;
+            while !bytes.is_empty() {
+                if self.buffer.len() == PART_BYTES {
+                    self.send_part().await.map_err(|failure| self.error(failure))?;
+                }
+                let (now, later) = bytes.split_at(bytes.len().min(PART_BYTES - self.buffer.len()));
+                if self.buffer.len() + now.len() > self.buffer.capacity() {
+                    // A small object that is written at once needs no buffer of a part's size.
+                    let is_first = self.buffer.is_empty() && self.started.is_none();
+                    let mut larger = BUFFERS.take(if is_first { now.len() } else { PART_BYTES });
+                    larger.extend_from_slice(&self.buffer);
+                    self.buffer = larger;
+                }
+                self.buffer.extend_from_slice(now);
+                bytes = later;
             }
-            let (now, later) = bytes.split_at(bytes.len().min(PART_BYTES - self.buffer.len()));
-            if self.buffer.len() + now.len() > self.buffer.capacity() {
-                // A small object that is written at once needs no buffer of a part's size.
-                let is_first = self.buffer.is_empty() && self.started.is_none();
-                let mut larger = BUFFERS.take(if is_first { now.len() } else { PART_BYTES });
-                larger.extend_from_slice(&self.buffer);
-                self.buffer = larger;
-            }
-            self.buffer.extend_from_slice(now);
-            bytes = later;
-        }
-        self.is_broken = false;
-        Ok(())
+            self.is_broken = false;
+            Ok(())
+        })
     }
 
     /// Completes the object. It is durable when this returns.
-    pub async fn finish(mut self) -> Result<(), BucketError> {
-        self.check_intact()?;
-        if self.started.is_none() {
-            let bytes = BUFFERS.share(std::mem::take(&mut self.buffer));
-            return self.bucket.put(&self.key, bytes).await;
-        }
-        self.complete().await.map_err(|failure| self.error(failure))
+    pub fn finish(mut self) -> BoxFuture<'static, Result<(), BucketError>> {
+        Box::pin(async move {
+            self.check_intact()?;
+            if self.started.is_none() {
+                let bytes = BUFFERS.share(std::mem::take(&mut self.buffer));
+                return self.bucket.put(&self.key, bytes).await;
+            }
+            self.complete().await.map_err(|failure| self.error(failure))
+        })
     }
 
     /// Discards what was written. If the store does not respond, the parts stay until a lifecycle rule removes them.
-    pub async fn abort(mut self) {
-        if let Some(started) = self.started.take() {
-            started.abort(self.bucket.store.clone()).await;
-        }
+    pub fn abort(mut self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if let Some(started) = self.started.take() {
+                started.abort(self.bucket.store.clone()).await;
+            }
+        })
     }
 
     fn check_intact(&self) -> Result<(), BucketError> {
@@ -136,7 +143,7 @@ impl Upload {
 impl Drop for Upload {
     fn drop(&mut self) {
         if let (Some(started), Ok(runtime)) = (self.started.take(), Handle::try_current()) {
-            runtime.spawn(started.abort(self.bucket.store.clone()));
+            logbus_tasks::spawn_on(&runtime, started.abort(self.bucket.store.clone()));
         }
     }
 }

@@ -455,9 +455,14 @@ pub(super) fn read_marker(
 /// Sets LogAppendTime in a header and recomputes the CRC.
 fn stamp_time(header: &mut BatchHeader, bytes: &[u8], time: TimestampMs) {
     header.set_timestamp(TimestampType::LogAppendTime, time);
+    header.crc = crc_with(header, bytes);
+}
+
+/// Returns the checksum of a batch with its header replaced by `header`.
+pub fn crc_with(header: &BatchHeader, bytes: &[u8]) -> u32 {
     let head = header.encode();
     let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
     digest.update(&head[21..]);
     digest.update(&bytes[HEADER_LEN..]);
-    header.crc = digest.finalize() as u32;
+    digest.finalize() as u32
 }

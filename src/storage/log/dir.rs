@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::{IoContext, LogError};
 use super::files::{DirKind, parse_dir_name, read_partition_metadata};
-use logbus_model::{TopicPartition, Uuid};
+use logbus_model::{SortRows as _, TopicPartition, Uuid};
 
 /// A partition's directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub fn scan_log_dir(path: &Path) -> Result<Vec<FoundLog>, LogError> {
             found.push(FoundLog { partition, kind, path: entry.path() });
         }
     }
-    found.sort_by(|a, b| (&a.partition, &a.path).cmp(&(&b.partition, &b.path)));
+    found.sort_rows_by(|a, b| (&a.partition, &a.path).cmp(&(&b.partition, &b.path)));
     Ok(found)
 }
 

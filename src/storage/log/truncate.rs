@@ -11,7 +11,7 @@ use super::open::{RecoveryReport, list_file_names};
 use super::producers::ProducerStates;
 use super::segment::{Disposal, Segment};
 use super::tiered::RemotePart;
-use logbus_model::{Offset, TimestampMs};
+use logbus_model::{CollectRows as _, Offset, TimestampMs};
 use logbus_removal::set_aside::Manifest;
 use logbus_removal::{Order, remove_derived, rename};
 
@@ -230,7 +230,7 @@ impl Log {
             Some((offset, FileKind::Snapshot, "")) => Some(offset.0),
             _ => None,
         };
-        Ok(list_file_names(&self.dir)?.iter().filter_map(snapshot).collect())
+        Ok(list_file_names(&self.dir)?.iter().filter_map(snapshot).to_set())
     }
 
     fn rebuild_producers(&mut self, now: TimestampMs) -> Result<(), LogError> {

@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use crate::loading::{Loading, Stall};
-use logbus_model::Uuid;
+use logbus_model::{SortRows as _, Uuid};
 use logbus_segment_objects::ObjectError;
 
 /// What an entry costs besides its data.
@@ -98,7 +98,7 @@ impl Entries {
             !matches!(entry.slot, Slot::Loading(_)) && (entry.is_finished || now - entry.used >= RESERVED_FOR)
         });
         let mut evictable: Vec<_> = evictable.map(|(key, entry)| (!entry.is_finished, entry.used, *key)).collect();
-        evictable.sort_unstable_by_key(|(is_unfinished, used, _)| (*is_unfinished, *used));
+        evictable.sort_rows_by_key(|(is_unfinished, used, _)| (*is_unfinished, *used));
         for (_, _, key) in evictable {
             self.remove(key);
             if self.bytes <= max_bytes {
@@ -121,7 +121,7 @@ impl Cache {
     pub(crate) fn timer(&self, delay: Duration) -> Loading {
         let loading = Loading::new();
         let timer = loading.clone();
-        self.runtime.spawn(async move {
+        logbus_tasks::spawn_on(&self.runtime, async move {
             tokio::time::sleep(delay).await;
             timer.complete();
         });
@@ -160,7 +160,7 @@ impl Cache {
             .insert(key, Entry { slot: Slot::Loading(loading.clone()), bytes, used: now, is_finished: false });
         drop(entries);
         let (cache, load, done) = (Arc::clone(self), load(), loading.clone());
-        self.runtime.spawn(async move {
+        logbus_tasks::spawn_on(&self.runtime, async move {
             let permit = cache.requests.acquire().await;
             let loaded = load.await;
             drop(permit);
@@ -210,13 +210,13 @@ impl Cache {
         entry.is_finished = true;
         let finished = entries.by_key.iter().filter(|(_, entry)| entry.is_finished);
         let mut finished: Vec<_> = finished.map(|(key, entry)| (Reverse(entry.used), *key)).collect();
-        finished.sort_unstable_by_key(|(used, _)| *used);
+        finished.sort_rows_by_key(|(used, _)| *used);
         finished.into_iter().skip(MAX_FINISHED).for_each(|(_, key)| entries.remove(key));
         let waiting = entries.full.as_ref().map(|(loading, _)| loading.clone()).filter(|loading| !loading.is_done());
         drop(entries);
         if let Some(loading) = waiting {
             // The caller may hold locks that the callbacks need.
-            self.runtime.spawn(async move { loading.complete() });
+            logbus_tasks::spawn_on(&self.runtime, async move { loading.complete() });
         }
     }
 

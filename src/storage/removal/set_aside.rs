@@ -18,7 +18,7 @@ use crate::error::{FileError, IoContext as _, found};
 use crate::files::{rename, sync_dir, truncate_keeping_mtime};
 use crate::reason::Conclusion;
 use crate::space::DiskUsage;
-use logbus_model::{Offset, TimestampMs, TopicPartition};
+use logbus_model::{Offset, SortRows as _, TimestampMs, TopicPartition};
 
 /// The name of the manifest.
 pub const MANIFEST_FILE: &str = "logbus-set-aside.json";
@@ -220,7 +220,7 @@ pub fn tails(log_dir: &Path) -> Result<Vec<PathBuf>, FileError> {
             tails.push(entry.path());
         }
     }
-    tails.sort();
+    tails.sort_rows();
     Ok(tails)
 }
 

@@ -48,7 +48,7 @@ pub async fn list_segments(bucket: &Bucket) -> Result<Vec<ListedSegment>, Object
     let mut segments = Vec::new();
     loop {
         for (stem, sizes) in stems.by_ref().take(PARALLEL_READS - reads.len()) {
-            reads.push_back((bucket.url_of(&stem), tokio::spawn(inspect(bucket.clone(), stem, sizes))));
+            reads.push_back((bucket.url_of(&stem), logbus_tasks::spawn(inspect(bucket.clone(), stem, sizes))));
         }
         let Some((url, read)) = reads.pop_front() else { return Ok(segments) };
         let unfinished = |error| ObjectError::Damaged { url, reason: format!("its manifest was not read: {error}") };

@@ -98,7 +98,7 @@ impl SegmentObjects {
         let Some(chunks) = self.manifest.chunks.clone() else { return Ok(self.bucket.get_range(&key, range).await?) };
         let stored = self.bucket.get_range(&key, chunks.stored_range(&range)).await?;
         // A chunk takes milliseconds, which would delay the other tasks of this thread.
-        match tokio::task::spawn_blocking(move || chunks.decompress(&range, &stored)).await {
+        match logbus_tasks::spawn_blocking(move || chunks.decompress(&range, &stored)).await {
             Ok(original) => original.map(Bytes::from).map_err(|invalid| invalid.at(self.log_url())),
             Err(error) => Err(damaged(format!("decompression did not finish: {error}"))),
         }

@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use crate::error::{Error, IoContext as _};
 use logbus_log::files::{DirKind, FileKind, parse_dir_name, parse_file_name, read_partition_metadata};
-use logbus_model::{TimestampMs, TopicPartition, Uuid};
+use logbus_model::{SortRows as _, TimestampMs, TopicPartition, Uuid};
 use logbus_removal::set_aside::{Manifest, Offsets, TAIL_PREFIX, tails};
 use logbus_removal::{Conclusion, FileError};
 
@@ -139,7 +139,7 @@ pub(crate) fn segments(dir: &Path) -> Result<Vec<Segment>, FileError> {
         let modified = TimestampMs(i64::try_from(age.as_millis()).unwrap_or(i64::MAX));
         segments.push(Segment { path, base: base.0, bytes: metadata.len(), modified });
     }
-    segments.sort_by(|a, b| a.path.cmp(&b.path));
+    segments.sort_rows_by(|a, b| a.path.cmp(&b.path));
     Ok(segments)
 }
 
@@ -171,6 +171,6 @@ pub fn list(log_dir: &Path) -> Result<Vec<Entry>, Error> {
             entries.extend(Entry::read(&path)?);
         }
     }
-    entries.sort_by(|a, b| (&a.partition, &a.path).cmp(&(&b.partition, &b.path)));
+    entries.sort_rows_by(|a, b| (&a.partition, &a.path).cmp(&(&b.partition, &b.path)));
     Ok(entries)
 }

@@ -3,7 +3,7 @@
 //! An entry without a manifest is not ours, so none of these rules touch it.
 
 use crate::{Entry, Segment};
-use logbus_model::TimestampMs;
+use logbus_model::{SortRows as _, TimestampMs};
 
 /// Returns whether its time limit has passed.
 pub fn is_expired(entry: &Entry, retention_ms: i64, now: TimestampMs) -> bool {
@@ -30,7 +30,7 @@ pub fn below_log_start(segments: &[Segment], log_start: i64, end: impl FnOnce(&S
 pub fn giving_way<'a>(entries: impl IntoIterator<Item = &'a Entry>, bytes: u64) -> Vec<(&'a Entry, usize)> {
     let mut ours: Vec<_> =
         entries.into_iter().filter_map(|entry| Some((entry.manifest.as_ref()?.at_ms, entry))).collect();
-    ours.sort_by_key(|(at_ms, entry)| (!entry.is_routine(), *at_ms));
+    ours.sort_rows_by_key(|(at_ms, entry)| (!entry.is_routine(), *at_ms));
     let (mut plan, mut freed) = (Vec::new(), 0_u64);
     for (_, entry) in ours {
         let before = freed;

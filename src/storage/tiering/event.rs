@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::segment::{RemotePartition, RemoteSegment, SegmentState};
-use logbus_model::{BrokerId, LeaderEpoch, Offset, PartitionId, TimestampMs, Uuid, partition_for_key};
+use logbus_model::{BrokerId, LeaderEpoch, Offset, PartitionId, SortRows as _, TimestampMs, Uuid, partition_for_key};
 use logbus_wire::codec::{DecodeError, Put as _, Reader, Writer};
 use logbus_wire::records::remote_log::{
     RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataRecord, RemoteLogSegmentMetadataUpdateRecord,
@@ -198,7 +198,7 @@ fn added(record: RemoteLogSegmentMetadataRecord) -> Result<Event, EventError> {
         .iter()
         .map(|entry| (LeaderEpoch(entry.leader_epoch), Offset(entry.offset)))
         .collect();
-    epochs.sort_unstable();
+    epochs.sort_rows();
     let segment = RemoteSegment {
         id: record.remote_log_segment_id.id,
         start: Offset(record.start_offset),

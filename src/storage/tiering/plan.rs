@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::remote_log::{History, RemoteLog};
 use crate::rules::{Limits, Rules};
 use crate::segment::{RemoteSegment, SegmentState};
-use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
+use logbus_model::{CollectRows as _, LeaderEpoch, Offset, SortRows as _, TimestampMs, Uuid};
 
 /// A segment on a replica's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,7 +157,7 @@ pub fn plan(rules: &Rules, local: &LocalLog, remote: Option<&RemoteLog>, now: Ti
         };
         // In any other order, an interrupted deletion of overlapping segments could leave a hole.
         let mut obsolete: Vec<_> = remote.segments().filter(is_obsolete).collect();
-        obsolete.sort_by_key(|segment| segment.end);
+        obsolete.sort_rows_by_key(|segment| segment.end);
         plan.delete = obsolete.iter().map(|segment| segment.id).collect();
     }
     plan
@@ -178,7 +178,7 @@ fn expired_discarded(
     // Every record that the log still has is from a later epoch than these.
     let discarded = remote.segments().filter(|segment| segment.end > log_start && segment.last_epoch() < first_epoch);
     // The replica that wrote them may lead again, so they expire in order, as its log would.
-    discarded.take_while(|segment| now.0.saturating_sub(segment.max_timestamp.0) > ms).map(|s| s.id).collect()
+    discarded.take_while(|segment| now.0.saturating_sub(segment.max_timestamp.0) > ms).map(|s| s.id).to_set()
 }
 
 /// Returns the offset below which the whole log is past its retention. This needs no request to the bucket.

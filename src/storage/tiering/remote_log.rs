@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::segment::{RemoteSegment, SegmentState};
-use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
+use logbus_model::{BrokerId, LeaderEpoch, Offset, SortRows as _, TimestampMs, Uuid};
 
 /// The leader epochs of a replica's whole log.
 #[derive(Clone, Copy, Debug)]
@@ -191,7 +191,7 @@ impl RemoteLog {
     /// leader's epochs. `target` is the leader's first local offset, or its first offset without a copy.
     pub fn follower_starts(&self, leader_local_start: Offset, target: Offset) -> Vec<&RemoteSegment> {
         let mut segments: Vec<_> = self.finished_after(leader_local_start + -1).collect();
-        segments.sort_by_key(|segment| (segment.end < target, (segment.end - target).abs()));
+        segments.sort_rows_by_key(|segment| (segment.end < target, (segment.end - target).abs()));
         segments
     }
 }

@@ -1,19 +1,20 @@
 //! Types shared by all handlers: the request context, the connection's services and the outcome of a request.
 
+use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::changes;
-use super::response::Response;
+use super::changes::{PendingAudit, begin_audit};
+use super::response::{Body, Response};
 use crate::runtime::broker::Broker;
 use crate::runtime::controller::HeartbeatGuard;
 use crate::runtime::origin::Origin;
 use crate::runtime::response_cache::CacheKey;
 use logbus_wire::api::ApiKey;
-use logbus_wire::codec::Reader;
+use logbus_wire::codec::{DecodeError, Reader};
 use logbus_wire::schema::{Message, Request};
 
 pub use crate::compat::api_call::*;
@@ -96,18 +97,26 @@ pub fn now<M: Message>(call: &Call, message: &M) -> Dispatched {
 pub fn decoded<R: Request>(call: &Call, mut input: Reader, serve: impl FnOnce(R) -> Dispatched) -> Dispatched {
     match R::read(&mut input, call.version) {
         Ok(request) => serve(request),
-        Err(e) => close(format!("{} version {}: {e}", call.key, call.version)),
+        Err(error) => malformed(call, error),
     }
 }
 
+#[cold]
+fn malformed(call: &Call, error: DecodeError) -> Dispatched {
+    close(format!("{} version {}: {error}", call.key, call.version))
+}
+
 /// Decodes the request body and responds when the handler's future completes.
-pub fn later<R, F, Fut>(service: &Service, call: Call, input: Reader, handler: F) -> Dispatched
+pub fn later<R, F, Fut>(service: &Service, call: Call, mut input: Reader, handler: F) -> Dispatched
 where
     R: Request + Send + 'static,
     F: FnOnce(Arc<Broker>, Call, R) -> Fut + Send + 'static,
     Fut: Future<Output = R::Response> + Send + 'static,
 {
-    decoded::<R>(&call.clone(), input, |request| respond_later(service, call, request, handler))
+    match R::read(&mut input, call.version) {
+        Ok(request) => respond_later(service, call, request, handler),
+        Err(error) => malformed(&call, error),
+    }
 }
 
 /// Responds to a decoded request when the handler's future completes.
@@ -118,13 +127,36 @@ where
     Fut: Future<Output = R::Response> + Send + 'static,
 {
     let broker = Arc::clone(&service.broker);
-    let audit = changes::begin_audit(&broker, &call, &request);
+    let responder = Responder::new(&broker, &call, &request);
     Dispatched::Later(Box::pin(async move {
-        let (key, version, correlation_id) = (call.key, call.version, call.correlation_id);
         let response = handler(broker, call, request).await;
-        if let Some(audit) = audit {
-            audit.finish(&response);
-        }
-        Reply::Send(Response::encode(&response, key, version, correlation_id))
+        responder.finish(&response)
     }))
 }
+
+/// The part of [`respond_later`] that is compiled once for all requests.
+struct Responder {
+    key: ApiKey,
+    version: i16,
+    correlation_id: i32,
+    audit: Option<PendingAudit>,
+}
+
+impl Responder {
+    fn new(broker: &Broker, call: &Call, request: &dyn Any) -> Responder {
+        let audit = begin_audit(broker, call, request);
+        Responder { key: call.key, version: call.version, correlation_id: call.correlation_id, audit }
+    }
+
+    fn finish(self, response: &dyn AuditedBody) -> Reply {
+        if let Some(audit) = self.audit {
+            audit.finish(response);
+        }
+        Reply::Send(Response::encode_body(response, self.key, self.version, self.correlation_id))
+    }
+}
+
+/// A response that can be both audited and encoded.
+trait AuditedBody: Any + Body {}
+
+impl<M: Any + Body> AuditedBody for M {}

@@ -1,6 +1,6 @@
 //! DescribeConfigs (32), AlterConfigs (33), IncrementalAlterConfigs (44) and ListConfigResources (74).
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::call::Call;
@@ -146,7 +146,7 @@ async fn alter(
     validate_only: bool,
     replace_all: bool,
 ) -> Vec<Outcome> {
-    let mut occurrences: BTreeMap<(i8, String), usize> = BTreeMap::new();
+    let mut occurrences: HashMap<(i8, String), usize> = HashMap::new();
     for change in &changes {
         *occurrences.entry((change.kind, change.name.clone())).or_default() += 1;
     }

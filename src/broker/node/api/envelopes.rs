@@ -22,6 +22,7 @@ use crate::runtime::origin::Origin;
 use logbus_model::{ErrorCode, Principal};
 use logbus_state::metadata::MetadataImage;
 use logbus_wire::api::ApiKey;
+use logbus_wire::codec::DecodeError;
 use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use logbus_wire::schema::Request;
 
@@ -129,10 +130,7 @@ fn decide<R: Forwarded<Response: Send> + Send>(
     Box::pin(async move {
         let mut request = match R::read(&mut enveloped.body, enveloped.version) {
             Ok(request) => request,
-            Err(e) => {
-                limited!(warn, key = %enveloped.key, "rejected an Envelope request with a malformed inner request: {e}");
-                return envelope_error(ErrorCode::InvalidRequest);
-            }
+            Err(error) => return malformed_inner_request(enveloped.key, error),
         };
         let screening = screen(&mut request, &enveloped.principal, &client.permissions, &client.image);
         let requester = enveloped.requester();
@@ -141,4 +139,9 @@ fn decide<R: Forwarded<Response: Send> + Send>(
             Err(refusal) => envelope_error(refusal.code),
         }
     })
+}
+
+fn malformed_inner_request(key: ApiKey, error: DecodeError) -> EnvelopeResponse {
+    limited!(warn, %key, "rejected an Envelope request with a malformed inner request: {error}");
+    envelope_error(ErrorCode::InvalidRequest)
 }

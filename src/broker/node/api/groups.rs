@@ -286,7 +286,7 @@ pub async fn delete_groups(
     cx: &RequestContext,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
-    let mut deletions: Vec<(String, tokio::task::JoinHandle<ErrorCode>)> = Vec::new();
+    let mut deletions: Vec<(String, logbus_tasks::JoinHandle<ErrorCode>)> = Vec::new();
     let mut refused = Vec::new();
     let mut seen = HashSet::new();
     for group in request.groups_names {
@@ -298,7 +298,7 @@ pub async fn delete_groups(
             continue;
         }
         let (coordinator, id) = (coordinator.clone(), group.clone());
-        deletions.push((group, tokio::spawn(async move { delete_group(&coordinator, &id).await })));
+        deletions.push((group, logbus_tasks::spawn(async move { delete_group(&coordinator, &id).await })));
     }
     let mut results = Vec::with_capacity(deletions.len());
     for (group_id, deletion) in deletions {

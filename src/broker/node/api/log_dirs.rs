@@ -1,14 +1,14 @@
 //! DescribeLogDirs (35), which reports replicas and disk usage per log directory, and AlterReplicaLogDirs (34), which
 //! moves replicas between this broker's log directories (KIP-113).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
 use super::call::Call;
 use crate::runtime::broker::Broker;
 use crate::runtime::log_dirs::LogDir;
-use logbus_model::{ErrorCode, TopicName, TopicPartition};
+use logbus_model::{ErrorCode, SortRows as _, TopicName, TopicPartition};
 use logbus_state::moves::Destination;
 use logbus_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
@@ -21,7 +21,7 @@ use logbus_wire::messages::describe_log_dirs::{
 
 /// Handles DescribeLogDirs. A null topic list means all topics.
 pub async fn describe(broker: Arc<Broker>, _: Call, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    let wanted: Option<BTreeMap<String, Vec<i32>>> =
+    let wanted: Option<HashMap<String, Vec<i32>>> =
         request.topics.map(|topics| topics.into_iter().map(|t| (t.topic, t.partitions)).collect());
     let dirs = broker.replicas.dirs();
     let results = dirs.iter().map(|dir| describe_dir(&broker, dir, wanted.as_ref()));
@@ -37,7 +37,7 @@ fn offline(path: &Path) -> DescribeLogDirsResult {
     }
 }
 
-fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, Vec<i32>>>) -> DescribeLogDirsResult {
+fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&HashMap<String, Vec<i32>>>) -> DescribeLogDirsResult {
     if dir.is_offline() {
         return offline(dir.path());
     }
@@ -78,7 +78,7 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, 
     let with_reclaimable = |(total, usable): (i64, i64)| (total, usable.saturating_add(reclaimable).min(total));
     let (total_bytes, usable_bytes) = disk_space(dir.path()).map(with_reclaimable).unwrap_or((-1, -1));
     let topics = topics.into_iter().map(|(name, mut partitions)| {
-        partitions.sort_by_key(|p| p.partition_index);
+        partitions.sort_rows_by_key(|p| p.partition_index);
         DescribeLogDirsTopic { name, partitions }
     });
     let is_cordoned = dir.is_cordoned();
@@ -95,7 +95,7 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, 
 /// Handles AlterReplicaLogDirs, with a result for each partition. The copy continues in the background.
 pub async fn alter(broker: Arc<Broker>, _: Call, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     // Cancelling a move blocks until its worker stops, and the worker may be waiting for the disk.
-    let codes = tokio::task::spawn_blocking(move || alter_each(&broker, request)).await;
+    let codes = logbus_tasks::spawn_blocking(move || alter_each(&broker, request)).await;
     let results = codes.unwrap_or_default().into_iter().map(|(topic_name, partitions)| {
         let partitions = partitions.into_iter().map(|(partition_index, code)| AlterReplicaLogDirPartitionResult {
             partition_index,

@@ -12,7 +12,7 @@ use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
 use crate::runtime::response_cache::{CacheKey, Stamp};
 use logbus_model::acl::{Operation, ResourceType};
-use logbus_model::{BrokerId, ErrorCode, TopicName, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, TopicName, Uuid};
 use logbus_state::access::CLUSTER;
 use logbus_state::metadata::{MetadataImage, PartitionImage, TopicImage};
 use logbus_wire::codec::Reader;
@@ -287,7 +287,7 @@ async fn create_missing(
     let missing: BTreeSet<String> = {
         let image = broker.metadata.peek();
         let names = wanted.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.as_ref());
-        names.filter(|name| TopicName::new(name).is_ok() && image.topic(name).is_none()).cloned().collect()
+        names.filter(|name| TopicName::new(name).is_ok() && image.topic(name).is_none()).cloned().to_set()
     };
     let permissions = broker.permissions(&call.origin);
     let may = |operation, name: &str| permissions.allow(operation, ResourceType::Topic, name);
@@ -296,7 +296,7 @@ async fn create_missing(
     let (allowed, denied): (Vec<String>, Vec<String>) =
         seen.partition(|name| may_create_all || permissions.grant(Operation::Create, ResourceType::Topic, name));
     let mut errors: BTreeMap<String, ErrorCode> =
-        allowed.iter().map(|name| (name.clone(), ErrorCode::UnknownTopicOrPartition)).collect();
+        allowed.iter().map(|name| (name.clone(), ErrorCode::UnknownTopicOrPartition)).to_map();
     if !allowed.is_empty() {
         errors.extend(create_on_demand(broker, call, allowed).await);
     }

@@ -115,7 +115,7 @@ pub async fn chunk_bytes(chunk: Chunk) -> io::Result<Bytes> {
                 let mut bytes = vec![0; slice.len];
                 slice.read_exact_at(&mut bytes, 0).map(|()| bytes.into())
             };
-            tokio::task::spawn_blocking(read).await?
+            logbus_tasks::spawn_blocking(read).await?
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::call::{Call, Dispatched, decoded, now};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_state::controller::{Refusal, no_elections};
 use logbus_wire::codec::Reader;
 use logbus_wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
@@ -193,7 +193,7 @@ impl Refusable for DescribeUserScramCredentialsRequest {
 impl Refusable for AlterUserScramCredentialsRequest {
     fn refused(&self, refusal: &Refusal) -> AlterUserScramCredentialsResponse {
         let deleted = self.deletions.iter().map(|change| &change.name);
-        let users: BTreeSet<&String> = deleted.chain(self.upsertions.iter().map(|change| &change.name)).collect();
+        let users: BTreeSet<&String> = deleted.chain(self.upsertions.iter().map(|change| &change.name)).to_set();
         let result = |user: &String| AlterUserScramCredentialsResult {
             user: user.clone(),
             error_code: refusal.code.code(),

@@ -49,8 +49,13 @@ impl Response {
     /// Encodes a message as the response to request `correlation_id`.
     #[inline]
     pub fn encode<M: Message>(message: &M, key: ApiKey, version: i16, correlation_id: i32) -> Response {
+        Self::encode_body(message, key, version, correlation_id)
+    }
+
+    /// Like [`Response::encode`], but compiled once for all messages.
+    pub(super) fn encode_body(message: &dyn Body, key: ApiKey, version: i16, correlation_id: i32) -> Response {
         let mut out = Self::begin(key, version, correlation_id);
-        message.write(&mut out, version);
+        message.write_body(&mut out, version);
         Response { errors: distinct_errors(message), ..Self::finish(out, std::iter::empty()) }
     }
 
@@ -100,10 +105,27 @@ impl Response {
     }
 }
 
+/// The methods of a [`Message`] that encoding a response needs, as a trait object.
+pub(super) trait Body {
+    fn write_body(&self, out: &mut Writer, version: i16);
+
+    fn visit_errors(&self, visit: &mut dyn FnMut(i16));
+}
+
+impl<M: Message> Body for M {
+    fn write_body(&self, out: &mut Writer, version: i16) {
+        self.write(out, version);
+    }
+
+    fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
+        self.error_codes(false, visit);
+    }
+}
+
 /// Returns the distinct error codes in a message. Unlike `AbstractResponse.errorCounts`, it does not count them.
-fn distinct_errors<M: Message>(message: &M) -> Option<Box<[ErrorCode]>> {
+fn distinct_errors(message: &dyn Body) -> Option<Box<[ErrorCode]>> {
     let mut found: SmallVec<[ErrorCode; 4]> = SmallVec::new();
-    message.error_codes(false, &mut |code| {
+    message.visit_errors(&mut |code| {
         let code = ErrorCode::from_code(code);
         if !found.contains(&code) {
             found.push(code);

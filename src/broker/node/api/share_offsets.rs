@@ -4,16 +4,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
-
 use super::call::Call;
 use super::share_groups::check_group;
 use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
+use crate::runtime::join::join_all;
 use crate::runtime::share_state::groups::start_change;
 use crate::runtime::share_state::lag::{self, Progress};
 use logbus_model::acl::{Operation, ResourceType};
-use logbus_model::{ErrorCode, PartitionId, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, PartitionId, Uuid};
 use logbus_state::coordinator::Now;
 use logbus_state::groups::share::StateChange;
 use logbus_state::groups::{GroupError, Shard};
@@ -81,14 +80,18 @@ async fn describe_group(
         }
     } else {
         let all = broker.groups.engine().shard(id)?.read(|shard| shard.share_partitions(id))?;
-        topics
-            .extend(all.into_iter().filter_map(|(id, indexes)| Some((image.topic_by_id(id)?.name.as_str(), indexes))));
-        topics.retain(|name, _| permissions.allow(Operation::Describe, ResourceType::Topic, name));
+        for (topic_id, indexes) in all {
+            if let Some(name) = image.topic_by_id(topic_id).map(|topic| topic.name.as_str())
+                && permissions.allow(Operation::Describe, ResourceType::Topic, name)
+            {
+                topics.insert(name, indexes);
+            }
+        }
     }
     let described = topics.iter().map(|(name, partitions)| {
         describe_topic(broker, id, name, find_topic(&image, permissions, Operation::Describe, name), partitions)
     });
-    Ok(join_all(described.collect::<Vec<_>>()).await)
+    Ok(join_all(described).await)
 }
 
 /// A topic or partition that does not exist has no offset, which is not an error.
@@ -132,7 +135,7 @@ async fn change(
 ) -> Result<BTreeMap<Uuid, ErrorCode>, GroupError> {
     let shard = broker.groups.engine().shard(group)?;
     let Some(change) = shard.execute(decide).await?? else { return Ok(BTreeMap::new()) };
-    Ok(start_change(broker, shard, change).await?.into_iter().collect())
+    Ok(start_change(broker, shard, change).await?.into_iter().to_map())
 }
 
 /// Handles AlterShareGroupOffsets.

@@ -3,11 +3,10 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
-
 use super::call::Call;
 use super::refusals::Refusable;
 use crate::runtime::broker::Broker;
+use crate::runtime::join::join_all;
 use crate::runtime::share_state::StateRequest;
 use logbus_state::controller::Refusal;
 use logbus_state::groups::GroupError;

@@ -8,8 +8,8 @@ use super::broker_topics::context;
 use super::call::Call;
 use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_state::groups::GroupError;
 use logbus_state::groups::streams::{self, Heartbeat, HeartbeatResult};
 use logbus_state::metadata::STREAMS_FEATURE;
@@ -95,7 +95,7 @@ pub(super) async fn describe(
         });
     }
     // Unauthorized groups come first in the response.
-    groups.sort_by_key(|group| group.error_code != ErrorCode::GroupAuthorizationFailed.code());
+    groups.sort_rows_by_key(|group| group.error_code != ErrorCode::GroupAuthorizationFailed.code());
     StreamsGroupDescribeResponse { throttle_time_ms: 0, groups }
 }
 

@@ -10,7 +10,7 @@ use super::changes;
 use super::screening::forward;
 use crate::runtime::broker::Broker;
 use crate::runtime::internal_topics;
-use logbus_model::{ErrorCode, Offset};
+use logbus_model::{CollectRows as _, ErrorCode, Offset};
 use logbus_state::controller::Refusal;
 use logbus_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult,
@@ -141,8 +141,8 @@ pub async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<Stri
                 };
                 (!exists).then_some((topic.name, reported))
             });
-            failed.collect()
+            failed.to_map()
         }
-        Err(_) => wanted.into_iter().map(|name| (name, ErrorCode::LeaderNotAvailable)).collect(),
+        Err(_) => wanted.into_iter().map(|name| (name, ErrorCode::LeaderNotAvailable)).to_map(),
     }
 }

@@ -355,7 +355,7 @@ async fn filter_by_pattern(
     pattern: String,
 ) -> Result<Vec<list_transactions::TransactionState>, ErrorCode> {
     let (send, receive) = oneshot::channel();
-    tokio::task::spawn_blocking(move || {
+    logbus_tasks::spawn_blocking(move || {
         let matching = Re2Regex::whole(&pattern).map(|regex| {
             listed.retain(|state| !send.is_closed() && regex.is_match(&state.transactional_id));
             listed

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::call::Call;
 use crate::runtime::broker::Broker;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
 };
@@ -49,7 +49,7 @@ pub async fn describe(
                 let text =
                     format!("Cannot describe SCRAM credentials for the same user twice in a single request: {user}");
                 refused(user, ErrorCode::DuplicateResource, text)
-            } else if let Some(infos) = known.remove(user.as_str()) {
+            } else if let Some(infos) = known.get(user.as_str()).cloned() {
                 found(user, infos)
             } else {
                 let text = format!("Attempt to describe a user credential that does not exist: {user}");
@@ -68,7 +68,7 @@ pub async fn alter(
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
     let upserted = request.upsertions.iter().map(|change| change.name.clone());
-    let users: BTreeSet<String> = request.deletions.iter().map(|change| change.name.clone()).chain(upserted).collect();
+    let users: BTreeSet<String> = request.deletions.iter().map(|change| change.name.clone()).chain(upserted).to_set();
     match broker.controller.forward(&call.origin, request).await {
         Ok(done) => done.answer,
         Err(refusal) => {

@@ -60,13 +60,13 @@ pub async fn connect_remote_for(
     let connection = Connection::open(address, &config).await?;
     let (client, server) = tokio::io::duplex(BUFFER);
     let caller = caller.clone();
-    tokio::spawn(async move { log_close(forward(&connection, &caller, server).await) });
+    logbus_tasks::spawn(async move { log_close(forward(&connection, &caller, server).await) });
     Ok(client)
 }
 
 fn spawn_session(session: Session) -> DuplexStream {
     let (client, server) = tokio::io::duplex(BUFFER);
-    tokio::spawn(async move { log_close(serve(session, server).await) });
+    logbus_tasks::spawn(async move { log_close(serve(session, server).await) });
     client
 }
 

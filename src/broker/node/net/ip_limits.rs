@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
 use tracing::warn;
 
 use logbus_config::BrokerConfig;
+use logbus_tasks::JoinSet;
 
 /// Bounds how long a name server can delay a listener's start.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -144,7 +144,7 @@ impl Acceptor {
     fn close_throttled(&self, stream: TcpStream, peer: SocketAddr, wait: Duration) {
         debug!(%peer, listener = %self.name, "rejected connection: the IP address exceeded its connection_creation_rate quota");
         if let Some(slot) = self.context.slots.try_acquire() {
-            tokio::spawn(async move {
+            logbus_tasks::spawn(async move {
                 tokio::time::sleep(wait).await;
                 drop((stream, slot));
             });
@@ -208,7 +208,7 @@ impl Acceptor {
         }
         if let Some(unsent) = ended.into_unsent_range() {
             let replicas = Arc::clone(&self.broker.replicas);
-            tokio::task::spawn_blocking(move || unsent.report(&replicas));
+            logbus_tasks::spawn_blocking(move || unsent.report(&replicas));
         }
     }
 

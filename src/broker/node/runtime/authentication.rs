@@ -10,7 +10,7 @@ mod passwords;
 mod rules;
 mod stats;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub use self::stats::{AuthenticationStats, LoginCounts, Outcome, Refused};
 use logbus_config::{BrokerConfig, SecurityProtocol};
 use logbus_credentials::ScramCredential;
 use logbus_credentials::oauth::TokenChecker;
-use logbus_model::{ScramMechanism, Uuid};
+use logbus_model::{CollectRows as _, ScramMechanism, Uuid};
 
 pub use crate::compat::runtime_authentication::*;
 
@@ -37,12 +37,12 @@ const MAX_CACHED_TOKENS: usize = 1024;
 pub struct Authenticator {
     cached: ArcSwap<CachedRules>,
     /// Token validators with the identity providers' keys, by listener.
-    checkers: BTreeMap<String, Arc<TokenChecker>>,
+    checkers: HashMap<String, Arc<TokenChecker>>,
     /// Authentication counters and failure logging.
     pub tally: AuthenticationStats,
     /// `delegation.token.secret.key`. Delegation tokens are disabled without it.
     token_secret: Option<TokenSecret>,
-    token_credentials: Mutex<BTreeMap<(String, i8), ScramCredential>>,
+    token_credentials: Mutex<HashMap<(String, i8), ScramCredential>>,
 }
 
 /// The rules of each listener, and the config that they were built from.
@@ -121,7 +121,7 @@ impl Authenticator {
     /// Like [`Authenticator::begin`], but does not check the keytabs.
     pub(crate) async fn from_config(config: &BrokerConfig) -> Result<Authenticator, String> {
         let uses_sasl = |protocol| matches!(protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl);
-        let (mut checkers, mut rules) = (BTreeMap::new(), BTreeMap::new());
+        let (mut checkers, mut rules) = (HashMap::new(), BTreeMap::new());
         let listeners = config.listeners().iter().chain(config.admin_own_listener());
         for name in listeners.filter(|listener| uses_sasl(listener.protocol)).map(|listener| &listener.name) {
             let checker = token_checker(config, name).await?;
@@ -163,7 +163,7 @@ impl Authenticator {
             }
             (listener.clone(), rules)
         };
-        let rules: BTreeMap<String, ListenerRules> = cached.rules.iter().map(rebuild).collect();
+        let rules: BTreeMap<String, ListenerRules> = cached.rules.iter().map(rebuild).to_map();
         let found = rules.get(listener).cloned();
         self.cached.store(Arc::new(CachedRules { config: Some(Arc::clone(config)), rules }));
         found

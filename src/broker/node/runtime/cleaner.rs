@@ -12,7 +12,7 @@ mod tests;
 pub mod threads;
 mod throttler;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub struct Cleaner {
     /// Partitions that are being cleaned.
     in_progress: Mutex<HashSet<PartitionKey>>,
     /// Partitions marked as uncleanable, with the truncation count of their log. A repair truncates it, which ends the mark.
-    uncleanable: Mutex<BTreeMap<TopicPartition, (PartitionKey, u64)>>,
+    uncleanable: Mutex<HashMap<TopicPartition, (PartitionKey, u64)>>,
     work: CleanerStats,
 }
 

@@ -15,7 +15,7 @@ use logbus_config::{
     validate_group_configs, validate_topic_config, validate_topic_configs,
 };
 use logbus_java_regex::JavaRegex;
-use logbus_model::{BrokerId, ErrorCode};
+use logbus_model::{BrokerId, ErrorCode, SortRows as _};
 use logbus_state::controller::{ConfigRules, Refusal};
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
 use logbus_wire::messages::create_topics::CreatableTopicConfigs;
@@ -95,7 +95,7 @@ fn split_valid(config: &BrokerConfig, settings: [Settings; 2]) -> ([Settings; 2]
     for (layer, settings) in settings.into_iter().enumerate() {
         // Providers come before the values that use them, and overrides before the limit of zero that needs them.
         let mut settings = Vec::from_iter(settings);
-        settings.sort_by_key(|(name, _)| (!is_provider_setting(name), name == "max.connections.per.ip"));
+        settings.sort_rows_by_key(|(name, _)| (!is_provider_setting(name), name == "max.connections.per.ip"));
         for (name, value) in settings {
             kept[layer].insert(name.clone(), value);
             if let Err(why) = overlay(config, &kept) {
@@ -261,7 +261,7 @@ impl ConfigRules for TableRules {
         let config = self.effective_config(image);
         let mut entries =
             describe::describe_topic(&config, overrides.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.sort_rows_by(|a, b| a.name.cmp(&b.name));
         entries
             .into_iter()
             .map(|entry| CreatableTopicConfigs {

@@ -20,7 +20,7 @@ pub(crate) fn start(broker: &Broker) {
     let tiers = accepts_tiered_topics(&broker.config);
     log_new(node, tiers, &MetadataImage::default(), &image, image.configs().map(|(resource, _)| resource));
     log_overridden_min_isr(&broker.config, &image);
-    tokio::spawn(async move {
+    logbus_tasks::spawn(async move {
         while let Some(update) = updates.recv().await {
             log_new(node, tiers, &update.old, &update.new, update.changes.configs.iter());
         }

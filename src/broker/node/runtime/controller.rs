@@ -13,6 +13,7 @@ mod topics;
 mod users;
 mod wire;
 
+use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -62,6 +63,8 @@ pub struct ControllerReply<A> {
 }
 
 type Job = Box<dyn FnOnce(&mut EventLoop) + Send>;
+type AnyAnswer = Box<dyn Any + Send>;
+type Command = Box<dyn FnOnce(&mut Active, TimestampMs) -> Result<Decision<AnyAnswer>, Refusal> + Send>;
 
 /// Latencies of controller commands.
 #[derive(Debug, Default)]
@@ -120,6 +123,7 @@ impl Controller {
             proposals: Arc::default(),
             last_proposal: None,
         };
+        #[allow(clippy::disallowed_methods)] // the public signature has tokio's handle
         let task = tokio::spawn(run(event_loop, queue));
         (Controller { jobs, metadata, quorum, times, node_id, heartbeat_wait, token_secret: None }, task)
     }
@@ -145,6 +149,16 @@ impl Controller {
         &self,
         decide: impl FnOnce(&mut Active, TimestampMs) -> Result<Decision<A>, Refusal> + Send + 'static,
     ) -> Result<ControllerReply<A>, Refusal> {
+        let command: Command = Box::new(move |active, now| {
+            let Decision { records, answer } = decide(active, now)?;
+            Ok(Decision { records, answer: Box::new(answer) as AnyAnswer })
+        });
+        let ControllerReply { answer, offset } = self.execute_boxed(command).await?;
+        Ok(ControllerReply { answer: *answer.downcast().expect("a reply has the type of its command"), offset })
+    }
+
+    /// The part of [`Controller::execute`] that is compiled once for all commands.
+    async fn execute_boxed(&self, decide: Command) -> Result<ControllerReply<AnyAnswer>, Refusal> {
         let (send, receive) = oneshot::channel();
         let enqueued = Instant::now();
         let job: Job = Box::new(move |event_loop| {

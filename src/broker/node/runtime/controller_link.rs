@@ -11,9 +11,10 @@ mod own_vote;
 mod registration;
 mod requests;
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -27,7 +28,8 @@ use super::quorum::{Leadership, Quorum};
 use logbus_client::{BoxFuture, ClientConfig, ClientError, Connection};
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::{Absence, Refusal};
-use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use logbus_wire::schema::Request;
 
 pub use envelope::{EnvelopeError, Enveloped, enclose, sender};
@@ -95,6 +97,14 @@ fn connection_failed(address: &str, why: &ClientError) -> Refusal {
     unavailable(format!("The controller at {address} did not respond: {why}"))
 }
 
+fn no_longer_active(id: BrokerId) -> Refusal {
+    unavailable(format!("Node {id} is no longer the active controller."))
+}
+
+fn malformed_response(address: &str, why: &EnvelopeError) -> Refusal {
+    unavailable(format!("The controller at {address} sent a malformed response: {why}"))
+}
+
 impl ControllerLink {
     /// Creates a link. `local` is the controller of this process, if it has that role. `timeout` applies to each
     /// request.
@@ -153,18 +163,16 @@ impl ControllerLink {
         }
     }
 
-    fn connection<'a>(
-        &'a self,
-        address: &'a str,
-        is_heartbeat: bool,
-    ) -> BoxFuture<'a, Result<Connection, ClientError>> {
+    fn connection<'a>(&'a self, address: &'a str, api: ApiKey) -> BoxFuture<'a, Result<Connection, Refusal>> {
         Box::pin(async move {
+            let is_heartbeat = api == ApiKey::BrokerHeartbeat;
             let slot = if is_heartbeat { &self.inner.heartbeat_connection } else { &self.inner.connection };
             let mut slot = slot.lock().await;
             if let Some(connection) = slot.as_ref().filter(|c| !c.is_closed() && c.address() == address) {
                 return Ok(connection.clone());
             }
-            let connection = Connection::open(address, &self.inner.client).await?;
+            let opened = Connection::open(address, &self.inner.client).await;
+            let connection = opened.map_err(|error| connection_failed(address, &error))?;
             *slot = Some(connection.clone());
             Ok(connection)
         })
@@ -185,63 +193,40 @@ impl ControllerLink {
         H: Fn(Controller, R) -> Deciding<R::Response>,
         C: Fn(&R::Response) -> i16,
     {
-        let deadline = Instant::now() + timeout;
-        let mut leadership = self.leadership();
+        let mut retries = Retries::new(self, mode, timeout);
         loop {
-            leadership.borrow_and_update();
-            let refusal = match self.locate() {
+            let refusal = match retries.locate() {
                 ControllerLocation::Local(controller) => {
                     match self.while_leader(controller.node_id(), handle_local(controller, request.clone())).await {
-                        Err(refusal) if refusal.code == ErrorCode::NotController => refusal,
-                        outcome => return outcome,
+                        Ok(reply) => return Ok(reply),
+                        Err(refusal) => refusal,
                     }
                 }
                 ControllerLocation::Remote(id, address) => {
-                    match self.while_leader(id, self.send(mode, &address, &request)).await {
-                        Ok(response) if code(&response) == ErrorCode::NotController.code() => {
-                            unavailable(format!("Node {id} is no longer the active controller."))
-                        }
+                    match self.while_leader(id, Box::pin(self.send(mode, &address, &request))).await {
+                        Ok(response) if code(&response) == ErrorCode::NotController.code() => no_longer_active(id),
                         Ok(response) => return Ok(ControllerReply { answer: response, offset: Offset::NONE }),
-                        Err(refusal) if refusal.code == ErrorCode::NotController => refusal,
-                        Err(refusal) => return Err(refusal),
+                        Err(refusal) => refusal,
                     }
                 }
                 ControllerLocation::Unknown => self.no_active_controller(),
             };
-            self.back_off(mode, deadline, &mut leadership, refusal).await?;
-        }
-    }
-
-    /// Waits before a retry, or returns the last error if the deadline has passed.
-    async fn back_off(
-        &self,
-        mode: SendMode<'_>,
-        deadline: Instant,
-        leadership: &mut watch::Receiver<Leadership>,
-        refusal: Refusal,
-    ) -> Result<(), Refusal> {
-        let now = Instant::now();
-        if now >= deadline {
-            return Err(self.timed_out(mode, refusal));
-        }
-        tokio::select! {
-            changed = leadership.changed() => changed.map_err(|_| refusal),
-            () = tokio::time::sleep_until(deadline.min(now + RETRY_BACKOFF)) => Ok(()),
+            retries.back_off(refusal).await?;
         }
     }
 
     /// Waits for a response, but gives up when the node loses leadership. It may be hung or partitioned, and then would
     /// never respond.
-    async fn while_leader<A>(
+    fn while_leader<A>(
         &self,
         id: BrokerId,
-        response: impl Future<Output = Result<A, Refusal>>,
-    ) -> Result<A, Refusal> {
-        tokio::select! {
-            biased;
-            answer = response => answer,
-            refusal = self.leadership_lost(id) => Err(refusal),
-        }
+        mut response: Pin<Box<impl Future<Output = Result<A, Refusal>> + ?Sized>>,
+    ) -> impl Future<Output = Result<A, Refusal>> {
+        let mut lost = self.leadership_lost(id);
+        poll_fn(move |context| match response.as_mut().poll(context) {
+            Poll::Pending => lost.as_mut().poll(context).map(Err),
+            ready @ Poll::Ready(_) => ready,
+        })
     }
 
     /// Resolves when a node loses leadership. Boxed so that it is compiled once rather than for every request type.
@@ -263,23 +248,74 @@ impl ControllerLink {
     }
 
     async fn send<R: Request>(&self, mode: SendMode<'_>, address: &str, request: &R) -> Result<R::Response, Refusal> {
-        let lost = |e: ClientError| connection_failed(address, &e);
-        let connection = self.connection(address, R::KEY == BrokerHeartbeatRequest::KEY).await.map_err(lost)?;
-        match mode {
-            SendMode::Direct => connection.send(request).await.map_err(lost),
-            SendMode::Forwarded(origin, max_version) => {
-                let version = connection.version_of::<R>().map_err(lost)?.min(max_version);
-                // During a migration, the controller may run an older release of Kafka.
-                let too_old = |error: ClientError| Refusal::new(ErrorCode::UnsupportedVersion, error.to_string());
-                connection.check_fields(request).map_err(too_old)?;
-                let wrapped = envelope::wrap(origin, request, version);
-                let response = connection.send_within(&wrapped, FORWARD_TIMEOUT).await.map_err(lost)?;
-                if response.error_code != 0 {
-                    return Err(Refusal::bare(ErrorCode::from_code(response.error_code)));
-                }
-                envelope::unwrap::<R>(response, version)
-                    .map_err(|e| unavailable(format!("The controller at {address} sent a malformed response: {e}")))
-            }
+        let connection = self.connection(address, R::KEY).await?;
+        let SendMode::Forwarded(origin, max_version) = mode else {
+            return connection.send(request).await.map_err(|error| connection_failed(address, &error));
+        };
+        let version = version_to_forward(&connection, connection.version_of::<R>(), connection.check_fields(request))?;
+        let version = version.min(max_version);
+        let response = send_envelope(&connection, envelope::wrap(origin, request, version)).await?;
+        envelope::unwrap::<R>(response, version).map_err(|error| malformed_response(address, &error))
+    }
+}
+
+/// Returns the negotiated version of a request, if the controller supports the request and the fields that it sets.
+fn version_to_forward(
+    connection: &Connection,
+    version: Result<i16, ClientError>,
+    fields: Result<(), ClientError>,
+) -> Result<i16, Refusal> {
+    let version = version.map_err(|error| connection_failed(connection.address(), &error))?;
+    // During a migration, the controller may run an older release of Kafka.
+    fields.map_err(|error| Refusal::new(ErrorCode::UnsupportedVersion, error.to_string()))?;
+    Ok(version)
+}
+
+fn send_envelope(
+    connection: &Connection,
+    envelope: EnvelopeRequest,
+) -> BoxFuture<'_, Result<EnvelopeResponse, Refusal>> {
+    Box::pin(async move {
+        let sent = connection.send_within(&envelope, FORWARD_TIMEOUT).await;
+        let response = sent.map_err(|error| connection_failed(connection.address(), &error))?;
+        if response.error_code != 0 {
+            return Err(Refusal::bare(ErrorCode::from_code(response.error_code)));
+        }
+        Ok(response)
+    })
+}
+
+/// The retries of one request, compiled once for all request types.
+struct Retries<'a> {
+    link: &'a ControllerLink,
+    mode: SendMode<'a>,
+    deadline: Instant,
+    leadership: watch::Receiver<Leadership>,
+}
+
+impl<'a> Retries<'a> {
+    fn new(link: &'a ControllerLink, mode: SendMode<'a>, timeout: Duration) -> Retries<'a> {
+        Retries { link, mode, deadline: Instant::now() + timeout, leadership: link.leadership() }
+    }
+
+    /// Returns where to send the next attempt.
+    fn locate(&mut self) -> ControllerLocation {
+        self.leadership.borrow_and_update();
+        self.link.locate()
+    }
+
+    /// Waits before a retry. Fails if the error is not retriable or the deadline has passed.
+    async fn back_off(&mut self, refusal: Refusal) -> Result<(), Refusal> {
+        if refusal.code != ErrorCode::NotController {
+            return Err(refusal);
+        }
+        let now = Instant::now();
+        if now >= self.deadline {
+            return Err(self.link.timed_out(self.mode, refusal));
+        }
+        tokio::select! {
+            changed = self.leadership.changed() => changed.map_err(|_| refusal),
+            () = tokio::time::sleep_until(self.deadline.min(now + RETRY_BACKOFF)) => Ok(()),
         }
     }
 }

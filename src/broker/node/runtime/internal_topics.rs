@@ -94,7 +94,7 @@ pub(crate) fn request_creation(broker: &Arc<Broker>, topic: &str) {
         api: None,
     };
     let (broker, topic) = (Arc::clone(broker), topic.to_owned());
-    tokio::spawn(async move {
+    logbus_tasks::spawn(async move {
         let request = CreateTopicsRequest { topics: vec![spec], timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
         let result = broker.controller.forward(&origin, request).await;
         match result.map(|a| a.answer.topics.into_iter().next()) {

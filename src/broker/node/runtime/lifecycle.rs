@@ -68,6 +68,7 @@ impl Lifecycle {
             wake: Notify::new(),
             replicas,
         });
+        #[allow(clippy::disallowed_methods)] // the public signature has tokio's handle
         let task = tokio::spawn(Arc::clone(&lifecycle).run(settings, controller, metadata));
         (lifecycle, task)
     }

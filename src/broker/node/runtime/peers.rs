@@ -13,13 +13,14 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
-use self::pool::Pool;
+use self::pool::{Lease, Pool};
 
 use super::metadata::MetadataCache;
 use logbus_client::{ClientConfig, ClientError, Connection, Security};
 use logbus_config::BrokerConfig;
 use logbus_credentials::{Certificate, ListenerTls};
 use logbus_model::{BrokerId, address};
+use logbus_wire::api::ApiKey;
 use logbus_wire::schema::Request;
 
 /// The TLS state of this node's listeners, by name. An entry is replaced when its certificate is reloaded.
@@ -88,6 +89,21 @@ impl Peers {
         subject: impl Hash,
         request: &R,
     ) -> Result<R::Response, ClientError> {
+        let mut hasher = DefaultHasher::new();
+        subject.hash(&mut hasher);
+        let (lease, connection) = self.lease(id, R::KEY, hasher.finish()).await?;
+        let response = connection.send(request).await?;
+        lease.release();
+        Ok(response)
+    }
+
+    /// Leases a connection to a broker, and opens it if it is new.
+    async fn lease(
+        &self,
+        id: BrokerId,
+        api: ApiKey,
+        subject: u64,
+    ) -> Result<(Lease<Connection>, Connection), ClientError> {
         let endpoint = {
             let image = self.metadata.peek();
             let endpoint = image.broker(id).and_then(|broker| broker.endpoint(&self.listener));
@@ -100,13 +116,10 @@ impl Peers {
             )],
         };
         let endpoint = endpoint.ok_or_else(unknown)?;
-        let mut hasher = DefaultHasher::new();
-        subject.hash(&mut hasher);
         let is_usable = |connection: &Connection| !connection.is_closed() && connection.address() == endpoint;
-        let lease = self.connections.lock().entry((id, R::KEY.code())).or_default().lease(hasher.finish(), is_usable);
-        let connection = lease.connection().get_or_try_init(|| Connection::open(&endpoint, &self.client)).await?;
-        let response = connection.send(request).await?;
-        lease.release();
-        Ok(response)
+        let lease = self.connections.lock().entry((id, api.code())).or_default().lease(subject, is_usable);
+        let open = || Connection::open(&endpoint, &self.client);
+        let connection = lease.connection().get_or_try_init(open).await?.clone();
+        Ok((lease, connection))
     }
 }

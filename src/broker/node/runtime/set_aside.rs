@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::runtime::Handle;
 use tracing::debug;
 
 use self::confirmation::confirm_with_leader;
 use super::broker::Broker;
 use super::pending_maintenance::PartitionKey;
-use logbus_model::{BrokerId, TimestampMs};
+use crate::runtime::join::join_all;
+use logbus_model::{BrokerId, SortRows as _, TimestampMs};
 use logbus_removal::{Conclusion, Order};
 use logbus_set_aside::{Entry, follow_log_start, rules};
 use logbus_state::metadata::MetadataImage;
@@ -80,9 +80,10 @@ async fn log_starts(
     let state_of = |key: &PartitionKey| image.topic_by_id(key.0)?.partition(key.1);
     let mut by_leader: BTreeMap<BrokerId, Vec<PartitionKey>> = BTreeMap::new();
     for (key, state) in keys.iter().filter_map(|key| Some((key, state_of(key)?))) {
-        by_leader.entry(state.leader).or_default().push(*key);
+        if state.leader != BrokerId::NONE {
+            by_leader.entry(state.leader).or_default().push(*key);
+        }
     }
-    by_leader.remove(&BrokerId::NONE);
     let requests = by_leader.iter().map(|(leader, keys)| starts_at(broker, image, *leader, keys));
     let mut starts: Vec<(PartitionKey, i64)> = join_all(requests).await.concat();
     starts.retain(|(_, start)| *start > 0);
@@ -91,7 +92,7 @@ async fn log_starts(
     // A former replica may hold the record of a loss.
     let mut brokers = Vec::from_iter(image.brokers().map(|other| other.id).filter(|id| image.is_active(*id)));
     brokers.push(broker.id);
-    brokers.sort_unstable();
+    brokers.sort_rows();
     brokers.dedup();
     brokers.retain(|_| !starts.is_empty());
     let responses = join_all(brokers.iter().map(|id| notices_of(broker, *id))).await;

@@ -58,7 +58,10 @@ impl ShareCoordinator {
             broker: Arc::downgrade(broker),
             creation_requested: Mutex::new(None),
         });
-        tokio::spawn(pruning::run(Arc::downgrade(broker), millis("share.coordinator.state.topic.prune.interval.ms")));
+        logbus_tasks::spawn(pruning::run(
+            Arc::downgrade(broker),
+            millis("share.coordinator.state.topic.prune.interval.ms"),
+        ));
     }
 
     /// Returns the broker, unless it has stopped.
@@ -77,7 +80,7 @@ impl ShareCoordinator {
         let has_caught_up = self.broker().is_some_and(|broker| broker.replicas.has_started());
         if has_caught_up && !update.changes.deleted_topics(&update.old, &update.new).is_empty() {
             for shard in self.engine.live_shards().1 {
-                tokio::spawn(async move { shard.execute(|shard, _| shard.remove_deleted_topics()).await });
+                logbus_tasks::spawn(async move { shard.execute(|shard, _| shard.remove_deleted_topics()).await });
             }
         }
     }

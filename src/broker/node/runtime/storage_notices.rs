@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::broker::Broker;
 use super::partition::Partition;
+use logbus_model::SortRows as _;
 use logbus_set_aside::Entry;
 use logbus_wire::messages::describe_load::StorageNotice;
 
@@ -30,7 +31,7 @@ impl Broker {
         let mut notices: Vec<_> = entries.iter().filter_map(|entry| of_set_aside(entry, retention_ms)).collect();
         notices.extend(self.replicas.all().iter().filter_map(|partition| of_corruption(partition)));
         notices.extend(self.replicas.tiering().into_iter().flat_map(|tiering| tiering.notices()));
-        notices.sort_by_key(|notice| std::cmp::Reverse(notice.since_ms));
+        notices.sort_rows_by_key(|notice| std::cmp::Reverse(notice.since_ms));
         notices
     }
 }

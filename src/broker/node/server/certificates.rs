@@ -152,7 +152,7 @@ impl Certificates {
         drop(image);
         loop {
             let config = broker.in_force.load_full();
-            let reloaded = tokio::task::spawn_blocking(move || {
+            let reloaded = logbus_tasks::spawn_blocking(move || {
                 self.reload_if_changed(&config, true);
                 self
             });

@@ -108,8 +108,11 @@ pub(super) async fn assemble(
     });
     broker.configure_directories(&broker.metadata.peek());
     ShareCoordinator::start(&broker);
-    tokio::spawn(clients::run(Arc::downgrade(&broker.metrics)));
+    logbus_tasks::spawn(clients::run(Arc::downgrade(&broker.metrics)));
     let weak_broker = Arc::downgrade(&broker);
-    broker.transactions.engine().on_served(move |shard| drop(tokio::spawn(end_decided(weak_broker.clone(), shard))));
+    broker
+        .transactions
+        .engine()
+        .on_served(move |shard| drop(logbus_tasks::spawn(end_decided(weak_broker.clone(), shard))));
     Ok(broker)
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tracing::info;
 
 use super::certificates::Certificates;
@@ -14,6 +13,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::config_rules::with_dynamic;
 use crate::runtime::peers::ListenersTls;
 use logbus_task_group::TaskGroup;
+use logbus_tasks::JoinHandle;
 
 /// The listeners of a node, and the limits and certificates that they share.
 pub(super) struct Listeners {
@@ -31,12 +31,12 @@ impl Listeners {
         let config = &broker.config;
         let page_cache = broker.replicas.page_cache().cloned();
         let context = Arc::new(NetContext::new(connection_limits(config), Arc::clone(&broker.metrics), page_cache));
-        tokio::spawn(follow_connection_limits(Arc::clone(broker), Arc::clone(&context)));
+        logbus_tasks::spawn(follow_connection_limits(Arc::clone(broker), Arc::clone(&context)));
         // Apply dynamic TLS configs before the first connection, because they override the properties file.
         certificates.reload_if_changed(&with_dynamic(config, &broker.metadata.peek(), broker.id), false);
         broker.peers.set_listener_tls(certificates.all());
         let tls = certificates.all();
-        tokio::spawn(certificates.watch(Arc::clone(broker)));
+        logbus_tasks::spawn(certificates.watch(Arc::clone(broker)));
         let kernel_tls = if config.ssl_ktls_enable() && !tls.is_empty() { KernelTls::probe() } else { None };
         if kernel_tls.is_some() {
             info!("using kernel TLS (kTLS) for outgoing TLS 1.3 data");
@@ -54,7 +54,7 @@ impl Listeners {
                 .with_kernel_tls(self.kernel_tls)
                 .with_task_group(task_group.cloned());
             let (broker, context) = (Arc::clone(&self.broker), Arc::clone(&self.context));
-            self.tasks.push(tokio::spawn(listener.run(broker, context, self.stop.subscribe())));
+            self.tasks.push(logbus_tasks::spawn(listener.run(broker, context, self.stop.subscribe())));
         }
     }
 

@@ -85,19 +85,23 @@ impl MetadataPlane {
         let (local, registration) = is_controller.then(start_controller).unzip();
         let timeout = Duration::from_millis(u64::try_from(config.broker_session_timeout_ms() / 2).unwrap_or(4500));
         let controller = ControllerLink::open(local, Arc::clone(&quorum), to_controllers, config.node_id(), timeout);
-        tokio::spawn(controller.clone().monitor_outages());
+        logbus_tasks::spawn(controller.clone().monitor_outages());
         Ok((MetadataPlane { quorum, metadata, controller, settings, registration }, history))
     }
 
     /// Keeps a controller's registration and its entry in the voter set current.
     pub(super) fn register_controller(&self, config: &BrokerConfig) {
         let Some(own) = &self.registration else { return };
-        tokio::spawn(self.controller.clone().keep_vote(own_vote(config, &self.settings, own)));
+        logbus_tasks::spawn(self.controller.clone().keep_vote(own_vote(config, &self.settings, own)));
         if let Some(voter) = static_voter_entry(&self.settings) {
             let cluster_id = self.settings.cluster_id.clone();
-            tokio::spawn(self.controller.clone().report_directory_id(voter, cluster_id, Arc::clone(&self.metadata)));
+            logbus_tasks::spawn(self.controller.clone().report_directory_id(
+                voter,
+                cluster_id,
+                Arc::clone(&self.metadata),
+            ));
         }
-        tokio::spawn(self.controller.clone().keep_registered(own.clone(), Arc::clone(&self.metadata)));
+        logbus_tasks::spawn(self.controller.clone().keep_registered(own.clone(), Arc::clone(&self.metadata)));
     }
 
     /// Returns the advertised `host:port` of each controller listener.

@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
@@ -21,6 +20,7 @@ use crate::runtime::log_dirs::LogDir;
 use logbus_log::files::record_disk_failure;
 use logbus_model::plural;
 use logbus_state::node_health::{DiskState, ExitReason, ExitRules, NodeDirectory, NodeStatus};
+use logbus_tasks::spawn_blocking;
 
 const TICK: Duration = Duration::from_secs(1);
 /// How long a failed broker tries to move its leaderships. Without that, they move when it is fenced.
@@ -74,7 +74,7 @@ impl Supervisor {
             registering_for: Duration::ZERO,
             logged_status: NodeStatus::Ready,
         };
-        tokio::spawn(supervisor.run());
+        logbus_tasks::spawn(supervisor.run());
         Ok(())
     }
 

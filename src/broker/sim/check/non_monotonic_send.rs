@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::super::history::{Client, Part};
 use super::history_index::{HistoryIndex, Sent};
 use super::{Anomaly, Finding};
+use logbus_model::SortRows as _;
 
 pub(super) fn find(index: &HistoryIndex<'_>, found: &mut Vec<Finding>) {
     if !index.history.setup.idempotent {
@@ -19,7 +20,7 @@ pub(super) fn find(index: &HistoryIndex<'_>, found: &mut Vec<Finding>) {
         }
     }
     for ((_, part), mut sends) in by_producer {
-        sends.sort_by_key(|(sent, _)| sent.seq);
+        sends.sort_rows_by_key(|(sent, _)| sent.seq);
         let mut highest: Option<(&Sent, i64)> = None;
         for (sent, offset) in sends {
             match highest {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use super::super::history::{Client, Event, Part};
 use super::history_index::{HistoryIndex, SendOutcome, Sent};
 use super::{Anomaly, Finding};
+use logbus_model::SortRows as _;
 
 /// The highest start and end offsets reported so far, each with its entry.
 type Highest = [Option<(i64, usize)>; 2];
@@ -55,8 +56,8 @@ fn find_reused_offsets(index: &HistoryIndex<'_>, cuts: &[usize], found: &mut Vec
     }
     for (part, mut acked) in outcomes {
         let mut started: Vec<_> = acked.clone();
-        acked.sort_by_key(|(outcome, ..)| *outcome);
-        started.sort_by_key(|(.., sent)| sent.entry);
+        acked.sort_rows_by_key(|(outcome, ..)| *outcome);
+        started.sort_rows_by_key(|(.., sent)| sent.entry);
         let mut earlier = acked.into_iter().peekable();
         let mut highest: Option<(usize, i64, &Sent)> = None;
         for (outcome, offset, sent) in started {

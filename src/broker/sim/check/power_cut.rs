@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use super::super::history::{Event, Part};
 use super::history_index::{HistoryIndex, SendOutcome};
+use logbus_model::CollectRows as _;
 
 /// An acknowledgement or a read that places a record at an offset.
 struct Witness {
@@ -50,7 +51,7 @@ pub(super) fn remove_allowed_losses(index: &mut HistoryIndex<'_>, window: Durati
             && !leaves_gap(index, witness)
     };
     let gone: BTreeSet<(u64, usize)> =
-        gone.iter().filter(|witness| may_be_gone(witness)).map(|witness| (witness.value, witness.entry)).collect();
+        gone.iter().filter(|witness| may_be_gone(witness)).map(|witness| (witness.value, witness.entry)).to_set();
     for sent in &mut index.sends {
         if sent.outcome.is_some_and(|outcome| gone.contains(&(sent.value, outcome))) {
             (sent.status, sent.offset) = (SendOutcome::Unknown, None);
@@ -59,7 +60,7 @@ pub(super) fn remove_allowed_losses(index: &mut HistoryIndex<'_>, window: Durati
     index.observations.retain(|sighting| !gone.contains(&(sighting.seen.value, sighting.entry)));
     index.sort();
     remove_allowed_duplicates(index, &cuts);
-    gone.iter().map(|(value, _)| value).collect::<BTreeSet<_>>().len()
+    gone.iter().map(|(value, _)| value).to_set().len()
 }
 
 /// Keeps only the first copy of each send that was in flight during a power cut.

@@ -6,7 +6,7 @@ use super::directories::{has_no_directory_left, heartbeat_directories};
 use super::handover::{Departure, elect_leaderless, handover};
 use super::sessions::BrokerSessions;
 use crate::metadata::{BrokerRegistration, DirectoryId, METADATA_VERSION_FEATURE, MetadataChanges, MetadataImage};
-use logbus_model::{BrokerId, ErrorCode, Offset, TimestampMs, Uuid};
+use logbus_model::{BrokerId, ErrorCode, Offset, SortRows as _, TimestampMs, Uuid};
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 use logbus_wire::records::metadata::{
@@ -107,7 +107,7 @@ fn check_directories(image: &MetadataImage, id: BrokerId, dirs: &[Uuid]) -> Resu
         return invalid("Reserved directory ID in request".to_owned());
     }
     let mut sorted = dirs.to_vec();
-    sorted.sort();
+    sorted.sort_rows();
     if sorted.windows(2).any(|pair| pair[0] == pair[1]) {
         return invalid("Duplicate directory ID in request".to_owned());
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use crate::metadata::QuotaEntity;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode, SortRows as _};
 use logbus_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasRequestEntryData, AlterClientQuotasResponse,
     AlterClientQuotasResponseEntityData, AlterClientQuotasResponseEntryData,
@@ -86,13 +86,13 @@ pub fn alter_client_quotas(
 /// Returns the entry's quota entity. If an entity type is repeated, the last name wins.
 fn parse_entity(entry: &AlterClientQuotasRequestEntryData) -> QuotaEntity {
     let parts = entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone()));
-    parts.collect::<BTreeMap<String, Option<String>>>().into_iter().collect()
+    parts.to_map().into_iter().collect()
 }
 
 /// Formats an entity as `ClientQuotaEntity.toString` does.
 fn format_entity(entity: &QuotaEntity) -> String {
     let mut parts: Vec<&(String, Option<String>)> = entity.iter().collect();
-    parts.sort_by_key(|(kind, _)| ENTITY_TYPES.iter().position(|known| known == kind));
+    parts.sort_rows_by_key(|(kind, _)| ENTITY_TYPES.iter().position(|known| known == kind));
     let part = |(kind, name): &&(String, Option<String>)| format!("{kind}={}", name.as_deref().unwrap_or("null"));
     format!("ClientQuotaEntity(entries={{{}}})", parts.iter().map(part).collect::<Vec<_>>().join(", "))
 }

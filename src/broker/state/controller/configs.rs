@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::decision::{Context, Decision, Refusal};
 use super::min_isr::partition_changes;
 use crate::metadata::{ConfigKind, ConfigResource, ELR_FEATURE};
-use logbus_model::{BrokerId, ErrorCode, TopicName};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, TopicName};
 use logbus_wire::records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord};
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -88,7 +88,7 @@ pub fn alter_configs(
 }
 
 fn legacy_edits(ctx: &Context<'_>, change: &AlterConfigs) -> Vec<ConfigEdit> {
-    let named: BTreeSet<&str> = change.edits.iter().map(|edit| edit.name.as_str()).collect();
+    let named: BTreeSet<&str> = change.edits.iter().map(|edit| edit.name.as_str()).to_set();
     let current = ctx.image.config(&change.resource).into_iter().flat_map(|values| values.keys());
     let deletions = current.filter(|name| !named.contains(name.as_str())).map(|name| ConfigEdit {
         name: name.clone(),

@@ -5,7 +5,7 @@ use super::decision::{Context, Decision, Refusal};
 use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::{PartitionEdit, Target};
 use crate::metadata::{BrokerRegistration, DirectoryId, PartitionImage};
-use logbus_model::{BrokerId, ErrorCode, Uuid};
+use logbus_model::{BrokerId, ErrorCode, SortRows as _, Uuid};
 use logbus_wire::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, AssignReplicasToDirsResponseDirectoryData,
     AssignReplicasToDirsResponsePartitionData, AssignReplicasToDirsResponseTopicData,
@@ -100,7 +100,7 @@ pub(super) fn heartbeat_directories(
     if let Some(cordoned) = cordoned.filter(|_| features.cordons_directories()) {
         let sorted = |dirs: &[Uuid]| {
             let mut dirs = dirs.to_vec();
-            dirs.sort();
+            dirs.sort_rows();
             dirs
         };
         if sorted(cordoned) != sorted(broker.cordoned_log_dirs.as_deref().unwrap_or_default()) {

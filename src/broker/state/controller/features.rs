@@ -6,7 +6,7 @@ use super::decision::{Context, Decision, Refusal};
 use crate::metadata::{
     ConfigKind, ConfigResource, ELR_FEATURE, KRAFT_FEATURE, METADATA_VERSION_FEATURE, MetadataImage, supported_feature,
 };
-use logbus_model::{BrokerId, ErrorCode};
+use logbus_model::{BrokerId, ErrorCode, SortRows as _};
 use logbus_wire::messages::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
@@ -246,7 +246,7 @@ fn add_elr_safety_records(ctx: &Context<'_>, records: &mut Vec<MetadataRecord>) 
         })
         .map(|(resource, _)| resource.name.to_string())
         .collect();
-    overrides.sort();
+    overrides.sort_rows();
     records.extend(overrides.into_iter().map(|name| set(name, None)));
 }
 

@@ -7,7 +7,7 @@ use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::{Election, PartitionEdit, Target};
 use super::partitions::default_directory;
 use crate::metadata::{MetadataImage, PartitionImage, Replicas, TopicImage};
-use logbus_model::{BrokerId, ErrorCode, PartitionId, Uuid};
+use logbus_model::{BrokerId, ErrorCode, PartitionId, SortRows as _, Uuid};
 use logbus_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult, TopicPartitions,
 };
@@ -50,7 +50,7 @@ pub fn elect_leaders(
             .collect(),
         None => {
             let mut topics: Vec<&TopicImage> = ctx.image.topics().map(|topic| &**topic).collect();
-            topics.sort_by(|a, b| a.name.cmp(&b.name));
+            topics.sort_rows_by(|a, b| a.name.cmp(&b.name));
             let all = topics.into_iter().map(|topic| {
                 let mut elections = TopicElections::new(ctx, topic.name.as_str(), Some(topic));
                 let results = topic.iter().map(|(index, _)| elections.elect(index, election, &mut records));

@@ -5,7 +5,7 @@
 
 use super::decision::Refusal;
 use crate::metadata::Replicas;
-use logbus_model::{BrokerId, ErrorCode};
+use logbus_model::{BrokerId, ErrorCode, SortRows as _};
 
 /// A broker that replicas may be placed on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,7 +107,7 @@ impl Placer {
             total += 1;
             unfenced += usize::from(!broker.fenced);
         }
-        racks.sort_by(|a, b| a.name.cmp(&b.name));
+        racks.sort_rows_by(|a, b| a.name.cmp(&b.name));
         for ring in racks.iter_mut().flat_map(|rack| [&mut rack.fenced, &mut rack.unfenced]) {
             ring.brokers.sort();
             ring.start = rng.below(ring.brokers.len());

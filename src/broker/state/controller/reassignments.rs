@@ -11,7 +11,7 @@ use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::Target;
 use super::partitions::{default_directory, validate_manual_assignment};
 use crate::metadata::{MetadataImage, PartitionImage, Replicas, TopicImage};
-use logbus_model::{BrokerId, ErrorCode, PartitionId};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, PartitionId, SortRows as _};
 use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -88,7 +88,7 @@ fn alter_reassignment(
 
 /// Returns the brokers in `ids` but not in `others`, in ascending order as Kafka writes them.
 fn difference(ids: &[BrokerId], others: &[BrokerId]) -> Replicas {
-    let rest: BTreeSet<BrokerId> = ids.iter().copied().filter(|id| !others.contains(id)).collect();
+    let rest: BTreeSet<BrokerId> = ids.iter().copied().filter(|id| !others.contains(id)).to_set();
     rest.into_iter().collect()
 }
 
@@ -191,7 +191,7 @@ pub fn list_partition_reassignments(
         }
     };
     topics.retain(|topic| !topic.partitions.is_empty());
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    topics.sort_rows_by(|a, b| a.name.cmp(&b.name));
     ListPartitionReassignmentsResponse { error_message: None, topics, ..ListPartitionReassignmentsResponse::default() }
 }
 

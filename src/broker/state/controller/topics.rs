@@ -8,7 +8,7 @@ use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use super::partitions::{active_replicas, new_partition, placer, validate_manual_assignment};
 use super::placement::topic_seeds;
 use crate::metadata::{ConfigResource, MetadataImage, Replicas};
-use logbus_model::{BrokerId, ErrorCode, TopicName, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, TopicName, Uuid};
 use logbus_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -49,12 +49,12 @@ type Collisions<'a> = BTreeMap<CollisionKey<'a>, &'a str>;
 /// `_`.
 fn find_collisions<'a>(image: &'a MetadataImage, request: &'a CreateTopicsRequest) -> Collisions<'a> {
     let names = request.topics.iter().map(|topic| topic.name.as_str());
-    let wanted: BTreeSet<CollisionKey<'_>> = names.filter(|name| name.contains(['.', '_'])).map(CollisionKey).collect();
+    let wanted: BTreeSet<CollisionKey<'_>> = names.filter(|name| name.contains(['.', '_'])).map(CollisionKey).to_set();
     if wanted.is_empty() {
         return Collisions::new();
     }
     let existing = image.topics().map(|topic| topic.name.as_str());
-    existing.filter(|name| wanted.contains(&CollisionKey(name))).map(|name| (CollisionKey(name), name)).collect()
+    existing.filter(|name| wanted.contains(&CollisionKey(name))).map(|name| (CollisionKey(name), name)).to_map()
 }
 
 /// Handles a CreateTopics request. `new_id` generates topic IDs, and `seed` randomizes replica placement.
@@ -70,7 +70,7 @@ pub fn create_topics(
     }
     let mut names = BTreeSet::new();
     let duplicates: BTreeSet<&str> =
-        request.topics.iter().map(|t| t.name.as_str()).filter(|name| !names.insert(*name)).collect();
+        request.topics.iter().map(|t| t.name.as_str()).filter(|name| !names.insert(*name)).to_set();
     let mut records = Vec::new();
     let mut results = Vec::new();
     let mut taken = find_collisions(ctx.image, request);
@@ -106,7 +106,7 @@ fn total_partitions(ctx: &Context<'_>, request: &CreateTopicsRequest) -> i64 {
 
 /// Fails every topic of a request that is too large as a whole.
 fn reject_all(request: &CreateTopicsRequest, refusal: &Refusal) -> Decision<CreateTopicsResponse> {
-    let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
+    let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).to_set();
     let topics = names.into_iter().map(|name| error_result(name, refusal)).collect();
     Decision::only(CreateTopicsResponse { topics, ..CreateTopicsResponse::default() })
 }
@@ -184,7 +184,7 @@ fn overrides(topic: &CreatableTopic) -> Result<BTreeMap<String, String>, Refusal
         let text = format!("Null value not supported for topic configs: {}", nulls.join(","));
         return Err(Refusal::new(ErrorCode::InvalidConfig, text));
     }
-    Ok(topic.configs.iter().filter_map(|c| Some((c.name.clone(), c.value.clone()?))).collect())
+    Ok(topic.configs.iter().filter_map(|c| Some((c.name.clone(), c.value.clone()?))).to_map())
 }
 
 type Assignment = Vec<(Replicas, Replicas)>;

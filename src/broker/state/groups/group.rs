@@ -16,7 +16,7 @@ use super::replacement::Replacement;
 use super::subscription::{self, CONSUMER};
 use super::timer::{Timer, Timers};
 use crate::coordinator::{Lease, Millis, Now, Token};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 
 /// The state of a classic group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -315,7 +315,7 @@ impl Group {
     pub(super) fn select_protocol(&self) -> Option<Arc<str>> {
         let all = self.members.len();
         let candidates: BTreeSet<Arc<str>> =
-            self.protocol_counts.iter().filter(|(_, count)| **count == all).map(|(name, _)| name.clone()).collect();
+            self.protocol_counts.iter().filter(|(_, count)| **count == all).map(|(name, _)| name.clone()).to_set();
         let mut votes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
         for vote in self.members.values().filter_map(|m| m.vote(&candidates)) {
             *votes.entry(vote).or_default() += 1;

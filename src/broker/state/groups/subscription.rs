@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::command::Protocol;
 use crate::metadata::MetadataImage;
-use logbus_model::{PartitionId, Uuid};
+use logbus_model::{CollectRows as _, PartitionId, Uuid};
 use logbus_wire::codec::Reader;
 use logbus_wire::records::consumer_assignment::{ConsumerProtocolAssignment, TopicPartition};
 use logbus_wire::records::consumer_protocol::ConsumerProtocolSubscription;
@@ -27,7 +27,7 @@ fn read<M: Message>(bytes: &Bytes, max_version: i16) -> Option<M> {
 
 /// Returns the topics in a member's metadata. Every version starts like version 0, so only that is parsed.
 pub(super) fn topics(metadata: &Bytes) -> Option<BTreeSet<String>> {
-    read(metadata, 0).map(|subscription: ConsumerProtocolSubscription| subscription.topics.into_iter().collect())
+    read(metadata, 0).map(|subscription: ConsumerProtocolSubscription| subscription.topics.into_iter().to_set())
 }
 
 pub(super) fn parse(metadata: &Bytes) -> Option<ConsumerProtocolSubscription> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::apply::ApplyError;
 use super::changes::MetadataChanges;
 use super::image::{LogPosition, MetadataImage};
-use logbus_model::{LeaderEpoch, Offset};
+use logbus_model::{LeaderEpoch, Offset, SortRows as _};
 use logbus_wire::records::metadata::{MetadataRecord, PartitionRecord};
 
 /// A transition from one published image to the next.
@@ -145,7 +145,7 @@ impl MetadataLoader {
 
     fn apply_early_partitions(&mut self) -> Result<(), ApplyError> {
         let mut partitions = std::mem::take(&mut self.early_partitions);
-        partitions.sort_by_key(|partition| partition.partition_id);
+        partitions.sort_rows_by_key(|partition| partition.partition_id);
         partitions.into_iter().try_for_each(|partition| self.working.apply(&partition.into(), &mut self.changes))
     }
 

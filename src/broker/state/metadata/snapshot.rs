@@ -2,6 +2,7 @@
 
 use super::features::METADATA_VERSION_FEATURE;
 use super::image::MetadataImage;
+use logbus_model::SortRows as _;
 use logbus_wire::records::metadata::{
     ClientQuotaRecord, ConfigRecord, EntityData, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, TopicRecord,
     ZkMigrationStateRecord,
@@ -11,7 +12,7 @@ use logbus_wire::records::metadata::{
 pub fn image_records(image: &MetadataImage) -> impl Iterator<Item = MetadataRecord> {
     // `metadata.version` comes first, because it determines the versions of the other records.
     let mut levels: Vec<(&str, i16)> = image.features().iter().collect();
-    levels.sort_by_key(|(name, _)| (*name != METADATA_VERSION_FEATURE, *name));
+    levels.sort_rows_by_key(|(name, _)| (*name != METADATA_VERSION_FEATURE, *name));
     let features = levels.into_iter().map(|(name, feature_level)| {
         MetadataRecord::FeatureLevelRecord(FeatureLevelRecord { name: name.to_owned(), feature_level })
     });

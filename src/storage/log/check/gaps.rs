@@ -9,7 +9,7 @@ use crate::files::{
     FileKind, LEADER_EPOCH_FILE, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, segment_file_name,
 };
 use crate::markers::Marker;
-use logbus_model::Offset;
+use logbus_model::{Offset, SortRows as _};
 
 impl Replica {
     /// Returns the missing offsets, and what remains unknown. `checks` are the results for the segments from `first` on.
@@ -33,7 +33,7 @@ impl Replica {
         if first + checks.len() == self.segments.len() {
             gaps.check_end();
         }
-        gaps.unverified.sort_unstable();
+        gaps.unverified.sort_rows();
         gaps.unverified.dedup();
         (gaps.problems, gaps.unverified)
     }

@@ -9,7 +9,7 @@ use crate::files::{
     MetaProperties, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, RESERVE_FILE, WRITTEN_CHECKPOINT,
     parse_dir_name, read_offsets,
 };
-use logbus_model::{Offset, TopicPartition};
+use logbus_model::{CollectRows as _, Offset, TopicPartition};
 
 /// The checkpoints in the parent of a replica's directory. A copy of a replica usually has none.
 #[derive(Debug, Default)]
@@ -74,10 +74,8 @@ impl LogDir {
     /// checkpoints also list a replica that is being moved here.
     pub fn missing_replicas(&self, found: &[PathBuf]) -> Vec<Problem> {
         let names = found.iter().filter_map(|dir| parse_dir_name(dir.file_name()?.to_str()?));
-        let present: BTreeSet<_> = names
-            .filter(|(_, kind)| matches!(kind, DirKind::Current | DirKind::Future))
-            .map(|(name, _)| name)
-            .collect();
+        let present: BTreeSet<_> =
+            names.filter(|(_, kind)| matches!(kind, DirKind::Current | DirKind::Future)).map(|(name, _)| name).to_set();
         let [log_starts, recovery_points, ..] = &self.offsets;
         let missing = |(partition, end): (&TopicPartition, &Offset)| {
             let (dir, start) =

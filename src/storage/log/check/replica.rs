@@ -11,7 +11,7 @@ use crate::files::{FileKind, LEADER_EPOCH_FILE, parse_file_name, read_leader_epo
 use crate::markers::{Marker, Markers};
 use crate::open::list_file_names;
 use crate::scan::LogEntry;
-use logbus_model::{LeaderEpoch, Offset};
+use logbus_model::{LeaderEpoch, Offset, SortRows as _};
 use logbus_removal::set_aside::Manifest;
 
 /// The longest time that a running broker is expected to take between two renames of a compaction, which it syncs.
@@ -95,7 +95,7 @@ impl Replica {
         let base_of = |name: &String| name.strip_suffix(".log")?.parse().ok().filter(|base| *base >= 0).map(Offset);
         let mut segments: Vec<_> =
             names.iter().filter_map(|name| Some(SegmentFile::alone(&dir.join(name), base_of(name)?))).collect();
-        segments.sort_by_key(|segment| segment.base);
+        segments.sort_rows_by_key(|segment| segment.base);
         for i in 1..segments.len() {
             segments[i - 1].next_base = Some(segments[i].base);
         }
@@ -183,7 +183,7 @@ impl Replica {
 
 fn sorted_file_names(dir: &Path) -> Result<Vec<String>, LogError> {
     let mut names = list_file_names(dir)?;
-    names.sort_unstable();
+    names.sort_rows();
     Ok(names)
 }
 

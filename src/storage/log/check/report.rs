@@ -15,7 +15,7 @@ use crate::append::read_marker;
 use crate::files::{FileKind, PARTITION_METADATA_FILE, read_partition_metadata, segment_file_name};
 use crate::txn_index::AbortedTxn;
 use crate::validity::Bounds;
-use logbus_model::{Offset, ProducerId, Uuid};
+use logbus_model::{Offset, ProducerId, SortRows as _, Uuid};
 
 /// The result of checking a replica.
 #[derive(Clone, Debug, Default)]
@@ -364,7 +364,7 @@ impl Pass<'_> {
             report.unverified.insert(Unverified::LeaderEpochs);
         }
         report.problems.extend(index_problems.into_iter().chain(epochs.problem));
-        report.problems.sort_by_key(|problem| problem.offset);
+        report.problems.sort_rows_by_key(|problem| problem.offset);
         report
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::txn_index::AbortedTxn;
-use logbus_model::ProducerId;
+use logbus_model::{ProducerId, SortRows as _};
 use logbus_wire::batch::{BatchHeader, ControlRecordType};
 
 /// The transaction state at the current batch.
@@ -23,7 +23,7 @@ pub(super) struct Transactions {
 impl Transactions {
     /// Creates the state from the log's aborted transactions, in any order.
     pub(super) fn new(mut aborted: Vec<AbortedTxn>) -> Transactions {
-        aborted.sort_by_key(|txn| std::cmp::Reverse((txn.first_offset, txn.producer_id)));
+        aborted.sort_rows_by_key(|txn| std::cmp::Reverse((txn.first_offset, txn.producer_id)));
         Transactions { aborted, ..Transactions::default() }
     }
 

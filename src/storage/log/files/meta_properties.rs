@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::write_atomically;
 use crate::error::{IoContext, LogError};
-use logbus_model::{BrokerId, Uuid};
+use logbus_model::{BrokerId, SortRows as _, Uuid};
 
 /// The file's name.
 pub const META_PROPERTIES_FILE: &str = "meta.properties";
@@ -95,7 +95,7 @@ impl MetaProperties {
         }
         pairs.extend(self.directory_id.map(|id| ("directory.id".to_owned(), id.to_string())));
         pairs.extend(self.other.iter().cloned());
-        pairs.sort();
+        pairs.sort_rows();
         let mut text = String::new();
         for (key, value) in pairs {
             let _ = writeln!(text, "{}={}", escape(&key, true), escape(&value, false));

@@ -15,7 +15,7 @@ use crate::producers::ProducerStates;
 use crate::retention::RetiredFiles;
 use crate::scan::{LOOKUP_CHUNK, Scanner, Step, read_entry};
 use crate::segment::Segment;
-use logbus_model::{Offset, TimestampMs};
+use logbus_model::{CollectRows as _, Offset, TimestampMs};
 use logbus_removal::Order;
 
 impl Log {
@@ -32,7 +32,7 @@ impl Log {
         for stale in snapshots.extract_if(..recovered.deleted_gap_end.0, |_| true).collect::<Vec<_>>() {
             self.remove_snapshot(Offset(stale))?;
         }
-        let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base.0).collect();
+        let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base.0).to_set();
         self.remove_snapshots_above_end(&mut snapshots)?;
         // Replay the whole recovered range, so that the transaction index is complete too.
         let scanned_from = recovered.from.values().min().copied();

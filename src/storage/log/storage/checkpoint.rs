@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::LogError;
 use crate::error::IoContext;
 use crate::files::sync_dir;
-use logbus_model::{LeaderEpoch, Offset, TimestampMs};
+use logbus_model::{LeaderEpoch, Offset, SortRows as _, TimestampMs};
 use logbus_wire::batch::{
     BatchBuilder, BuilderOptions, ControlRecordType, RecordToWrite, RecordsIter, batches, compute_crc,
 };
@@ -63,7 +63,7 @@ pub fn checkpoints_in(dir: &Path) -> Result<Vec<(CheckpointName, PathBuf)>, LogE
             found.push((name, entry.path()));
         }
     }
-    found.sort();
+    found.sort_rows();
     Ok(found)
 }
 

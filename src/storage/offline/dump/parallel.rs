@@ -1,7 +1,10 @@
 //! Processes many files in parallel and delivers the results in sequential order.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+
+use parking_lot::Mutex;
 
 /// Maximum number of buffered results per job. A job blocks when its buffer is full.
 const MAX_BUFFERED: usize = 64;
@@ -22,43 +25,72 @@ pub fn in_order<J: Sync, T: Send>(
     work: impl Fn(&J, Put<'_, T>) + Sync,
     mut consume: impl FnMut(&J, T) -> bool,
 ) {
-    if threads < 2 || jobs.len() < 2 {
+    let buffers: Vec<Mutex<VecDeque<T>>> = jobs.iter().map(|_| Mutex::default()).collect();
+    let work = |at: usize, announce: Announce<'_>| {
+        work(&jobs[at], &mut |piece| {
+            buffers[at].lock().push_back(piece);
+            announce()
+        });
+    };
+    schedule(jobs.len(), threads, &work, &mut |at| {
+        let mut buffer = buffers[at].lock();
+        let piece = buffer.pop_front().expect("a result is buffered before it is announced");
+        if buffer.is_empty() {
+            // A finished job must not keep its buffer's memory.
+            *buffer = VecDeque::new();
+        }
+        drop(buffer);
+        consume(&jobs[at], piece)
+    });
+}
+
+/// Reports that a job has buffered a result. It returns `false` once the consumer has stopped.
+type Announce<'a> = &'a mut dyn FnMut() -> bool;
+
+/// The part of [`in_order`] that is compiled once. It identifies a job by its index, and calls `consume` for each
+/// result that `work` announces.
+fn schedule(
+    jobs: usize,
+    threads: usize,
+    work: &(dyn Fn(usize, Announce<'_>) + Sync),
+    consume: &mut dyn FnMut(usize) -> bool,
+) {
+    if threads < 2 || jobs < 2 {
         let mut keep_going = true;
-        for job in jobs {
+        for at in 0..jobs {
             if keep_going {
-                work(job, &mut |piece| {
-                    keep_going = keep_going && consume(job, piece);
+                work(at, &mut || {
+                    keep_going = keep_going && consume(at);
                     keep_going
                 });
             }
         }
         return;
     }
-    let (senders, receivers): (Vec<SyncSender<T>>, Vec<Receiver<T>>) =
-        jobs.iter().map(|_| sync_channel(MAX_BUFFERED)).unzip();
+    let (senders, receivers): (Vec<SyncSender<()>>, Vec<Receiver<()>>) =
+        (0..jobs).map(|_| sync_channel(MAX_BUFFERED)).unzip();
     // Jobs are claimed in order, so the job being consumed is always running. Its sender is dropped when it ends.
-    let senders: Vec<_> = senders.into_iter().map(|sender| parking_lot::Mutex::new(Some(sender))).collect();
+    let senders: Vec<_> = senders.into_iter().map(|sender| Mutex::new(Some(sender))).collect();
     let next = AtomicUsize::new(0);
     std::thread::scope(|scope| {
-        for _ in 0..threads.min(jobs.len()) {
+        for _ in 0..threads.min(jobs) {
             scope.spawn(|| {
                 loop {
                     let at = next.fetch_add(1, Ordering::Relaxed);
-                    let Some((job, sender)) = jobs.get(at).zip(senders.get(at)) else { break };
+                    let Some(sender) = senders.get(at) else { break };
                     let Some(sender) = sender.lock().take() else { continue };
-                    work(job, &mut |piece| sender.send(piece).is_ok());
+                    work(at, &mut || sender.send(()).is_ok());
                 }
             });
         }
         let mut keep_going = true;
-        for (job, receiver) in jobs.iter().zip(receivers) {
-            while keep_going {
-                let Ok(piece) = receiver.recv() else { break };
-                keep_going = consume(job, piece);
+        for (at, receiver) in receivers.into_iter().enumerate() {
+            while keep_going && receiver.recv().is_ok() {
+                keep_going = consume(at);
             }
             if !keep_going {
                 // Dropping the receivers unblocks the running jobs. This prevents the remaining ones from starting.
-                next.store(jobs.len(), Ordering::Relaxed);
+                next.store(jobs, Ordering::Relaxed);
             }
         }
     });

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use logbus_model::CollectRows as _;
 use logbus_wire::codec::Reader;
 use logbus_wire::records::remote_log::{
     RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataRecord, RemoteLogSegmentMetadataSnapshotRecord,
@@ -138,7 +139,7 @@ fn validate_and_format_epochs(start: i64, end: i64, epochs: &[SegmentLeaderEpoch
             "Unexpected end offset = {end}. EndOffset for a remote segment cannot be less than startOffset = {start}"
         ));
     }
-    let epochs: BTreeMap<i32, i64> = epochs.iter().map(|e| (e.leader_epoch, e.offset)).collect();
+    let epochs: BTreeMap<i32, i64> = epochs.iter().map(|e| (e.leader_epoch, e.offset)).to_map();
     if epochs.is_empty() {
         return Err("segmentLeaderEpochs can not be null or empty".to_owned());
     }

@@ -8,6 +8,7 @@ use super::cause::{Cause, explain_change};
 use super::{Change, Subject};
 use crate::metadata_tree::{Image, MetadataBatch, TransactionBuffer};
 
+use logbus_model::CollectRows as _;
 use logbus_wire::records::metadata::{
     ConfigRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord, RegisterBrokerRecord,
 };
@@ -246,7 +247,7 @@ impl History {
         if what.is_empty() {
             what.push("log directories or eligible leader replicas changed".to_owned());
         }
-        let brokers: BTreeMap<i32, Broker> = self.image.brokers().iter().map(|(id, b)| (*id, b.into())).collect();
+        let brokers: BTreeMap<i32, Broker> = self.image.brokers().iter().map(|(id, b)| (*id, b.into())).to_map();
         let why = explain_change(&before, &after, is_unclean, causes, &brokers);
         let change = self.push_change(at, Subject::Partition { topic: name, partition }, what.join("; "), why);
         change.partition_state = Some(after);

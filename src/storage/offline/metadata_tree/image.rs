@@ -1,6 +1,6 @@
 //! The metadata image as a tree, which `kafka-metadata-shell` shows under `/image`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::java_text;
 use super::node::Node;
@@ -29,23 +29,24 @@ pub(super) struct Provenance {
 #[derive(Debug, Default)]
 struct Topic {
     name: String,
-    partitions: BTreeMap<i32, PartitionRecord>,
+    partitions: HashMap<i32, PartitionRecord>,
 }
 
-/// A metadata image, built by replaying records.
+/// A metadata image, built by replaying records. The order of its maps does not matter, because [`Node`] sorts by name.
 #[derive(Debug, Default)]
 pub(crate) struct Image {
     pub(super) provenance: Option<Provenance>,
-    features: BTreeMap<String, i16>,
-    brokers: BTreeMap<i32, RegisterBrokerRecord>,
-    controllers: BTreeMap<i32, RegisterControllerRecord>,
+    features: HashMap<String, i16>,
+    brokers: HashMap<i32, RegisterBrokerRecord>,
+    controllers: HashMap<i32, RegisterControllerRecord>,
+    /// Ordered, so that the choice between two topics with the same name is stable.
     topics: BTreeMap<Uuid, Topic>,
-    configs: BTreeMap<String, BTreeMap<String, String>>,
-    quotas: BTreeMap<String, BTreeMap<String, f64>>,
+    configs: HashMap<String, HashMap<String, String>>,
+    quotas: HashMap<String, HashMap<String, f64>>,
     next_producer_id: Option<i64>,
-    acls: BTreeMap<Uuid, AccessControlEntryRecord>,
-    scram: BTreeMap<(i8, String), UserScramCredentialRecord>,
-    tokens: BTreeMap<String, DelegationTokenRecord>,
+    acls: HashMap<Uuid, AccessControlEntryRecord>,
+    scram: HashMap<(i8, String), UserScramCredentialRecord>,
+    tokens: HashMap<String, DelegationTokenRecord>,
     transaction: TransactionBuffer<()>,
 }
 
@@ -58,7 +59,7 @@ impl Image {
         }
     }
 
-    pub fn brokers(&self) -> &BTreeMap<i32, RegisterBrokerRecord> {
+    pub fn brokers(&self) -> &HashMap<i32, RegisterBrokerRecord> {
         &self.brokers
     }
 
@@ -264,7 +265,7 @@ impl Image {
 /// Merges a change into a partition (`PartitionRegistration.merge`).
 fn merge(p: &mut PartitionRecord, r: PartitionChangeRecord) {
     if let Some(replicas) = r.replicas {
-        let before: BTreeMap<i32, Uuid> = p.replicas.iter().copied().zip(p.directories.iter().copied()).collect();
+        let before: HashMap<i32, Uuid> = p.replicas.iter().copied().zip(p.directories.iter().copied()).collect();
         p.directories = replicas.iter().map(|id| before.get(id).copied().unwrap_or(MIGRATING)).collect();
         p.replicas = replicas;
     }

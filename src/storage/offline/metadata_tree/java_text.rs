@@ -33,7 +33,7 @@ fn endpoints<'a>(all: impl Iterator<Item = (&'a str, i16, &'a str, u16)>) -> Str
 
 fn features<'a>(all: impl Iterator<Item = (&'a str, i16, i16)>) -> String {
     let mut all: Vec<_> = all.collect();
-    all.sort_unstable();
+    all.sort_rows();
     let text = all.iter().map(
         |(name, min, max)| {
             if min == max { format!("{name}: {min}") } else { format!("{name}: {min}-{max}") }
@@ -50,7 +50,7 @@ pub(super) fn broker(r: &RegisterBrokerRecord) -> String {
     // Sorted, as the registration keeps them.
     let sorted = |ids: &[Uuid]| {
         let mut ids = ids.to_vec();
-        ids.sort_unstable();
+        ids.sort_rows();
         list(&ids)
     };
     format!(

@@ -1,11 +1,10 @@
 //! Audit entries for changes to the offsets of share groups.
 
-use std::collections::BTreeSet;
-
 use serde_json::{Map, Value, json};
 
 use super::{Audited, change, first_error};
 use crate::runtime::audit::Change;
+use logbus_model::CollectRows as _;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::messages::alter_share_group_offsets::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use logbus_wire::messages::delete_share_group_offsets::{
@@ -33,7 +32,7 @@ impl Audited for AlterShareGroupOffsetsRequest {
 impl Audited for DeleteShareGroupOffsetsRequest {
     fn changes(&self, response: &DeleteShareGroupOffsetsResponse) -> Vec<Change> {
         let deleted = response.responses.iter().filter(|topic| topic.error_code == 0);
-        let details = json!({ "share_offsets_of": deleted.map(|topic| &topic.topic_name).collect::<BTreeSet<_>>() });
+        let details = json!({ "share_offsets_of": deleted.map(|topic| &topic.topic_name).to_set() });
         let errors = response.responses.iter().map(|topic| topic.error_code);
         let error = first_error([response.error_code].into_iter().chain(errors));
         vec![change(Operation::Delete, GROUP, &self.group_id, error, details)]

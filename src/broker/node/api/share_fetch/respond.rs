@@ -7,7 +7,7 @@ use crate::api::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
 use crate::runtime::share_fetch::Batches;
 use crate::runtime::share_fetch::Delivered;
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, Uuid};
 use logbus_state::share_partition::{ShareError, SharePartitionKey};
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::{Put as _, Writer};
@@ -138,7 +138,7 @@ fn encode_fetch(version: i16, correlation_id: i32, results: &Results, lock_ms: i
         Some(head) => Response::finish(head, chunks.into_iter().chain([Chunk::Bytes(out.into())])),
         None => Response::finish(out, std::iter::empty()),
     };
-    let errors: BTreeSet<ErrorCode> = results.values().flat_map(PartitionResult::error_codes).collect();
+    let errors: BTreeSet<ErrorCode> = results.values().flat_map(PartitionResult::error_codes).to_set();
     Response { errors: (!errors.is_empty()).then(|| errors.into_iter().collect()), ..response }
 }
 

@@ -49,7 +49,7 @@ pub(super) fn create(
     topics.retain(|topic| attempts.try_start(&topic.name, now, backoff));
     if !topics.is_empty() {
         let request = CreateTopicsRequest { topics, timeout_ms, validate_only: false };
-        tokio::spawn(forward(Arc::clone(broker), call.clone(), request));
+        logbus_tasks::spawn(forward(Arc::clone(broker), call.clone(), request));
     }
 }
 

@@ -85,7 +85,7 @@ impl KerberosRules {
 async fn blocking<T: Send + 'static>(call: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Result<T, Error> {
     // The thread keeps the permit, even if the client disconnects.
     let permit = VERIFICATIONS.acquire().await;
-    let task = tokio::task::spawn_blocking(move || {
+    let task = logbus_tasks::spawn_blocking(move || {
         let _permit = permit;
         call()
     });

@@ -11,7 +11,6 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use super::{Controller, EventLoop, Job};
@@ -75,7 +74,7 @@ impl EventLoop {
         };
         let endpoints = broker.endpoints.iter().map(|e| (e.host.to_string(), e.port)).collect::<Vec<_>>();
         let jobs = self.jobs.clone();
-        tokio::spawn(async move {
+        logbus_tasks::spawn(async move {
             if !is_process_dead(&endpoints, refuses_connection).await {
                 return;
             }
@@ -97,14 +96,10 @@ impl EventLoop {
 
     /// Fences a broker and removes its session, so that a new process can register immediately.
     fn fence(&mut self, id: BrokerId) {
-        let (reply, _) = oneshot::channel();
-        self.process(
-            move |active, _| {
-                active.sessions.remove(id);
-                Ok(fence_broker(&active.ctx(), id))
-            },
-            reply,
-        );
+        self.process_own(move |active| {
+            active.sessions.remove(id);
+            fence_broker(&active.ctx(), id)
+        });
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Controller, ControllerReply};
 use crate::runtime::quotas::address_of;
+use logbus_model::CollectRows as _;
 use logbus_state::controller::{Refusal, alter_client_quotas};
 use logbus_wire::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
@@ -18,7 +19,7 @@ impl Controller {
     ) -> Result<ControllerReply<AlterClientQuotasResponse>, Refusal> {
         let parts = request.entries.iter().flat_map(|entry| &entry.entity);
         let hosts: BTreeSet<&String> =
-            parts.filter(|part| part.entity_type == "ip").filter_map(|part| part.entity_name.as_ref()).collect();
+            parts.filter(|part| part.entity_type == "ip").filter_map(|part| part.entity_name.as_ref()).to_set();
         let mut unresolved = BTreeSet::new();
         for host in hosts {
             if address_of(host).await.is_none() {

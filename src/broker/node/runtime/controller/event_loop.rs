@@ -9,8 +9,8 @@ use std::time::Instant;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::{
-    ControllerReply, ControllerSettings, ControllerTimes, Job, activation, not_controller, periodic_tasks, topics,
-    wrap_in_transaction,
+    AnyAnswer, Command, ControllerReply, ControllerSettings, ControllerTimes, Job, activation, not_controller,
+    periodic_tasks, topics, wrap_in_transaction,
 };
 use crate::runtime::metadata::MetadataCache;
 use crate::runtime::quorum::{Committed, Leadership, ProposeError, Quorum};
@@ -105,10 +105,19 @@ impl Proposals {
 }
 
 impl EventLoop {
-    pub(super) fn process<A: Send + 'static>(
+    /// Processes a command of the controller itself, whose result nothing waits for.
+    pub(super) fn process_own(&mut self, decide: impl FnOnce(&mut Active) -> Decision<()> + Send + 'static) {
+        let command: Command = Box::new(move |active, _| {
+            Ok(Decision { records: decide(active).records, answer: Box::new(()) as AnyAnswer })
+        });
+        self.process(command, oneshot::channel().0);
+    }
+
+    /// Runs a command and stages its records. `reply` receives the result once they are committed.
+    pub(super) fn process(
         &mut self,
-        decide: impl FnOnce(&mut Active, TimestampMs) -> Result<Decision<A>, Refusal>,
-        reply: oneshot::Sender<Result<ControllerReply<A>, Refusal>>,
+        decide: Command,
+        reply: oneshot::Sender<Result<ControllerReply<AnyAnswer>, Refusal>>,
     ) {
         let leader = self.quorum.leadership().borrow().leader;
         let Some(active) = &mut self.active else {
@@ -168,7 +177,7 @@ impl EventLoop {
                         outcome.send_replace(Some(result.clone()));
                         (staged.finish)(result);
                     });
-                    drop(tokio::spawn(await_commit(committed, staged.end, finish, proposals)));
+                    drop(logbus_tasks::spawn(await_commit(committed, staged.end, finish, proposals)));
                 }
                 Err(error) => {
                     (staged.finish)(Err(to_refusal(&error)));
@@ -188,7 +197,7 @@ impl EventLoop {
             return finish(result.map(|offset| offset.max(published)));
         }
         let mut leadership = self.quorum.leadership();
-        tokio::spawn(async move {
+        logbus_tasks::spawn(async move {
             let outcome = async { last.wait_for(Option::is_some).await.ok().and_then(|outcome| outcome.clone()) };
             let deposed = async { leadership.wait_for(|now| now.epoch != epoch).await.map(drop) };
             let result = tokio::select! {
@@ -266,11 +275,9 @@ impl EventLoop {
         tracing::info!(epoch = leadership.epoch.get(), "became the active controller");
         if open.is_some() {
             tracing::warn!("aborting a metadata transaction that the previous controller left open");
-            let (reply, _) = oneshot::channel();
-            self.process(|_, _| Ok(activation::abort_transaction()), reply);
+            self.process_own(|_| activation::abort_transaction());
         }
-        let (reply, _) = oneshot::channel();
-        self.process(|active, _| Ok(activation::activation(active)), reply);
+        self.process_own(|active| activation::activation(active));
         if let Some(id) = self.predecessor.take() {
             // If the previous controller lost leadership because its process died, the broker in that process died too.
             self.probe_broker(id);

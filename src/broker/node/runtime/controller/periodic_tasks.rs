@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use tokio::sync::oneshot;
-
 use super::{Active, EventLoop};
 use logbus_model::TimestampMs;
 use logbus_state::controller::{ConfigRules, Context, Decision, ElectionScan, remove_expired_tokens};
@@ -71,10 +69,9 @@ impl EventLoop {
         let now = TimestampMs::steady();
         let count = self.active.as_ref().map_or(0, |active| active.tasks.len());
         for index in 0..count {
-            let (reply, _) = oneshot::channel();
-            let run_task = move |active: &mut Active, _| {
+            let run_task = move |active: &mut Active| {
                 if active.tasks.get(index).is_none_or(|task| task.due > now) {
-                    return Ok(Decision::only(()));
+                    return Decision::only(());
                 }
                 // The context borrows all of `active`, so the task runs outside it.
                 let mut task = active.tasks.remove(index);
@@ -85,9 +82,9 @@ impl EventLoop {
                 // Remaining work continues immediately, after any queued commands.
                 task.due = if more { now } else { now + task.interval_ms };
                 active.tasks.insert(index, task);
-                Ok(Decision { records, answer: () })
+                Decision { records, answer: () }
             };
-            self.process(run_task, reply);
+            self.process_own(run_task);
         }
     }
 

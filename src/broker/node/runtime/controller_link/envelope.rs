@@ -34,12 +34,17 @@ pub enum EnvelopeError {
 
 /// Wraps a request in an envelope, with the client's principal (`DefaultKafkaPrincipalBuilder.serialize`) and address.
 pub(super) fn wrap<R: Request>(origin: &Origin, request: &R, version: i16) -> EnvelopeRequest {
-    let mut data = Writer::new();
-    let client_id = origin.client_id.clone();
-    let header = RequestHeader { api_key: R::KEY.code(), api_version: version, correlation_id: 0, client_id };
-    header.write(&mut data);
+    let mut data = begin_request(origin, R::KEY, version);
     request.write(&mut data, version);
     enclose(&origin.principal, origin.peer.ip(), data.into())
+}
+
+/// Returns a buffer that contains the request header.
+fn begin_request(origin: &Origin, key: ApiKey, version: i16) -> Writer {
+    let mut data = Writer::new();
+    let client_id = origin.client_id.clone();
+    RequestHeader { api_key: key.code(), api_version: version, correlation_id: 0, client_id }.write(&mut data);
+    data
 }
 
 /// Wraps an encoded request, including its header, in an envelope with the client's principal and address.
@@ -62,9 +67,14 @@ pub fn enclose(client_principal: &Principal, client_address: IpAddr, request_dat
 
 /// Decodes the response to a request of `version` from its envelope.
 pub(super) fn unwrap<R: Request>(response: EnvelopeResponse, version: i16) -> Result<R::Response, EnvelopeError> {
+    Ok(R::Response::read(&mut response_body(response, R::KEY, version)?, version)?)
+}
+
+/// Returns the response in an envelope, without its header.
+fn response_body(response: EnvelopeResponse, key: ApiKey, version: i16) -> Result<Reader, EnvelopeError> {
     let mut input = Reader::new(response.response_data.ok_or(EnvelopeError::Empty)?);
-    read_response_header(&mut input, R::KEY, version)?;
-    Ok(R::Response::read(&mut input, version)?)
+    read_response_header(&mut input, key, version)?;
+    Ok(input)
 }
 
 /// Returns the principal and address of the original client.

@@ -97,11 +97,16 @@ impl ControllerLink {
         request: R,
     ) -> Result<ControllerReply<R::Response>, Refusal> {
         let timeout = self.retry_timeout(request.timeout_ms());
-        // Internal requests, such as creating an internal topic, do not depend on a client's ACLs.
-        let mode = if origin.is_own { SendMode::Direct } else { SendMode::Forwarded(origin, version) };
-        let client = origin.is_client().then(|| (origin.client_id.clone().unwrap_or_default(), version));
-        let requester = Requester { principal: origin.principal.clone(), client };
+        let (mode, requester) = on_behalf_of(origin, version);
         let handle_local = |controller: Controller, request: R| request.decide_for(controller, &requester);
         self.send_with_retries(mode, timeout, request, handle_local, |_| 0).await
     }
+}
+
+/// Returns how a request is sent to a remote controller, and its requester for a local one.
+fn on_behalf_of(origin: &Origin, version: i16) -> (SendMode<'_>, Requester) {
+    // Internal requests, such as creating an internal topic, do not depend on a client's ACLs.
+    let mode = if origin.is_own { SendMode::Direct } else { SendMode::Forwarded(origin, version) };
+    let client = origin.is_client().then(|| (origin.client_id.clone().unwrap_or_default(), version));
+    (mode, Requester { principal: origin.principal.clone(), client })
 }

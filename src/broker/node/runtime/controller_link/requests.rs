@@ -42,7 +42,7 @@ impl ControllerLink {
     ) -> Result<ControllerReply<Vec<Result<(), Refusal>>>, Refusal> {
         // A request on the wire is either incremental or not. The local controller needs no request to be built.
         if let ControllerLocation::Local(controller) = self.locate() {
-            let pending = controller.alter_configs(changes.clone(), validate_only);
+            let pending = Box::pin(controller.alter_configs(changes.clone(), validate_only));
             match self.while_leader(controller.node_id(), pending).await {
                 Err(refusal) if refusal.code == ErrorCode::NotController => {}
                 outcome => return outcome,
@@ -183,7 +183,7 @@ impl ControllerLink {
     ) -> Result<Option<DescribeQuorumResponse>, Refusal> {
         match self.locate() {
             ControllerLocation::Remote(id, address) => {
-                self.while_leader(id, self.send(SendMode::Direct, &address, &request)).await.map(Some)
+                self.while_leader(id, Box::pin(self.send(SendMode::Direct, &address, &request))).await.map(Some)
             }
             ControllerLocation::Local(_) => Ok(None),
             ControllerLocation::Unknown => Err(self.no_active_controller()),

@@ -156,7 +156,7 @@ impl<M: Persisted> Engine<M> {
                 old.stop();
             }
         }
-        tokio::spawn(Arc::clone(&self.0).load(partition, epoch));
+        logbus_tasks::spawn(Arc::clone(&self.0).load(partition, epoch));
     }
 
     /// Handles loss of leadership of `partition`. Pending requests fail, so that clients find the new coordinator.
@@ -277,7 +277,7 @@ impl<M: Persisted> Inner<M> {
     fn reload(self: Arc<Self>, partition: PartitionId, epoch: LeaderEpoch) {
         if let Some(slot) = self.shards.write().get_mut(&partition).filter(|slot| slot.epoch == epoch) {
             slot.phase = Phase::Loading;
-            tokio::spawn(Arc::clone(&self).load(partition, epoch));
+            logbus_tasks::spawn(Arc::clone(&self).load(partition, epoch));
         }
     }
 

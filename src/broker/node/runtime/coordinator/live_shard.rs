@@ -107,7 +107,7 @@ impl<M: Persisted> LiveShard<M> {
             tokens: AtomicU64::new(0),
         });
         shard.process_outcome(&mut shard.state.lock(), outcome, None);
-        tokio::spawn(Arc::clone(&shard).run_timers());
+        logbus_tasks::spawn(Arc::clone(&shard).run_timers());
         shard
     }
 
@@ -266,7 +266,7 @@ impl<M: Persisted> LiveShard<M> {
         state.queue.push(write);
         if !state.writing {
             state.writing = true;
-            tokio::spawn(Arc::clone(self).write());
+            logbus_tasks::spawn(Arc::clone(self).write());
         }
     }
 

@@ -55,7 +55,7 @@ impl CoordinatorLog for PartitionLog {
         Box::pin(async move {
             let (partition, bytes) = (self.partition(partition)?, self.load_bytes);
             // A cold log is read from disk, so keep the read off the runtime workers.
-            let read = tokio::task::spawn_blocking(move || partition.read_copied(from, bytes)).await;
+            let read = logbus_tasks::spawn_blocking(move || partition.read_copied(from, bytes)).await;
             read.map_err(|_| ErrorCode::KafkaStorageError)?.map(|(bytes, _)| bytes)
         })
     }

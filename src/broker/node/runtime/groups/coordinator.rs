@@ -168,7 +168,7 @@ impl GroupCoordinator {
         let topics = Arc::new(topics);
         for shard in self.engine.live_shards().1 {
             let topics = Arc::clone(&topics);
-            tokio::spawn(async move {
+            logbus_tasks::spawn(async move {
                 // Wait for in-flight commits, whose offsets the state machine does not have yet.
                 shard.settled().await;
                 shard.submit(Command::ForgetTopics(topics)).await

@@ -15,7 +15,7 @@ use logbus_log::LogError;
 use logbus_log::files::{FileKind, parse_dir_name, parse_file_name, segment_file_name};
 use logbus_log::inspect::{SegmentReader, SegmentStep};
 use logbus_log::storage::{CheckpointRecord, METADATA_DIR, checkpoints_in, read_checkpoint};
-use logbus_model::{Offset, Uuid};
+use logbus_model::{CollectRows as _, Offset, Uuid};
 use logbus_segment_objects::NoStorage;
 use logbus_state::metadata::ConfigKind;
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
@@ -137,7 +137,7 @@ impl Topics {
             Some((base, FileKind::Log, "")) => Some(base),
             _ => None,
         };
-        let bases: BTreeSet<Offset> = file_names(dir).filter_map(segment).collect();
+        let bases: BTreeSet<Offset> = file_names(dir).filter_map(segment).to_set();
         let first = bases.range(..=from).next_back().copied().unwrap_or(from);
         bases
             .range(first..)

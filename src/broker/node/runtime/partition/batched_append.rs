@@ -94,6 +94,7 @@ impl Partition {
             if let Ok(runtime) = Handle::try_current() {
                 let partition = Arc::clone(self);
                 let guard = guard.transfer(OwnedCombiner(Arc::clone(self)));
+                #[allow(clippy::disallowed_methods)] // the produce path avoids the allocations of a boxed task
                 runtime.spawn(async move { partition.append_queued(guard) });
                 return;
             }

@@ -7,6 +7,7 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use logbus_log::crc_with;
 use logbus_model::TimestampMs;
 use logbus_state::produce::AcceptedBatch;
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, RecordsIter, max_timestamp};
@@ -69,15 +70,6 @@ fn max_compressed(header: &BatchHeader, bytes: &[u8], limit: usize) -> Option<Ti
     let mut scratch = Vec::new();
     let mut records = RecordsIter::of(header, bytes, &mut scratch, limit).ok()?;
     records.try_fold(TimestampMs::NONE, |max, record| Some(max.max(record.ok()?.timestamp)))
-}
-
-/// Returns the checksum of a batch with its header replaced by `header`.
-fn crc_with(header: &BatchHeader, bytes: &[u8]) -> u32 {
-    let head = header.encode();
-    let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
-    digest.update(&head[21..]);
-    digest.update(&bytes[HEADER_LEN..]);
-    digest.finalize() as u32
 }
 
 #[cfg(test)]

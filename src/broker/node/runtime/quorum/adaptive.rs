@@ -11,7 +11,6 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::kafka_voters::{OnKafkaVoters, OtherVoters, VoterPoll};
@@ -27,6 +26,7 @@ use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
+use logbus_tasks::JoinHandle;
 
 /// How long a node that became a voter at the leader's request waits for its log to list it in the voter set.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -144,7 +144,7 @@ pub(crate) async fn start_controller_with(
     let (voters_tx, voters) = watch::channel(None);
     let (failure_tx, failure) = watch::channel(None);
     let supervisor = Supervisor { factory, current: Arc::clone(&role), on_kafka_voters, leadership_tx, voters_tx };
-    let task = tokio::spawn(async move {
+    let task = logbus_tasks::spawn(async move {
         let Err(reason) = supervisor.run().await;
         failure_tx.send_replace(Some(reason));
     });

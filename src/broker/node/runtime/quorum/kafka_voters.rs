@@ -3,7 +3,7 @@
 //! The two kinds of voters cannot elect each other, but each can follow a leader of the other kind. So the kind that has
 //! the majority leads the quorum, and the other kind waits.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use super::types::Voter;
 use super::{Quorum, QuorumSettings};
 use crate::runtime::peers::security::Outbound;
 use logbus_client::{ClientConfig, Connection};
+use logbus_model::SortRows as _;
 use logbus_model::address;
 use logbus_wire::api::ApiKey;
 
@@ -83,7 +84,7 @@ pub(super) struct VoterPoll {
     own: Arc<Identity>,
     listener: String,
     pub(super) client: ClientConfig,
-    connections: BTreeMap<String, Polled>,
+    connections: HashMap<String, Polled>,
 }
 
 /// Polls one controller. Returns `None` if it does not respond, or is not the voter that it should be.
@@ -125,7 +126,7 @@ impl VoterPoll {
             own: Arc::new(Identity::of(settings)),
             listener: outbound.listener.clone(),
             client,
-            connections: BTreeMap::new(),
+            connections: HashMap::new(),
         }
     }
 
@@ -139,7 +140,7 @@ impl VoterPoll {
     }
 
     async fn poll(&mut self, targets: &[Target]) -> KafkaVoters {
-        let mut polls = tokio::task::JoinSet::new();
+        let mut polls = logbus_tasks::JoinSet::new();
         for target in targets.iter().cloned() {
             let last = self.connections.remove(&target.address);
             let own = Arc::clone(&self.own);
@@ -157,7 +158,7 @@ impl VoterPoll {
             }
             self.connections.insert(address, polled);
         }
-        found.addresses.sort();
+        found.addresses.sort_rows();
         found
     }
 

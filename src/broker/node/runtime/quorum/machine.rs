@@ -299,7 +299,7 @@ impl RaftStateMachine<Types> for StateMachine {
             }
             load(&target, Some(name)).map_err(io::Error::other)
         };
-        let loaded = tokio::task::spawn_blocking(install).await.map_err(io::Error::other)??;
+        let loaded = logbus_tasks::spawn_blocking(install).await.map_err(io::Error::other)??;
         self.snapshot_check = loaded.check;
         self.snapshot_voters = Some((path, meta.last_membership.clone()));
         self.progress.replace_snapshot.send_replace(None);
@@ -355,7 +355,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         let path = loop {
             let (image, dir, timestamp, voters) =
                 (self.image.clone(), self.dir.clone(), self.timestamp, voters.clone());
-            let written = tokio::task::spawn_blocking(move || write(&image, &dir, timestamp, &voters)).await;
+            let written = logbus_tasks::spawn_blocking(move || write(&image, &dir, timestamp, &voters)).await;
             match written.map_err(io::Error::other)? {
                 // A failed snapshot stops the Raft engine and with it the node. A full disk is temporary, so retry.
                 Err(error) if error.is_full() => {

@@ -1,6 +1,6 @@
 //! Requests to the other voters, sent to their controller listeners.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs::File;
 use std::future::Future;
 use std::os::unix::fs::FileExt as _;
@@ -25,6 +25,7 @@ use super::rpc::{PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, Snap
 use super::types::{Member, Membership, Types, Vote, Voter, voters_of};
 
 use logbus_client::{ClientConfig, Connection};
+use logbus_model::CollectRows as _;
 
 /// Backoff before retrying an unreachable voter. When it comes back, it must hear from the leader before its election
 /// timer expires.
@@ -46,9 +47,9 @@ pub(super) struct Peers {
     pub(super) config: Arc<ClientConfig>,
     pub(super) addresses: Arc<Addresses>,
     /// The time of each voter's last heartbeat response.
-    pub(super) last_heartbeats: Arc<Mutex<BTreeMap<i32, Instant>>>,
+    pub(super) last_heartbeats: Arc<Mutex<HashMap<i32, Instant>>>,
     /// The voters at whose address an outsider was found and logged.
-    pub(super) outsiders: Arc<Mutex<BTreeSet<i32>>>,
+    pub(super) outsiders: Arc<Mutex<HashSet<i32>>>,
 }
 
 impl Peers {
@@ -82,7 +83,7 @@ pub(super) struct Addresses(Mutex<BTreeMap<i32, Voter>>);
 impl Addresses {
     /// Replaces the endpoints with those of a membership.
     pub(super) fn update(&self, membership: &Membership) {
-        let found = voters_of(membership).into_iter().map(|voter| (voter.id.get(), voter)).collect();
+        let found = voters_of(membership).into_iter().map(|voter| (voter.id.get(), voter)).to_map();
         *self.0.lock() = found;
     }
 }

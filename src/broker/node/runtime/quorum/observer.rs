@@ -13,7 +13,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 pub(super) use self::follow::leader_known_to;
 use self::follow::{Follower, KnownControllers};
@@ -29,6 +28,7 @@ use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
+use logbus_tasks::JoinHandle;
 
 /// A quorum that this node follows as an observer.
 #[derive(Debug)]
@@ -93,7 +93,7 @@ pub(super) fn start_observer_as(
     let voters = local_log.voters();
     let local_log = Arc::new(Mutex::new(local_log));
     let (follower, channels) = Follower::new(kind, settings, disk, outbound, bootstrap, Arc::clone(&local_log))?;
-    let task = tokio::spawn(follower.run());
+    let task = logbus_tasks::spawn(follower.run());
     let quorum = ObserverQuorum {
         controllers: channels.controllers,
         leadership: channels.leadership,
@@ -180,7 +180,7 @@ impl Quorum for ObserverQuorum {
     fn snapshot(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
             let local_log = Arc::clone(&self.local_log);
-            let written = tokio::task::spawn_blocking(move || local_log.lock().write_snapshot()).await;
+            let written = logbus_tasks::spawn_blocking(move || local_log.lock().write_snapshot()).await;
             if let Ok(Err(error)) = written {
                 self.disk.fail(&error);
             }

@@ -86,7 +86,11 @@ impl PeerHandler {
             self.identity.node_id,
             offset_of(other)
         );
-        limited!(error, "{reason}. Copy this node's metadata log before you restart it, which discards those records");
+        limited!(
+            error,
+            "{reason}. Keep a copy of this node's metadata log, and check whether the other controllers were \
+             formatted again: see docs/broker/replace-a-node.md"
+        );
         Err(reason)
     }
 
@@ -156,7 +160,7 @@ impl PeerHandler {
         &self,
         work: impl FnOnce() -> Result<T, QuorumError> + Send + 'static,
     ) -> io::Result<T> {
-        let result = tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?;
+        let result = logbus_tasks::spawn_blocking(work).await.map_err(io::Error::other)?;
         if let Err(QuorumError::Log(error)) = &result {
             self.disk.fail_if_broken(error);
         }

@@ -14,7 +14,6 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Config, Instant as _, Raft, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 use super::identity::{Identity, is_voter};
 use super::leadership::{self, LeaderContact, watch_leadership};
@@ -34,6 +33,7 @@ use logbus_log::storage::METADATA_DIR;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 use logbus_state::voters::ReplicaKey;
+use logbus_tasks::JoinHandle;
 
 /// How long a shutdown waits for a snapshot that replaces one which Apache Kafka cannot start from.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -164,9 +164,14 @@ pub(super) async fn start_in_mode(
     let majority_timeout = Duration::from_millis(timeout * 3 / 2);
     let leader_contact = LeaderContact::new(Duration::from_millis(timeout * 2));
     let tasks = vec![
-        tokio::spawn(watch_leadership(raft.clone(), leadership_tx, majority_timeout, Arc::clone(&leader_contact))),
-        tokio::spawn(watch_voters(raft.clone(), voters_tx, addresses)),
-        tokio::spawn(trigger_snapshots(raft.clone(), Arc::clone(&apply_progress), settings.clone())),
+        logbus_tasks::spawn(watch_leadership(
+            raft.clone(),
+            leadership_tx,
+            majority_timeout,
+            Arc::clone(&leader_contact),
+        )),
+        logbus_tasks::spawn(watch_voters(raft.clone(), voters_tx, addresses)),
+        logbus_tasks::spawn(trigger_snapshots(raft.clone(), Arc::clone(&apply_progress), settings.clone())),
     ];
     let peer_handler = PeerHandler {
         raft: raft.clone(),

@@ -15,7 +15,7 @@ use logbus_log::files::{
 };
 use logbus_log::storage::CheckpointName;
 use logbus_log::{Log, LogConfig, LogError, RecoverySpec};
-use logbus_model::{Offset, TimestampMs};
+use logbus_model::{Offset, SortRows as _, TimestampMs};
 use logbus_removal::Order;
 
 /// Opens the log in `dir`, which continues `snapshot`. All its records are durable afterwards.
@@ -68,7 +68,7 @@ fn base_offsets(dir: &Path) -> Result<Vec<Offset>, LogError> {
         _ => None,
     };
     let mut bases: Vec<Offset> = list(dir)?.into_iter().filter_map(base).collect();
-    bases.sort_unstable();
+    bases.sort_rows();
     Ok(bases)
 }
 

@@ -161,7 +161,7 @@ impl Shared {
             };
             let shared = Arc::clone(self);
             let read = move || shared.inner.lock().read_log(from, until, max_bytes.unwrap_or(usize::MAX));
-            let read = tokio::task::spawn_blocking(read).await.map_err(io_error)??;
+            let read = logbus_tasks::spawn_blocking(read).await.map_err(io_error)??;
             next = read.last().map_or(until, |entry| offset_of(&entry.log_id).next());
             entries.extend(read);
             if max_bytes.is_some() && !entries.is_empty() {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{QuorumSettings, is_voter};
 use logbus_log::storage::VoterEndpoint;
-use logbus_model::{BrokerId, LeaderEpoch, Offset, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, LeaderEpoch, Offset, Uuid};
 
 /// A voter of the metadata quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -108,7 +108,7 @@ pub(super) fn epoch_of(id: &LogId) -> LeaderEpoch {
 
 pub(super) fn membership_of(voters: &[Voter]) -> Membership {
     let nodes: std::collections::BTreeMap<i32, Member> =
-        voters.iter().map(|voter| (voter.id.get(), Member::new(voter))).collect();
+        voters.iter().map(|voter| (voter.id.get(), Member::new(voter))).to_map();
     Membership::from(nodes)
 }
 

@@ -8,7 +8,7 @@ use openraft::{ChangeMembers, EntryPayload, Instant as _, Precondition, Raft};
 
 use super::machine::StateMachine;
 use super::types::{StoredMembership, Types, Value, Voter, kraft_version_of, membership_of, voters_of};
-use logbus_model::{BrokerId, ErrorCode, TimestampMs, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, TimestampMs, Uuid};
 use logbus_state::voters::{QuorumView, ReplicaKey, VoterSetChange, validate_voter_change};
 use logbus_wire::records::control::KRaftVersionRecord;
 use logbus_wire::schema::Message as _;
@@ -171,7 +171,7 @@ pub(super) async fn append(
     let next = membership_of(voters);
     // Both calls write one entry. The Raft engine has one call to change endpoints and another to change the voter set.
     let appended = if next.voter_ids().eq(stored.membership().voter_ids()) {
-        let nodes = next.nodes().map(|(id, member)| (*id, member.clone())).collect();
+        let nodes = next.nodes().map(|(id, member)| (*id, member.clone())).to_map();
         raft.change_membership_if(ChangeMembers::SetNodes(nodes), true, [unchanged]).await
     } else {
         raft.append_membership(next, EntryPayload::Blank, [unchanged]).await

@@ -70,7 +70,7 @@ impl Addresses {
         let rates = Arc::new(rates);
         self.rates.store(Arc::clone(&rates));
         if !hosts.is_empty() {
-            tokio::spawn(Arc::clone(self).add_hosts(rates, hosts));
+            logbus_tasks::spawn(Arc::clone(self).add_hosts(rates, hosts));
         }
     }
 

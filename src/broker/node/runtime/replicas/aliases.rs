@@ -8,7 +8,7 @@ use tracing::warn;
 
 use super::Replicas;
 use crate::runtime::log_dirs::LogDir;
-use logbus_model::TopicPartition;
+use logbus_model::{SortRows as _, TopicPartition};
 use logbus_state::reconcile::Reconciliation;
 
 impl Replicas {
@@ -29,7 +29,7 @@ impl Replicas {
             }
         }
         for names in names.values_mut() {
-            names.sort_by_key(|(dir, name)| {
+            names.sort_rows_by_key(|(dir, name)| {
                 let state = metadata.assigned(name).map(|(_, state)| state);
                 let is_named = state.is_some_and(|state| state.directory_of(self.broker_id) == Some(dir.id()));
                 (state.is_none(), !is_named, dir.partition_path(name).is_symlink())

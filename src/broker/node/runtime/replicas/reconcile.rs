@@ -11,7 +11,7 @@ use crate::runtime::log_dirs::LogDir;
 use logbus_log::files::{self, LogOwner, read_log_owner};
 use logbus_log::storage::METADATA_DIR;
 use logbus_log::{FoundLog, LogError};
-use logbus_model::{Offset, TimestampMs, TopicPartition};
+use logbus_model::{Offset, SortRows as _, TimestampMs, TopicPartition};
 use logbus_removal::set_aside::Manifest;
 use logbus_removal::{Conclusion, Order};
 use logbus_state::metadata::DirectoryId;
@@ -127,9 +127,11 @@ impl Replicas {
         let is_linked =
             |log: &FoundLog| !linked.is_empty() && log.path.canonicalize().is_ok_and(|path| linked.contains(&path));
         for dir in self.dirs.iter() {
-            let mut strays: Vec<_> = dir.strays().iter().filter(|log| !is_linked(log)).collect();
-            strays.sort_by_cached_key(|log| Manifest::read(&log.path).ok().flatten().map(|manifest| -manifest.at_ms));
-            for log in strays {
+            let set_aside_ms = |log: &FoundLog| Manifest::read(&log.path).ok().flatten().map(|manifest| manifest.at_ms);
+            let strays = dir.strays().iter().filter(|log| !is_linked(log));
+            let mut strays: Vec<_> = strays.map(|log| (set_aside_ms(log), log)).collect();
+            strays.sort_rows_by_key(|(at_ms, _)| at_ms.map(|at_ms| -at_ms));
+            for (_, log) in strays {
                 let has_returned = self.return_if_topic_is_known(dir, log, metadata);
                 if !has_returned.inspect_err(|error| self.cannot_reconcile(dir, &log.partition, error)).unwrap_or(false)
                 {

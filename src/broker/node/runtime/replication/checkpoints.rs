@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tokio::task::{JoinHandle, spawn_blocking};
-
 use crate::runtime::partition::Partition;
 use crate::runtime::replicas::Replicas;
 use logbus_model::Offset;
 use logbus_state::replication::ReplicaKey;
+use logbus_tasks::{JoinHandle, spawn_blocking};
 
 /// The changes that one write covers.
 #[derive(Clone, Default)]

@@ -15,7 +15,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::origin::{ListenerRole, Origin};
 use crate::runtime::partition::{Produced, run_blocking};
-use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, Principal, TimestampMs, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, Offset, PartitionId, Principal, TimestampMs, Uuid};
 use logbus_state::metadata::ConfigResource;
 use logbus_state::partition::{Acks, Isolation};
 use logbus_state::share_partition::{DeadLetterCause, DeadLetterConfig, DeadLetters};
@@ -73,7 +73,7 @@ struct Writer<'a> {
 
 impl LiveSharePartition {
     pub(super) fn start_dead_lettering(self: &Arc<Self>) {
-        tokio::spawn(Arc::clone(self).write_dead_letters());
+        logbus_tasks::spawn(Arc::clone(self).write_dead_letters());
     }
 
     async fn write_dead_letters(self: Arc<Self>) {
@@ -148,7 +148,7 @@ impl LiveSharePartition {
             record
                 .map(|record| (record.offset.get(), (record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec))))
         });
-        Some(Originals { records: records.collect::<Result<_, _>>().ok()?, end: header.next_offset().get() })
+        Some(Originals { records: records.try_to_map().ok()?, end: header.next_offset().get() })
     }
 }
 

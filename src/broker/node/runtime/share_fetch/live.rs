@@ -129,7 +129,7 @@ impl LiveSharePartition {
             && inner.timer.is_none_or(|timer| deadline < timer)
         {
             inner.timer = Some(deadline);
-            tokio::spawn(expire_locks_at(Arc::downgrade(self), deadline));
+            logbus_tasks::spawn(expire_locks_at(Arc::downgrade(self), deadline));
         }
         if has_other_records {
             inner.wake_fetches();

@@ -42,7 +42,7 @@ fn client_error(code: ErrorCode) -> ShareError {
 impl LiveSharePartition {
     pub(super) fn start_persisting(self: &Arc<Self>, inner: &mut Inner) {
         if !std::mem::replace(&mut inner.is_persisting, true) {
-            tokio::spawn(Arc::clone(self).persist());
+            logbus_tasks::spawn(Arc::clone(self).persist());
         }
     }
 

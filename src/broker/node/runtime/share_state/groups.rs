@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
-
 use super::persister;
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinator::LiveShard;
 use crate::runtime::groups::GroupCoordinator;
+use crate::runtime::join::join_all;
 use crate::runtime::log_limit::limited;
 use logbus_model::{ErrorCode, PartitionId, SHARE_STATE_TOPIC, Uuid};
 use logbus_state::groups::Shard;
@@ -23,7 +22,7 @@ pub(crate) fn start_change(
     change: StateChange,
 ) -> impl Future<Output = Result<Vec<(Uuid, ErrorCode)>, ErrorCode>> + use<> {
     let broker = Arc::clone(broker);
-    let task = tokio::spawn(async move {
+    let task = logbus_tasks::spawn(async move {
         let results = join_all(change.topics.iter().map(|topic| change_topic(&broker, &change, topic))).await;
         let results = shard.execute(|shard, now| shard.finish_share_state_change(&change, results, now)).await?;
         Ok(change.topics.iter().map(|topic| topic.topic_id).zip(results).collect())

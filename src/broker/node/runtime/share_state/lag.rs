@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures_util::future::join_all;
-
 use super::persister;
 use crate::runtime::broker::Broker;
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, PartitionId};
+use crate::runtime::join::join_all;
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, LeaderEpoch, PartitionId};
 use logbus_state::metadata::TopicImage;
 use logbus_state::partition::Isolation;
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -51,7 +50,7 @@ pub(crate) async fn progress(
         by_leader.entry(leader).or_default().push(summary.partition);
     }
     let ends = join_all(by_leader.iter().map(|(leader, led)| end_offsets(broker, *leader, topic, led))).await;
-    let ends: BTreeMap<_, _> = ends.into_iter().flatten().collect();
+    let ends: BTreeMap<_, _> = ends.into_iter().flatten().to_map();
     let progress = |summary: PartitionResult| {
         let (start_offset, leader_epoch) = (summary.start_offset, summary.leader_epoch);
         if !has_lag(&summary) {
@@ -61,7 +60,7 @@ pub(crate) async fn progress(
         let lag = end.saturating_sub(start_offset).saturating_sub(summary.delivery_complete_count.into()).max(0);
         Ok(Progress { start_offset, leader_epoch, lag })
     };
-    partitions.iter().copied().zip(summaries.into_iter().map(|summary| summary.and_then(progress))).collect()
+    partitions.iter().copied().zip(summaries.into_iter().map(|summary| summary.and_then(progress))).to_map()
 }
 
 fn has_lag(summary: &PartitionResult) -> bool {

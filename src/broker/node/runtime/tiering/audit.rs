@@ -13,6 +13,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::partition::Partition;
 use crate::runtime::pending_maintenance::PartitionKey;
+use logbus_model::SortRows as _;
 use logbus_tiering::{RemotePartition, RemoteSegment};
 
 /// The average number of requests for listings in each interval.
@@ -42,7 +43,7 @@ impl Tiering {
         requests: &mut isize,
     ) -> Result<(), StepError> {
         let mut led: Vec<_> = self.progress.lock().iter().filter(|(_, one)| one.serves).map(|(key, _)| *key).collect();
-        led.sort_unstable_by_key(|key| (Some(*key) <= *last, *key));
+        led.sort_rows_by_key(|key| (Some(*key) <= *last, *key));
         let verified = if self.metadata.read().is_loaded() { self.verify_bucket(broker).await } else { Ok(()) };
         for key in led {
             let Ok(partition) = broker.replicas.by_id(key.0, key.1) else { continue };

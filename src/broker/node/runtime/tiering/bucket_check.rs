@@ -12,7 +12,7 @@ use super::notices::{self, Problem, WHOLE_BROKER};
 use super::{StepError, Tiering, remote_name};
 use crate::runtime::broker::Broker;
 use crate::runtime::partition::Partition;
-use logbus_model::{BrokerId, Offset};
+use logbus_model::{BrokerId, Offset, SortRows as _};
 use logbus_segment_objects::ObjectError;
 use logbus_state::metadata::MetadataImage;
 use logbus_tiering::{RemotePartition, RemoteSegment};
@@ -78,7 +78,7 @@ impl Tiering {
         let live = state.catalog.partitions().filter(|(name, _)| image.topic_by_id(name.topic_id).is_some());
         let all = live.flat_map(|(name, log)| log.finished_after(Offset::ZERO).map(move |segment| (name, segment)));
         let mut wanted: Vec<_> = all.filter(|(_, segment)| is_wanted(segment.broker)).collect();
-        wanted.sort_unstable_by_key(|(_, segment)| Reverse(segment.changed));
+        wanted.sort_rows_by_key(|(_, segment)| Reverse(segment.changed));
         let mut counts: HashMap<BrokerId, usize> = HashMap::new();
         let mut ranked = Vec::new();
         for (name, segment) in wanted {
@@ -86,7 +86,7 @@ impl Tiering {
             ranked.extend((*rank < BUCKET_SAMPLES).then_some((*rank, name, segment)));
             *rank += 1;
         }
-        ranked.sort_by_key(|(rank, ..)| *rank);
+        ranked.sort_rows_by_key(|(rank, ..)| *rank);
         ranked.into_iter().take(BUCKET_SAMPLES).map(|(_, name, segment)| (name.clone(), segment.clone())).collect()
     }
 

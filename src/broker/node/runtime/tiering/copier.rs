@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::task::spawn_blocking;
 use tracing::info;
 
 use super::rounds::Work;
@@ -18,6 +17,7 @@ use logbus_log::tiered::SegmentToCopy;
 use logbus_model::{TimestampMs, Uuid};
 use logbus_removal::Order;
 use logbus_segment_objects::Indexes;
+use logbus_tasks::spawn_blocking;
 use logbus_tiering::{Event, LocalSegment, RemotePartition, RemoteSegment, SegmentState};
 
 /// How much is read from disk at once, and counted against the quota.

@@ -15,7 +15,7 @@ use crate::runtime::pending_maintenance::PartitionKey;
 use logbus_log::files::render_leader_epochs;
 use logbus_log::producers::{parse_snapshot, render_snapshot};
 use logbus_log::{AbortedTxn, LogError};
-use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
+use logbus_model::{LeaderEpoch, Offset, SortRows as _, TimestampMs, Uuid};
 use logbus_segment_objects::{IndexKind, Indexes, ObjectError};
 use logbus_state::metadata::MetadataUpdate;
 use logbus_tiering::{Event, Gap, LocalLog, METADATA_TOPIC, RemoteLog, RemotePartition, RemoteSegment, SegmentState};
@@ -142,7 +142,7 @@ impl Tiering {
         })?;
         let mut open: Vec<_> =
             producers.iter().filter(|one| (Offset::ZERO..gap.offsets.start).contains(&one.txn_first_offset)).collect();
-        open.sort_unstable_by_key(|producer| producer.txn_first_offset);
+        open.sort_rows_by_key(|producer| producer.txn_first_offset);
         let aborted = open.iter().enumerate().map(|(i, producer)| AbortedTxn {
             producer_id: producer.producer_id,
             first_offset: producer.txn_first_offset,

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 use tracing::{debug, info};
 
 use super::{StepError, Tiering, check};
@@ -17,6 +16,7 @@ use crate::runtime::partition::run_blocking;
 use crate::runtime::pending_maintenance::PartitionKey;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, Uuid};
+use logbus_tasks::JoinHandle;
 use logbus_tiering::{Catalog, Event, METADATA_TOPIC, RemoteLog, Snapshot, metadata_partition};
 use logbus_wire::batch::{BatchError, RecordsIter, batches, validate_crc};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;

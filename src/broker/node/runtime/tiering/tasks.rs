@@ -3,7 +3,9 @@
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+
+use logbus_client::BoxFuture;
+use logbus_tasks::JoinHandle;
 
 const WORKER_THREADS: usize = 2;
 
@@ -37,8 +39,12 @@ impl Tasks {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<Option<T>> {
+        self.spawn_boxed(Box::pin(task))
+    }
+
+    fn spawn_boxed<T: Send + 'static>(&self, task: BoxFuture<'static, T>) -> JoinHandle<Option<T>> {
         let mut is_stopped = self.is_stopped.subscribe();
-        self.handle.spawn(async move {
+        logbus_tasks::spawn_on(&self.handle, async move {
             tokio::select! {
                 biased;
                 _ = is_stopped.wait_for(|is_stopped| *is_stopped) => None,

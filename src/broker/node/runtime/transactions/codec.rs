@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::runtime::coordinator::{Encoder, Persisted};
-use logbus_model::{PartitionId, ProducerEpoch, ProducerId, TRANSACTIONS_TOPIC, TimestampMs};
+use logbus_model::{CollectRows as _, PartitionId, ProducerEpoch, ProducerId, TRANSACTIONS_TOPIC, TimestampMs};
 use logbus_state::transactions::{Level, Producer, Record, Shard, Status, Transaction};
 use logbus_wire::codec::{DecodeError, Reader};
 use logbus_wire::records::transaction::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
@@ -90,7 +90,7 @@ fn decode(value: &[u8]) -> Result<Transaction, DecodeError> {
         last_epoch: ProducerEpoch::NONE,
         timeout_ms: value.transaction_timeout_ms,
         status,
-        partitions: partitions.collect(),
+        partitions: partitions.to_set(),
         started: TimestampMs(value.transaction_start_timestamp_ms),
         updated: TimestampMs(value.transaction_last_update_timestamp_ms),
         level: Level(value.client_transaction_version),

@@ -5,14 +5,14 @@ use std::mem;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::markers::write_markers;
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinator::LiveShard;
-use logbus_model::{BrokerId, ErrorCode, PartitionId, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, PartitionId, Uuid};
 use logbus_state::transactions::{Command, Ending, Partition, Producer, Shard, Transaction, TxnResponse};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
@@ -165,7 +165,7 @@ fn log_rejection(transactional_id: &str, (topic, partition): &Partition, error: 
 /// Pairs each partition with its error code. One that the response lacks gets a retriable error.
 fn errors(partitions: Vec<Partition>, response: Option<WriteTxnMarkersResponse>) -> Vec<(Partition, ErrorCode)> {
     let mut errors: BTreeMap<Partition, ErrorCode> =
-        partitions.into_iter().map(|partition| (partition, ErrorCode::NetworkException)).collect();
+        partitions.into_iter().map(|partition| (partition, ErrorCode::NetworkException)).to_map();
     for topic in response.into_iter().flat_map(|response| response.markers).flat_map(|marker| marker.topics) {
         let name: Arc<str> = topic.name.into();
         for result in topic.partitions {

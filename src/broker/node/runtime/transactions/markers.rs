@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinator::Transaction;
+use crate::runtime::join::join_all;
 use logbus_model::{
     ErrorCode, LeaderEpoch, OFFSETS_TOPIC, Offset, PartitionId, ProducerEpoch, ProducerId, TimestampMs,
 };

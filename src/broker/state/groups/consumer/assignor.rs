@@ -13,7 +13,7 @@ use std::sync::Arc;
 use self::racks::{RackSet, Racks};
 use super::member::{Partition, Partitions};
 use crate::metadata::MetadataImage;
-use logbus_model::Uuid;
+use logbus_model::{SortRows as _, Uuid};
 
 /// A server-side assignor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,7 +94,7 @@ struct Topic {
 impl Problem {
     fn new(subscribers: &[Subscriber], image: &MetadataImage) -> Problem {
         let mut order: Vec<usize> = (0..subscribers.len()).collect();
-        order.sort_by_key(|member| {
+        order.sort_rows_by_key(|member| {
             let subscriber = &subscribers[*member];
             (subscriber.instance_id.is_none(), &subscriber.instance_id, &subscriber.member_id)
         });

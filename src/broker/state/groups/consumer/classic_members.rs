@@ -13,7 +13,7 @@ use super::group::ConsumerGroup;
 use super::member::{ClassicMetadata, Member, MemberState, Metadata, Step, by_topic, topic_names};
 use super::records;
 use crate::coordinator::{MAX_STORED_STRING_BYTES, Now, write_error};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 
 impl Shard {
     /// Handles a JoinGroup for a modern group that cannot become a classic group. Only a consumer group accepts it.
@@ -85,7 +85,7 @@ impl ConsumerGroup {
             Some(_) if !is_new => drop(self.identify(&id, instance_id).map_err(|error| error.code)?),
             _ => {}
         }
-        let reported = subscription::owned_partitions(&subscription, cx.image).collect();
+        let reported = subscription::owned_partitions(&subscription, cx.image).to_set();
         let old = self.members.get(&id).map(|member| &member.metadata);
         let metadata = Metadata {
             instance_id: instance_id.map(Arc::from).or_else(|| old?.instance_id.clone()),

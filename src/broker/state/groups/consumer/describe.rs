@@ -6,6 +6,7 @@ use super::super::modern::{GroupError, ModernGroup};
 use super::super::shard::Shard;
 use super::group::ConsumerGroup;
 use super::member::{Partitions, by_topic};
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::consumer_group_describe::{Assignment, DescribedGroup, Member, TopicPartitions};
 
 impl Shard {
@@ -32,7 +33,7 @@ impl Shard {
             client_host: member.metadata.client_host.to_string(),
             subscribed_topic_names: member.metadata.topics.iter().map(ToString::to_string).collect(),
             subscribed_topic_regex: Some(text(&member.metadata.regex).unwrap_or_default()),
-            assignment: assignment(&member.current.held().copied().collect()),
+            assignment: assignment(&member.current.held().copied().to_set()),
             target_assignment: assignment(&member.target),
             member_type: i8::from(!member.is_classic()),
         });

@@ -10,7 +10,7 @@ use super::member::{CurrentAssignment, Member, MemberState, Metadata, Owned, Par
 use super::records;
 use super::regex::{self, TopicFilter};
 use crate::coordinator::Now;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest as Request, ConsumerGroupHeartbeatResponse as Response,
     ConsumerGroupHeartbeatResponseTopicPartitions as TopicPartitions,
@@ -104,7 +104,7 @@ impl ConsumerGroup {
         cx: &mut Context<'_>,
     ) -> Result<Response, GroupError> {
         let reported: Option<Partitions> = request.topic_partitions.as_ref().map(|topics| {
-            topics.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect()
+            topics.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).to_set()
         });
         let (id, replaced) = match request.member_epoch {
             LEAVE_EPOCH | STATIC_LEAVE_EPOCH => return self.leave(request, cx),
@@ -201,7 +201,7 @@ impl ConsumerGroup {
             None => self.fence(&[id], "left the group", cx),
             // The partitions stay assigned until the instance returns or its session expires.
             Some(member) => {
-                let assigned = member.current.assigned.keys().map(|partition| (*partition, 0)).collect();
+                let assigned = member.current.assigned.keys().map(|partition| (*partition, 0)).to_map();
                 let current =
                     CurrentAssignment { epoch: STATIC_LEAVE_EPOCH, assigned, revoking: Owned::new(), ..member.current };
                 self.set_current(&id, current, cx);

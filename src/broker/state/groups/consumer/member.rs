@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::super::command::Protocol;
 use crate::coordinator::Lease;
-use logbus_model::{PartitionId, Uuid};
+use logbus_model::{CollectRows as _, PartitionId, Uuid};
 
 /// A partition, by topic ID.
 pub(super) type Partition = (Uuid, PartitionId);
@@ -81,7 +81,7 @@ pub(super) struct Metadata {
 
 /// Returns topic names in the form of [`Metadata::topics`].
 pub(super) fn topic_names(names: impl IntoIterator<Item = String>) -> Arc<[Arc<str>]> {
-    names.into_iter().collect::<BTreeSet<String>>().into_iter().map(Arc::from).collect()
+    names.into_iter().to_set().into_iter().map(Arc::from).collect()
 }
 
 /// The JoinGroup fields of a member that uses the classic protocol.

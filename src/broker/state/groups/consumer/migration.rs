@@ -21,7 +21,7 @@ use super::records;
 use super::target::TargetEpoch;
 use crate::coordinator::{Lease, Now};
 use crate::metadata::MetadataImage;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 const MALFORMED: &str = "the embedded consumer protocol is malformed";
@@ -100,13 +100,13 @@ impl ConsumerGroup {
         }
         let converted = classic.members.values().map(|member| convert_member(member, classic, cx.image));
         let members: Vec<(Box<Member>, Partitions)> = converted.collect::<Result<_, _>>()?;
-        let mut taken: Partitions = members.iter().flat_map(|(member, _)| &member.target).copied().collect();
+        let mut taken: Partitions = members.iter().flat_map(|(member, _)| &member.target).copied().to_set();
         let mut group = ConsumerGroup::new(Arc::clone(&classic.id));
         (group.epoch, group.target) = (classic.generation, TargetEpoch::at(classic.generation));
         cx.journal.records.push(classic_group_record(&classic.id, None));
         for (id, (mut member, reported)) in classic.members.keys().zip(members) {
             // A cooperative member keeps reading during a rebalance, so it can own more than its last assignment.
-            let unlisted: Owned = reported.into_iter().filter(|p| taken.insert(*p)).map(|p| (p, group.epoch)).collect();
+            let unlisted: Owned = reported.into_iter().filter(|p| taken.insert(*p)).map(|p| (p, group.epoch)).to_map();
             if classic.state != GroupState::Stable {
                 member.target.extend(unlisted.keys());
                 member.current.assigned.extend(unlisted);
@@ -197,8 +197,8 @@ fn convert_member(
     if assignment.user_data.as_ref().is_some_and(|data| !data.is_empty()) {
         return Err("an unsupported custom assignor is in use. Switch to a default assignor before the upgrade");
     }
-    let target: Partitions = subscription::assigned_partitions(&assignment, image).collect();
-    let reported = subscription::owned_partitions(&subscription, image).collect();
+    let target: Partitions = subscription::assigned_partitions(&assignment, image).to_set();
+    let reported = subscription::owned_partitions(&subscription, image).to_set();
     let metadata = Metadata {
         instance_id: member.instance_id.clone(),
         rack: subscription.rack_id.filter(|rack| !rack.is_empty()).map(Arc::from),
@@ -215,7 +215,7 @@ fn convert_member(
     let current = CurrentAssignment {
         epoch: group.generation,
         previous_epoch: group.generation,
-        assigned: target.iter().map(|partition| (*partition, group.generation)).collect(),
+        assigned: target.iter().map(|partition| (*partition, group.generation)).to_map(),
         ..CurrentAssignment::default()
     };
     Ok((Box::new(Member { metadata, current, target, ..Member::default() }), reported))

@@ -9,7 +9,7 @@ use super::member::{
     ClassicMetadata, CurrentAssignment, Member, MemberState, Metadata, Owned, Partitions, by_topic, topic_names,
 };
 use super::target::TargetEpoch;
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_wire::codec::DecodeError;
 use logbus_wire::records::consumer_group::{
     ClassicMemberMetadata, ClassicProtocol, ConsumerGroupCurrentMemberAssignmentValue,
@@ -132,7 +132,7 @@ pub(super) fn replay(group: &mut ConsumerGroup, record: StoredRecord) -> Result<
             Some(value) => {
                 let topics = value.topic_partitions.iter();
                 let target = topics.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)));
-                group.members.entry(id).or_default().target = target.collect();
+                group.members.entry(id).or_default().target = target.to_set();
             }
             None => group.members.get_mut(&id).into_iter().for_each(|member| member.target.clear()),
         },

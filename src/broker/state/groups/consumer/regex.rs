@@ -14,7 +14,7 @@ use super::re2;
 use super::records::RESOLVED_REGEX;
 use crate::coordinator::Millis;
 use crate::metadata::MetadataImage;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::records::consumer_group::ConsumerGroupRegularExpressionValue;
 
 /// Minimum time between two resolutions that a change of the topics triggers, as in Kafka.
@@ -111,7 +111,7 @@ impl Regexes {
 
     /// Returns the topics of all patterns.
     pub(super) fn topics(&self) -> BTreeSet<&str> {
-        self.patterns.values().filter_map(|pattern| pattern.topics.as_deref()).flatten().map(|name| &**name).collect()
+        self.patterns.values().filter_map(|pattern| pattern.topics.as_deref()).flatten().map(|name| &**name).to_set()
     }
 
     pub(super) fn matches(&self, text: &str, topic: &str) -> bool {

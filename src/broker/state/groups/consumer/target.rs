@@ -9,7 +9,7 @@ use super::assignor::{Assignor, Subscriber};
 use super::group::ConsumerGroup;
 use super::member::Partitions;
 use super::records;
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows as _, TimestampMs};
 
 /// Number of partitions plus subscriptions above which an assignment takes too long to hold the shard's lock.
 const MAX_INLINE_SIZE: usize = 5_000;
@@ -93,8 +93,7 @@ impl ConsumerGroup {
             let successor = subscriber.instance_id.and_then(|instance_id| self.static_members.get(&instance_id));
             successor.cloned().unwrap_or(subscriber.member_id)
         };
-        let mut targets: BTreeMap<Arc<str>, Partitions> =
-            subscribers.into_iter().map(current_id).zip(targets).collect();
+        let mut targets: BTreeMap<Arc<str>, Partitions> = subscribers.into_iter().map(current_id).zip(targets).to_map();
         for (id, member) in &mut self.members {
             let target = targets.remove(id).unwrap_or_default();
             // Kafka expects a record for every member, so an empty target is written too.

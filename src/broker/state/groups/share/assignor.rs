@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use logbus_model::{PartitionId, Uuid};
+use logbus_model::{PartitionId, SortRows as _, Uuid};
 
 /// The name that ShareGroupDescribe reports.
 pub(super) const NAME: &str = "simple";
@@ -36,7 +36,7 @@ pub(super) fn assign(pools: &Pools, previous: &[&[Partition]]) -> Vec<Vec<Partit
         };
         let mut shares: Vec<Share> = members.iter().map(share).collect();
         // The larger quotas go to members that can fill them without a move, and then to the least loaded.
-        shares.sort_by_key(|share| (Reverse(share.partitions.len()), assigned[share.member].len()));
+        shares.sort_rows_by_key(|share| (Reverse(share.partitions.len()), assigned[share.member].len()));
         let vacancies = keep(&mut shares, pool.len());
         fill(&mut shares, &vacancies);
         for share in shares {

@@ -10,7 +10,7 @@ use super::super::modern::Context;
 use super::records::STATE_PARTITIONS;
 use crate::coordinator::Millis;
 use crate::metadata::TopicImage;
-use logbus_model::{ErrorCode, PartitionId, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, PartitionId, Uuid};
 use logbus_wire::records::share_group::{ShareGroupStatePartitionMetadataValue, TopicInfo, TopicPartitionsInfo};
 
 /// The start offset that leaves the choice to `share.auto.offset.reset`.
@@ -59,7 +59,7 @@ impl TopicChange {
 
     /// Covers every partition, including any that a failed change has left behind.
     pub(super) fn whole(topic: &TopicImage) -> TopicChange {
-        TopicChange::new(topic, topic.iter().map(|(index, _)| (index, UNSET_OFFSET)).collect())
+        TopicChange::new(topic, topic.iter().map(|(index, _)| (index, UNSET_OFFSET)).to_map())
     }
 }
 
@@ -117,7 +117,7 @@ impl StateTopics {
         }
         let start_offset = if initialized.is_empty() { UNSET_OFFSET } else { 0 };
         let missing = topic.iter().filter(|(index, _)| !initialized.contains(index));
-        Some(TopicChange::new(topic, missing.map(|(index, _)| (index, start_offset)).collect()))
+        Some(TopicChange::new(topic, missing.map(|(index, _)| (index, start_offset)).to_map()))
     }
 
     /// Records the start of a change. Returns `None` if it has no topics.

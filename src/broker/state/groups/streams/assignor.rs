@@ -13,6 +13,8 @@ use smallvec::SmallVec;
 use super::layout::TaskRanges;
 use super::request::TaskOffsets;
 use super::tasks::{Role, TaskId, Tasks};
+use logbus_model::CollectRows as _;
+use logbus_model::SortRows as _;
 
 /// The name of the only task assignor.
 pub const ASSIGNOR_NAME: &str = "sticky";
@@ -106,7 +108,7 @@ impl Assignor {
                 copies.extend(index_of(id).map(|at| (at, Reverse(recency), member)));
             }
         }
-        copies.sort_unstable();
+        copies.sort_rows();
         copies.dedup();
         copies.into_iter().for_each(|(at, _, member)| tasks[at].warm.push(member));
         Assignor { tasks, process_of, processes, load }
@@ -118,13 +120,13 @@ impl Assignor {
         let mut ranked = Vec::new();
         for members in &self.processes {
             let mut members = members.clone();
-            members.sort_by_key(|member| Reverse(self.load[*member]));
+            members.sort_rows_by_key(|member| Reverse(self.load[*member]));
             for (nth, member) in members.iter().enumerate() {
                 let share = ((nth as u64) << 32) / members.len() as u64;
                 ranked.push((share, self.load[*member] <= base, *member));
             }
         }
-        ranked.sort_unstable();
+        ranked.sort_rows();
         ranked.into_iter().map(|(.., member)| member).collect()
     }
 
@@ -136,7 +138,7 @@ impl Assignor {
 
         // Tasks without an owner choose first. The others are taken evenly from all subtopologies.
         let mut order: Vec<usize> = (0..self.tasks.len()).collect();
-        order.sort_by_key(|at| (self.tasks[*at].active.is_some(), self.tasks[*at].id.partition));
+        order.sort_rows_by_key(|at| (self.tasks[*at].active.is_some(), self.tasks[*at].id.partition));
         let must_move = |task: &Task, load: &[usize]| task.active.is_none_or(|owner| load[owner] > quota[owner]);
         let mut unfilled = self.processes.clone();
         for &at in &order {
@@ -162,7 +164,7 @@ impl Assignor {
 
         // Deal out the rest, one subtopology after the other, so that each is spread over the members.
         let mut by_load: BTreeSet<(usize, usize)> =
-            by_priority.iter().enumerate().map(|(rank, member)| (self.load[*member], rank)).collect();
+            by_priority.iter().enumerate().map(|(rank, member)| (self.load[*member], rank)).to_set();
         for at in 0..self.tasks.len() {
             while self.tasks[at].active.is_none()
                 && let Some((load, rank)) = by_load.pop_first()
@@ -198,7 +200,7 @@ impl Assignor {
             }
         }
 
-        let mut loads = Loads { by_load: load.iter().copied().zip(0..).collect(), load };
+        let mut loads = Loads { by_load: load.iter().copied().zip(0..).to_set(), load };
         for task in tasks.iter_mut().filter(|task| task.is_stateful) {
             while task.standbys.len() < count
                 && let Some(member) = loads.lowest(usize::MAX, |member| lacks_copy(task, member))

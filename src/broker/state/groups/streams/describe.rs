@@ -10,6 +10,7 @@ use super::member::Member;
 use super::request::TaskOffsets;
 use super::tasks::{self, HasRole, TaskId};
 use crate::metadata::MetadataImage;
+use logbus_model::SortRows as _;
 use logbus_wire::messages::streams_group_describe::{self as wire, DescribedGroup};
 use logbus_wire::records::streams_group::{KeyValue, Subtopology, TopicInfo};
 
@@ -42,12 +43,12 @@ impl Shard {
 fn subtopology(sub: &Subtopology, image: Option<&MetadataImage>) -> wire::Subtopology {
     let sorted = |names: &[String]| {
         let mut names = names.to_vec();
-        names.sort_unstable();
+        names.sort_rows();
         names
     };
     let topics = |topics: &[TopicInfo]| {
         let mut topics: Vec<wire::TopicInfo> = topics.iter().map(|topic| internal_topic(topic, image)).collect();
-        topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        topics.sort_rows_by(|a, b| a.name.cmp(&b.name));
         topics
     };
     wire::Subtopology {

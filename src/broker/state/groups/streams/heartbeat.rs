@@ -15,7 +15,7 @@ use super::tasks::{self, Grant, Grants, TaskId};
 use super::topology::Topology;
 use super::{StatusCode, StreamsGroupConfig};
 use crate::coordinator::{Lease, Now};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::create_topics::CreatableTopic;
 use logbus_wire::messages::streams_group_heartbeat::{Status, StreamsGroupHeartbeatResponse, TaskIds};
 use logbus_wire::records::streams_group::KeyValue;
@@ -97,8 +97,7 @@ impl StreamsGroup {
         self.note_shutdown_request(request, cx);
         if request.member_epoch == STATIC_LEAVE_EPOCH {
             // The member keeps its tasks until its session expires. Its successor starts again from epoch 0.
-            let assigned =
-                current.assigned.into_iter().map(|(task, grant)| (task, Grant::new(grant.role, 0))).collect();
+            let assigned = current.assigned.into_iter().map(|(task, grant)| (task, Grant::new(grant.role, 0))).to_map();
             let away = CurrentAssignment { epoch: STATIC_LEAVE_EPOCH, assigned, revoking: Grants::new(), ..current };
             self.set_current(member_id, away, cx);
             let message = format!("Static member {member_id} temporarily left the streams group.");

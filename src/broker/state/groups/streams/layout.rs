@@ -8,6 +8,7 @@ use super::super::modern::GroupError;
 use super::StatusCode;
 use super::sizing::Sizing;
 use super::topology::{Topology, inputs, internal_topics, invalid};
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use logbus_wire::messages::streams_group_heartbeat::Status;
 use logbus_wire::records::streams_group::{Subtopology, TopicInfo};
@@ -60,7 +61,7 @@ impl Layout {
     ) -> Result<Layout, GroupError> {
         let subs = topology.subtopologies();
         let sources = subs.iter().flat_map(|sub| &sub.source_topics).map(String::as_str);
-        let missing: BTreeSet<&str> = sources.filter(|topic| existing(topic).is_none()).collect();
+        let missing: BTreeSet<&str> = sources.filter(|topic| existing(topic).is_none()).to_set();
         if !missing.is_empty() {
             let detail = format!("Source topics {} are missing.", summarize(missing.into_iter()));
             return Ok(Layout::not_ready(StatusCode::MissingSourceTopics, detail));
@@ -70,12 +71,12 @@ impl Layout {
         let fixed = fixed_counts(subs);
         let ordered = sizing.order(subs);
         // Kafka applies the fixed counts of the whole topology to each copartition group that has no source topic.
-        let imposed: BTreeSet<i32> = fixed.values().copied().filter(|_| sizing == Sizing::Kafka).collect();
+        let imposed: BTreeSet<i32> = fixed.values().copied().filter(|_| sizing == Sizing::Kafka).to_set();
         let mut wanted = repartition_counts(sizing, &ordered, fixed.clone(), existing)?;
         let count = |wanted: &Counts<'_>, topic: &str| existing(topic).or_else(|| wanted.get(topic).copied());
         for (sources, repartitions) in copartition_groups(&ordered)? {
             let [sources, repartitions]: [Counts<'_>; 2] = [sources, repartitions]
-                .map(|topics| topics.into_iter().filter_map(|topic| Some((topic, count(&wanted, topic)?))).collect());
+                .map(|topics| topics.into_iter().filter_map(|topic| Some((topic, count(&wanted, topic)?))).to_map());
             match common_count(&sources, &repartitions, &fixed, &imposed) {
                 Ok(common) => {
                     let flexible = repartitions.into_keys().filter(|topic| !fixed.contains_key(topic));
@@ -141,7 +142,7 @@ pub(super) fn task_count(tasks: &TaskRanges) -> usize {
 /// Returns the repartition topics whose partition count the application has set.
 fn fixed_counts(subs: &[Subtopology]) -> Counts<'_> {
     let topics = subs.iter().flat_map(|sub| &sub.repartition_source_topics);
-    topics.filter(|topic| topic.partitions != 0).map(|topic| (topic.name.as_str(), topic.partitions)).collect()
+    topics.filter(|topic| topic.partitions != 0).map(|topic| (topic.name.as_str(), topic.partitions)).to_map()
 }
 
 /// Adds the other repartition topics to `counts`. Each is as wide as the widest input of its writer that has a

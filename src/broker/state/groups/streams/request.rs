@@ -7,6 +7,7 @@ use super::super::modern::{GroupError, JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use super::layout::MAX_TASKS;
 use super::tasks::{self, TaskId, Tasks};
 use super::topology::{self, MAX_SUBTOPOLOGY_ID_BYTES, Topology};
+use logbus_model::CollectRows as _;
 use logbus_wire::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, TaskOffset};
 use logbus_wire::records::streams_group::{Endpoint, KeyValue, StreamsGroupMemberMetadataValue};
 
@@ -77,7 +78,7 @@ impl Heartbeat {
             _ => return Err(GroupError::invalid_request("If one task-type is non-null, all must be non-null.")),
         };
         let client_tags = request.client_tags.map(|tags| {
-            let sorted: BTreeMap<String, String> = tags.into_iter().map(|tag| (tag.key, tag.value)).collect();
+            let sorted: BTreeMap<String, String> = tags.into_iter().map(|tag| (tag.key, tag.value)).to_map();
             sorted.into_iter().map(|(key, value)| KeyValue { key, value }).collect()
         });
         Ok(Heartbeat {

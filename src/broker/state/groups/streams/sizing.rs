@@ -1,5 +1,6 @@
 //! The choices that a topology leaves open when its internal topics get their partition counts.
 
+use logbus_model::SortRows as _;
 use logbus_model::java_string_hash;
 use logbus_wire::records::streams_group::Subtopology;
 
@@ -19,7 +20,7 @@ impl Sizing {
         if self == Sizing::Kafka {
             // The table starts with 16 buckets, and doubles when it is more than three quarters full.
             let buckets = (subs.len() * 4).div_ceil(3).next_power_of_two().max(16);
-            ordered.sort_by_cached_key(|sub| {
+            ordered.sort_rows_by_key(|sub| {
                 let hash = java_string_hash(&sub.subtopology_id).cast_unsigned();
                 (hash ^ (hash >> 16)) as usize % buckets
             });

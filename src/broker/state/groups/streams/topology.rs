@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::modern::GroupError;
 use super::layout::Layout;
 use super::request::MAX_TEXT_BYTES;
-use logbus_model::{ErrorCode, TopicName};
+use logbus_model::{CollectRows as _, ErrorCode, SortRows as _, TopicName};
 use logbus_wire::messages::streams_group_heartbeat as wire;
 use logbus_wire::records::streams_group::{
     CopartitionGroup, KeyValue, StreamsGroupTopologyValue, Subtopology, TopicInfo,
@@ -28,10 +28,9 @@ pub(super) struct Topology {
 
 impl Topology {
     pub(super) fn from_record(mut record: StreamsGroupTopologyValue) -> Topology {
-        record.subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
+        record.subtopologies.sort_rows_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
         let subtopologies = record.subtopologies.iter().enumerate();
-        let readers =
-            subtopologies.flat_map(|(at, sub)| inputs(sub).map(move |topic| (topic.to_owned(), at))).collect();
+        let readers = subtopologies.flat_map(|(at, sub)| inputs(sub).map(move |topic| (topic.to_owned(), at))).to_map();
         Topology { record, readers }
     }
 

@@ -90,7 +90,7 @@ impl<M: Persisted> LiveShard<M> {
 
     fn spawn_job(self: &Arc<Self>, job: Job<M>) {
         let shard = Arc::clone(self);
-        tokio::task::spawn_blocking(move || {
+        logbus_tasks::spawn_blocking(move || {
             let apply = job();
             let mut state = shard.state.lock();
             if let Some(machine) = &mut state.machine {

@@ -16,7 +16,7 @@ use crate::runtime::peers::security::Outbound;
 use logbus_client::{ClientConfig, ClientError, Connection};
 use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, METADATA_DIR};
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, LeaderEpoch, Offset, Uuid};
 use logbus_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData, ReplicaState,
 };
@@ -116,7 +116,7 @@ impl Follower {
             let at = voter.endpoints.first()?;
             Some((voter.id, logbus_model::address(&at.host, at.port)))
         };
-        let addresses: BTreeMap<BrokerId, String> = settings.static_voters.iter().filter_map(endpoint).collect();
+        let addresses: BTreeMap<BrokerId, String> = settings.static_voters.iter().filter_map(endpoint).to_map();
         let bootstrap: Vec<String> = bootstrap.into_iter().chain(addresses.values().cloned()).collect();
         if bootstrap.is_empty() {
             return Err(QuorumError::NoVoters(settings.metadata_dir.join(METADATA_DIR)));
@@ -181,7 +181,7 @@ impl Follower {
         work: impl FnOnce(&mut LocalLog) -> Result<T, LogError> + Send + 'static,
     ) -> Result<T, FollowError> {
         let (local_log, high_watermark) = (Arc::clone(&self.local_log), self.high_watermark.clone());
-        let done = tokio::task::spawn_blocking(move || {
+        let done = logbus_tasks::spawn_blocking(move || {
             let mut local_log = local_log.lock();
             if local_log.is_closed() {
                 return Err(FollowError::Remote("the node is shutting down".to_owned()));

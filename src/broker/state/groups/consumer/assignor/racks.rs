@@ -1,9 +1,9 @@
 //! Rack awareness (KIP-881): a member should read partitions that have a replica in its rack.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::metadata::MetadataImage;
-use logbus_model::BrokerId;
+use logbus_model::{BrokerId, CollectRows as _};
 
 /// Number of candidates that a search inspects for a better fit. It keeps the assignors linear.
 pub(super) const SEARCH_WINDOW: usize = 64;
@@ -16,7 +16,7 @@ pub(super) struct Racks<'a>(Vec<&'a str>);
 
 impl<'a> Racks<'a> {
     pub(super) fn new(names: impl Iterator<Item = &'a str>) -> Racks<'a> {
-        Racks(names.collect::<BTreeSet<_>>().into_iter().take(RackSet::BITS as usize).collect())
+        Racks(names.to_set().into_iter().take(RackSet::BITS as usize).collect())
     }
 
     pub(super) fn of(&self, name: Option<&str>) -> RackSet {

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::member::Partition;
 use super::racks::{RackSet, SEARCH_WINDOW, swap_into_racks};
 use super::{Pool, Problem};
+use logbus_model::CollectRows as _;
+use logbus_model::SortRows as _;
 
 /// The partitions of one pool, and their owners.
 struct Holdings {
@@ -20,7 +22,7 @@ pub(super) fn assign(problem: &Problem) -> Vec<(Partition, usize)> {
     let mut loads = vec![0; problem.racks.len()];
     let mut pools: Vec<Holdings> = problem.pools.iter().map(|pool| Holdings::new(pool, problem, &mut loads)).collect();
     // Pools with few subscribers have the fewest choices, so they go first.
-    pools.sort_by_key(|pool| pool.held.len());
+    pools.sort_rows_by_key(|pool| pool.held.len());
     for pool in &mut pools {
         pool.assign_unassigned(&mut loads, &problem.racks);
     }
@@ -47,7 +49,7 @@ impl Holdings {
             all.extend((0..).zip(&topic.racks).map(|(index, racks)| ((topic.id, index), *racks)));
         }
         let (partitions, racks): (Vec<Partition>, Vec<RackSet>) = all.into_iter().unzip();
-        let mut held: BTreeMap<usize, Vec<usize>> = pool.members.iter().map(|member| (*member, Vec::new())).collect();
+        let mut held: BTreeMap<usize, Vec<usize>> = pool.members.iter().map(|member| (*member, Vec::new())).to_map();
         let mut unassigned = Vec::new();
         // Partitions move from the end of a member's list. Ordering it by partition index takes them from all topics.
         let mut order: Vec<usize> = (0..partitions.len()).collect();
@@ -68,7 +70,7 @@ impl Holdings {
     }
 
     fn by_load(&self, loads: &[usize]) -> BTreeSet<(usize, usize)> {
-        self.held.keys().map(|member| (loads[*member], *member)).collect()
+        self.held.keys().map(|member| (loads[*member], *member)).to_set()
     }
 
     fn assign_unassigned(&mut self, loads: &mut [usize], member_racks: &[RackSet]) {
