@@ -49,12 +49,12 @@ pub(super) async fn poll_twice(
     let again: Vec<Part> = all.iter().copied().filter(is_polled_again).collect();
     let second_poll = Instant::now() + options.interval;
     let connect_polls = Vec::from_iter(source.connect_clients().into_iter().map(|client| {
-        (client.cluster().map(str::to_owned), tokio::spawn(async move { connect::poll(&client).await }))
+        (client.cluster().map(str::to_owned), logbus_tasks::spawn(async move { connect::poll(&client).await }))
     }));
     let inventory_source = Arc::clone(source);
-    let mut inventory = tokio::spawn(async move { inventory_source.inventory().await });
+    let mut inventory = logbus_tasks::spawn(async move { inventory_source.inventory().await });
     let wanted = source.load_source().zip(load::wanted(&model));
-    let load = wanted.map(|(source, part)| tokio::spawn(async move { poll(&source, part).await }));
+    let load = wanted.map(|(source, part)| logbus_tasks::spawn(async move { poll(&source, part).await }));
     for parts in [all, again] {
         let polled = poll_all(source, parts).await;
         model = polled.into_iter().fold(model, |model, polled| update(model, Event::Looked(Box::new(polled))));

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use ratatui::DefaultTerminal;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::load::{self, LoadPoller};
@@ -21,6 +20,7 @@ use super::terminal::{self, TerminalGuard, read_keys, stop_signal};
 use super::update::{Effect, Event, update};
 use super::view::{Theme, draw};
 use super::{navigation, once};
+use logbus_tasks::JoinSet;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::connect::{self, ConnectorsResult};
 use logbus_watch::findings::MissingData;

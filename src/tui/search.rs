@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 
 use super::model::{Model, Notice, Open};
 use super::navigation;
+use logbus_tasks::JoinSet;
 use logbus_watch::details::{DetailsResponse, Reading};
 use logbus_watch::poller::{Source, now_ms};
 use logbus_watch::search::{Progress, SearchRequest};

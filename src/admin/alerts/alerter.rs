@@ -11,7 +11,6 @@ use std::{fs, io};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
-use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout};
 
 use crate::format::{self, Origin};
@@ -22,6 +21,7 @@ use logbus_findings::Finding;
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::visible_line;
 use logbus_ops::health::Check;
+use logbus_tasks::{JoinSet, spawn_blocking};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::poller::now_ms;
 

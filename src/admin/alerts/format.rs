@@ -15,7 +15,7 @@ use crate::problem::{Problem, one_line};
 use logbus_findings::connectors::health::without_brokers;
 use logbus_findings::{FindingId, Severity, Subject};
 use logbus_http_client::{Url, percent_encoded};
-use logbus_model::{format, plural};
+use logbus_model::{SortRows as _, format, plural};
 use logbus_ops::times::rfc3339;
 
 /// How long Alertmanager keeps an alert that is not repeated. A stopped daemon must not resolve its alerts.
@@ -134,7 +134,8 @@ impl Text {
         let worst = notices.iter().min_by_key(|notice| rank(notice));
         let style = worst.map_or(ENDED, |notice| heading(&notice.problem, notice.ended_at.is_some()).1);
         // A group's start stays before its end, and brokers stay visible among many groups.
-        notices.sort_by_key(|notice| matches!(notice.problem.id.subject, Subject::Group(_) | Subject::Connector(_)));
+        notices
+            .sort_rows_by_key(|notice| matches!(notice.problem.id.subject, Subject::Group(_) | Subject::Connector(_)));
         let line = |notice: &&Notice| {
             let line = format!("{}: {}", heading(&notice.problem, notice.ended_at.is_some()).0, notice.problem.cause);
             let end = line.floor_char_boundary(MAX_SUMMARY_LINE_BYTES);

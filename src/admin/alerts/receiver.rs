@@ -80,7 +80,7 @@ impl Receiver {
     /// Sends one request, with the body for the format that the current URL needs.
     pub(crate) async fn send(self: &Arc<Self>, body: impl FnOnce(Format) -> Value) -> Result<(), Failure> {
         let receiver = Arc::clone(self);
-        let opened = tokio::task::spawn_blocking(move || receiver.open()).await;
+        let opened = logbus_tasks::spawn_blocking(move || receiver.open()).await;
         let opened = opened.unwrap_or_else(|_| Err("the request was interrupted".to_owned()));
         let (webhook, format) = opened.map_err(Failure::retriable)?;
         if !format.is_chat() {

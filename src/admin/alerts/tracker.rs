@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::cause::{self, Rated};
 use crate::problem::Problem;
 use logbus_findings::{Evidence, Finding, Kind, Severity, Subject};
+use logbus_model::CollectRows as _;
 
 /// Maximum number of alerts of one family and severity, so that thousands of groups cannot crowd out a broker.
 pub(crate) const MAX_PER_FAMILY: usize = 1_000;
@@ -166,7 +167,7 @@ impl Tracker {
         let mut changes = self.update_firing(seen, &index, step_ms, delay_ms.min(MAX_RESOLVE_MS));
         let uncovered = self.uncovered(seen, &index, is_wanted);
         self.update_pending(seen, &index, uncovered, step_ms, now);
-        let explained: BTreeSet<&Subject> = seen.effects.iter().map(|finding| &finding.id.subject).collect();
+        let explained: BTreeSet<&Subject> = seen.effects.iter().map(|finding| &finding.id.subject).to_set();
         for alert in self.firing.iter_mut().chain(&mut self.pending).filter(|alert| alert.reading == Reading::Present) {
             // A group that was only stopped before the outage is no failure for the others after it.
             let is_left_over = alert.is_effect && alert.latest().severity > alert.problem.severity;

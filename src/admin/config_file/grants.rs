@@ -11,6 +11,7 @@ use logbus_actions::ActionError;
 use logbus_admin::ClusterConfig;
 use logbus_admin::access::{ClusterGrant, GrantTable};
 use logbus_grants::{Grant, Patterns, Role, glob_matches};
+use logbus_model::CollectRows as _;
 
 /// One grant, or a list of grants.
 pub struct Entry(pub(crate) Vec<GrantSection>);
@@ -69,8 +70,8 @@ pub fn table(access: &AccessSection, clusters: Option<&[&str]>) -> Result<GrantT
     let mut table = GrantTable {
         anonymous: access.anonymous.as_ref().map_or(Ok(Vec::new()), |entry| grants("anonymous", entry))?,
         default: access.default.as_ref().map_or(Ok(Vec::new()), |entry| grants("default", entry))?,
-        users: access.users.iter().map(|each| listed("users", each)).collect::<Result<_, _>>()?,
-        groups: access.groups.iter().map(|each| listed("groups", each)).collect::<Result<_, _>>()?,
+        users: access.users.iter().map(|each| listed("users", each)).try_to_map()?,
+        groups: access.groups.iter().map(|each| listed("groups", each)).try_to_map()?,
     };
     let mut entries = access.users.iter().chain(&access.groups).filter(|_| is_scoped(&table));
     if let Some((name, _)) = entries.find(|(_, entry)| entry.0.iter().any(|grant| grant.is_blank)) {

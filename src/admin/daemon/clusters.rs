@@ -43,7 +43,7 @@ use logbus_connect::{ConnectClusters, ConnectError};
 use logbus_grants::Grants;
 use logbus_http_client::parse_url;
 use logbus_lag::Policy;
-use logbus_model::shell_word;
+use logbus_model::{CollectRows as _, shell_word};
 use logbus_registry::{RegistryClient, check_may_delete};
 use logbus_registry_server::Registry;
 
@@ -136,7 +136,7 @@ impl ClusterConfig {
 
     pub(crate) fn connect_options_of(&self, clusters: Option<&ConnectClusters>) -> BTreeMap<String, String> {
         let clients = clusters.into_iter().flat_map(ConnectClusters::clients);
-        clients.map(|client| (client.cluster().unwrap_or_default().to_owned(), self.connect_options(client))).collect()
+        clients.map(|client| (client.cluster().unwrap_or_default().to_owned(), self.connect_options(client))).to_map()
     }
 
     /// Returns the options that select a Connect cluster in a suggested command.
@@ -203,12 +203,12 @@ impl ManagedCluster {
         self.own.monitor.start(self.config.polling);
         self.recorder.start();
         if let Some(read) = self.config.read_properties.clone() {
-            tokio::spawn(renewal::follow(Arc::downgrade(self), read));
+            logbus_tasks::spawn(renewal::follow(Arc::downgrade(self), read));
         }
         self.probe.start(&self.config);
         if let Some(alerter) = &self.alerter {
             alerter.start();
-            tokio::spawn(alerts::feed(Arc::clone(&self.own.monitor), Arc::clone(alerter)));
+            logbus_tasks::spawn(alerts::feed(Arc::clone(&self.own.monitor), Arc::clone(alerter)));
         }
         if self.config.polling == Polling::Continuous {
             self.recorder.note("the admin daemon started".to_owned());

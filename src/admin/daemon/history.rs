@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use series::Points;
 
 use self::series::Series;
-use logbus_model::CollectRows as _;
+use logbus_model::{CollectRows as _, SortRows as _};
 use logbus_watch::events::Incident;
 
 /// How long everything is kept, in milliseconds.
@@ -101,7 +101,7 @@ impl History {
         let excess = (self.series.len() + new.len()).saturating_sub(MAX_SERIES);
         if excess > 0 {
             let mut ended: Vec<_> = self.series.iter().filter(|(_, series)| series.has_ended(at)).collect();
-            ended.sort_unstable_by_key(|(_, series)| series.last_time());
+            ended.sort_rows_by_key(|(_, series)| series.last_time());
             let oldest: Vec<_> = ended.into_iter().take(excess).map(|(key, _)| key.clone()).collect();
             oldest.iter().for_each(|key| drop(self.series.remove(key)));
         }

@@ -111,7 +111,7 @@ pub(crate) async fn deduplicate(State(cache): State<Arc<IdempotencyCache>>, requ
     }
     let body = request.extensions().get::<BodyStatus>().cloned().unwrap_or_default();
     // Run in a separate task, so that the response is cached even if the client disconnects.
-    let task = tokio::spawn(async move {
+    let task = logbus_tasks::spawn(async move {
         let now = CachedResponse::read(next.run(request).await).await?;
         // A request that never arrived in full changed nothing, so its retry must run.
         if !body.is_incomplete() {

@@ -27,6 +27,7 @@ pub use daemon::{Daemon, DaemonConfig};
 pub use error::{ApiResult, Problem};
 pub use http::allowed_hosts::AllowedHosts;
 pub use http::listen::{ConnectionInfo, TlsProvider};
+pub use http::metrics_server::spawn_metrics_server;
 pub use http::public_url::PublicUrl;
 pub use http::tls_files::{KeySource, TlsFiles};
 #[doc(hidden)]

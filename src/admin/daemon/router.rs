@@ -5,9 +5,9 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::StatusCode;
-use axum::middleware::{from_fn, from_fn_with_state};
-use axum::routing::{MethodRouter, any, get};
+use axum::routing::{MethodRouter, any};
 
+use crate::http::routing::{from_fn, from_fn_with_state, get};
 use crate::http::{BODY_LIMIT, action_paths, allowed_hosts, middleware, public_url};
 use crate::idempotency::{self, IdempotencyCache};
 use crate::rest::{self, health, openapi};

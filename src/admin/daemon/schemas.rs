@@ -39,7 +39,7 @@ impl Exchange for InProcess {
         let (registry, writer) = (self.registry.clone(), self.writer.clone());
         let (method, target, body) =
             (request.method.clone(), request.path.clone(), request.body.clone().unwrap_or_default());
-        let handled = self.runtime.spawn(async move {
+        let handled = logbus_tasks::spawn_on(&self.runtime, async move {
             let (path, query) = target.split_once('?').unwrap_or((&target, ""));
             registry
                 .handle(server::Request { method: method.as_str(), path, query, body: body.as_bytes() }, &writer)

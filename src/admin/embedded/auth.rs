@@ -190,7 +190,7 @@ impl ListenerAuthenticator {
         let (broker, rules, passwords) = (Arc::clone(&self.broker), Arc::clone(rules), Arc::clone(&self.passwords));
         let check = move || passwords.check(&broker, &rules, &user, &password);
         let checked =
-            tokio::task::spawn_blocking(check).await.map_err(|_| "the password could not be verified".to_owned())?;
+            logbus_tasks::spawn_blocking(check).await.map_err(|_| "the password could not be verified".to_owned())?;
         checked.map(|()| principal).map_err(str::to_owned)
     }
 

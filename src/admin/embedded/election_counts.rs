@@ -21,7 +21,7 @@ impl ElectionCounts {
         let counted = Arc::new(ElectionCounts::default());
         let reader = Arc::downgrade(&counted);
         let (_, mut updates) = metadata.subscribe();
-        tokio::spawn(async move {
+        logbus_tasks::spawn(async move {
             while let Some(update) = updates.recv().await {
                 let Some(counted) = reader.upgrade() else { return };
                 counted.record(&update);

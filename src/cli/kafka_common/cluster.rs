@@ -18,7 +18,7 @@ use logbus_client::{
 };
 use logbus_client_files::{FileError, Problem, Translated};
 use logbus_java_regex::JavaRegex;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::evidence::Evidence;
 use logbus_ops::topics::DescribedTopic;
@@ -389,7 +389,7 @@ pub type Settings = BTreeMap<String, String>;
 /// # Errors
 /// See [`load`].
 pub fn settings_of(file: &str) -> Result<Settings, Failure> {
-    Ok(properties_of(file)?.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+    Ok(properties_of(file)?.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).to_map())
 }
 
 /// Runs a tool's async work to completion.

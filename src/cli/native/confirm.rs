@@ -6,18 +6,23 @@ use crate::actions::print_notes;
 use crate::connection::block_on;
 use crate::error::CliError;
 use crate::progress::with_spinner;
-use logbus_actions::{Action, Context, Report, Risk, prepare, preview_or_run};
+use logbus_actions::{Action, AnyOutcome, BoxedAction, Context, Report, Risk};
 use logbus_cli_common::terminal::line_for_err;
 
 const ACTIVITY: &str = "waiting for the cluster";
 
 /// Runs or previews an action. Unless `yes`, a user at a terminal has to confirm one that is risky or has no undo.
 pub fn act<A: Action>(context: &Context, action: A, dry_run: bool, yes: bool) -> Result<(Report, A::Output), CliError> {
+    let (report, output) = act_boxed(context, BoxedAction::new(action), dry_run, yes)?;
+    Ok((report, output.into_inner()))
+}
+
+fn act_boxed(context: &Context, action: BoxedAction, dry_run: bool, yes: bool) -> Result<AnyOutcome, CliError> {
     if dry_run || yes || !is_interactive() {
-        return Ok(block_on(with_spinner(ACTIVITY, preview_or_run(context, action, dry_run)))??);
+        return Ok(block_on(with_spinner(ACTIVITY, action.preview_or_run(context, dry_run)))??);
     }
     block_on(async {
-        let pending = with_spinner(ACTIVITY, prepare(context, action)).await?;
+        let pending = with_spinner(ACTIVITY, action.prepare(context)).await?;
         let report = &pending.report;
         if !report.has_changes || report.blocked.is_some() || report.risk == Risk::None && report.confirm_with.is_none()
         {

@@ -19,7 +19,7 @@ pub async fn interrupted() {
 pub fn stop_on_interrupt() -> Arc<AtomicBool> {
     let stop = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&stop);
-    tokio::spawn(async move {
+    logbus_tasks::spawn(async move {
         interrupted().await;
         flag.store(true, Ordering::Release);
     });

@@ -324,7 +324,11 @@ fn find_column(table: &Table, name: &str) -> Result<usize, CliError> {
 }
 
 fn to_value<T: Serialize + ?Sized>(data: &T) -> Result<Value, CliError> {
-    serde_json::to_value(data).map_err(|e| CliError::failed(format!("cannot serialize the output: {e}")))
+    serde_json::to_value(data).map_err(serialization_error)
+}
+
+fn serialization_error(error: serde_json::Error) -> CliError {
+    CliError::failed(format!("cannot serialize the output: {error}"))
 }
 
 /// Prints one JSON document.

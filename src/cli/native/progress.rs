@@ -1,13 +1,14 @@
 //! A spinner and a bar on stderr for slow operations. They appear only on a terminal, and are cleared at the end.
 
-use std::future::Future;
-use std::pin::pin;
+use std::future::{Future, poll_fn};
+use std::task::Context;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::watch;
 use logbus_cli_common::terminal;
+use logbus_client::BoxFuture;
 
 /// Delay before the spinner appears.
 const SPINNER_DELAY: Duration = Duration::from_millis(300);
@@ -15,27 +16,47 @@ const SPINNER_DELAY: Duration = Duration::from_millis(300);
 const TICK: Duration = Duration::from_millis(100);
 
 /// Awaits `operation`. If it is slow, shows `activity` and the elapsed time.
-pub async fn with_spinner<T>(activity: &str, operation: impl Future<Output = T>) -> T {
-    let mut operation = pin!(operation);
-    // `--watch` draws over the whole screen.
-    if watch::is_on() || !terminal::supports_progress_bar() {
-        return operation.await;
+pub fn with_spinner<T>(activity: &str, operation: impl Future<Output = T>) -> impl Future<Output = T> {
+    let mut operation = Box::pin(operation);
+    let mut spinner = Spinner::new(activity);
+    poll_fn(move |context| {
+        let output = operation.as_mut().poll(context);
+        spinner.update(context, output.is_ready());
+        output
+    })
+}
+
+/// The part of [`with_spinner`] that is compiled once, instead of once per command.
+struct Spinner<'a>(Option<BoxFuture<'a, ()>>);
+
+impl<'a> Spinner<'a> {
+    fn new(activity: &'a str) -> Spinner<'a> {
+        // `--watch` draws over the whole screen.
+        let is_shown = !watch::is_on() && terminal::supports_progress_bar();
+        Spinner(if is_shown { Some(Box::pin(spin(activity))) } else { None })
     }
-    if let Ok(done) = tokio::time::timeout(SPINNER_DELAY, &mut operation).await {
-        return done;
+
+    fn update(&mut self, context: &mut Context<'_>, is_done: bool) {
+        if is_done {
+            self.0 = None;
+        } else if let Some(spin) = &mut self.0 {
+            let _ = spin.as_mut().poll(context);
+        }
     }
+}
+
+/// Draws the spinner until the future is dropped, which clears it.
+async fn spin(activity: &str) {
+    tokio::time::sleep(SPINNER_DELAY).await;
     let style = ProgressStyle::with_template("{spinner} {msg}  {elapsed}");
     let bar = ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
     let bar = bar.with_elapsed(SPINNER_DELAY).with_message(terminal::line_for_err(activity).into_owned());
+    let bar = bar.with_finish(ProgressFinish::AndClear);
     let mut ticks = tokio::time::interval(TICK);
-    let done = loop {
-        tokio::select! {
-            done = &mut operation => break done,
-            _ = ticks.tick() => bar.tick(),
-        }
-    };
-    bar.finish_and_clear();
-    done
+    loop {
+        ticks.tick().await;
+        bar.tick();
+    }
 }
 
 /// A progress bar with the percentage and the time left. Dropping it clears it.

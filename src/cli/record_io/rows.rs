@@ -78,7 +78,7 @@ impl Printer {
         let bar = ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
         let (weak, control) = (bar.downgrade(), Arc::clone(control));
         self.progress = Some(bar);
-        runtime.spawn(async move {
+        logbus_tasks::spawn_on(runtime, async move {
             tokio::time::sleep(PROGRESS_DELAY).await;
             while weak.upgrade().filter(|bar| !bar.is_finished()).map(|bar| draw(&bar, &control)).is_some() {
                 tokio::time::sleep(PROGRESS_INTERVAL).await;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::{FlinkError, Result, Session};
+use logbus_model::SortRows as _;
 use logbus_sql::{ColumnType, ResultColumn, RowSink, Value};
 
 /// The states that a job never leaves.
@@ -35,7 +36,7 @@ impl Session<'_> {
     /// If the gateway or the Flink cluster is unreachable.
     pub fn list_jobs(&self, sink: &mut dyn RowSink) -> Result<()> {
         let mut jobs: Vec<[String; 4]> = self.execute("SHOW JOBS")?;
-        jobs.sort_by(|[.., a], [.., b]| a.cmp(b));
+        jobs.sort_rows_by(|[.., a], [.., b]| a.cmp(b));
         // The name comes last, because that of a query is its whole text.
         let columns = ["job_id", "status", "start_time", "name"];
         if sink.start(&columns.map(|name| ResultColumn { name: name.to_owned(), kind: ColumnType::Text })).is_continue()

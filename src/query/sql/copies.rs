@@ -131,7 +131,7 @@ pub fn copy_tables(database: &Database, sql: &str) -> Result<BTreeSet<usize>> {
                 let mut indexes = plan.iter().filter_map(|node| copy.reader.index_for(&node.detail));
                 database.trusted(|connection| indexes.try_for_each(|sql| connection.execute_batch(&sql)))?;
             }
-            return Ok(copied.into_keys().collect());
+            return Ok(copied.into_keys().to_set());
         };
         let copy = if table.view == View::Latest {
             copy_latest(database, table)?

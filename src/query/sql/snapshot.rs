@@ -8,7 +8,7 @@ use crate::execution::Execution;
 use crate::table_ref::ClusterTable;
 use crate::{Result, SqlError};
 use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics, is_unreadable_log, lookup_error};
-use logbus_model::{ErrorCode, TimestampMs, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Uuid};
 use logbus_transfer::bounded::{Extents, Leaders, Outage};
 
 /// The offset of each partition, or the reason why it is unknown.
@@ -105,7 +105,7 @@ pub fn list_offsets(
 ) -> Result<Offsets> {
     let wanted: Vec<_> = partitions.map(|partition| ((topic.to_owned(), partition), at)).collect();
     let found = execution.wait(execution.engine.cluster.list_offsets(wanted, isolation))??;
-    Ok(found.into_iter().map(|((_, partition), found)| (partition, found.map(|found| found.offset))).collect())
+    Ok(found.into_iter().map(|((_, partition), found)| (partition, found.map(|found| found.offset))).to_map())
 }
 
 /// Returns the metadata of a topic, or `None` if it does not exist.

@@ -10,6 +10,7 @@ use crate::scan::{Scan, open_batch};
 use crate::snapshot::Snapshot;
 use crate::value_type::{Kind, ValueType};
 use crate::{Result, json};
+use logbus_model::SortRows as _;
 use logbus_records::{Decoder, Encoding, Part, SchemaInfo};
 use logbus_registry::RegistryError;
 use logbus_schema::{DataType, Fallback, Field, Schema, SchemaType};
@@ -257,7 +258,7 @@ impl Sample {
     /// Returns the schemas, the most recently used first.
     fn schemas(&self, decoder: &Decoder, topic: &str) -> Vec<Format> {
         let mut used: Vec<&(i64, SchemaInfo)> = self.schemas.iter().collect();
-        used.sort_by_key(|(newest, _)| *newest);
+        used.sort_rows_by_key(|(newest, _)| *newest);
         let format = |(_, info): &(i64, SchemaInfo)| {
             let (schema, message) = decoder.schema(topic, self.part, info)?;
             Some(Format::Schema { schema, message, has_id: info.id.is_some() })

@@ -3,6 +3,7 @@
 mod ownership;
 
 use std::borrow::Cow;
+use std::pin::Pin;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -227,14 +228,20 @@ impl Schemas {
 }
 
 fn block_on<T: Send>(request: impl Future<Output = Result<T, RegistryError>> + Send) -> Result<T, RegistryError> {
+    let mut response = None;
+    run_on_own_thread(Box::pin(async { response = Some(request.await) }))?;
+    response.expect("the request has run to its end")
+}
+
+fn run_on_own_thread(request: Pin<Box<dyn Future<Output = ()> + Send + '_>>) -> Result<(), RegistryError> {
     let failed = |why: String| RegistryError::Invalid(format!("cannot send a request to the Schema Registry: {why}"));
     let run = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| failed(error.to_string()))?;
-        let result = runtime.block_on(request);
+        runtime.block_on(request);
         // Do not wait for a name lookup that has outlived the timeout.
         runtime.shutdown_background();
-        result
+        Ok(())
     };
     // The caller may be inside a runtime, where another one must not start.
     std::thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|_| Err(failed("internal error".to_owned())))

@@ -1,6 +1,6 @@
 //! The requests of the registry's REST API.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -134,7 +134,7 @@ impl RegistryClient {
             Err(error) if error.is_unavailable() => return Err(error),
             listed => listed.unwrap_or_default(),
         };
-        let mut by_subject = BTreeMap::new();
+        let mut by_subject = HashMap::new();
         for version in listed {
             let known = by_subject.entry(version.subject.clone()).or_insert_with(|| version.clone());
             *known = if version.version > known.version { version } else { continue };

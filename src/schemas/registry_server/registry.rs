@@ -215,7 +215,7 @@ impl Registry {
     /// they are cancelled.
     fn catch_up(&self) -> impl Future<Output = Result<()>> + use<> {
         let (registry, requested) = (self.clone(), Instant::now());
-        let task = tokio::spawn(async move {
+        let task = logbus_tasks::spawn(async move {
             let mut last = registry.0.last_catch_up.lock().await;
             if let Some((_, result)) = last.as_ref().filter(|(started, _)| *started > requested) {
                 return result.clone();
@@ -269,7 +269,7 @@ impl Registry {
         let replica = self.load(location, end).await?;
         self.replace(Snapshot { cluster_id, location: Some(location), replica }).await?;
         if known.is_none() {
-            tokio::spawn(self.clone().log_unparsable());
+            logbus_tasks::spawn(self.clone().log_unparsable());
         }
         Ok(())
     }
@@ -344,7 +344,7 @@ impl Registry {
 
     async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Shared) -> T + Send + 'static) -> Result<T> {
         let shared = self.0.clone();
-        tokio::task::spawn_blocking(move || work(&shared)).await.map_err(internal_error)
+        logbus_tasks::spawn_blocking(move || work(&shared)).await.map_err(internal_error)
     }
 }
 

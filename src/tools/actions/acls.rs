@@ -8,7 +8,7 @@ use crate::command::Optional as _;
 use crate::undo::Step;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Result, Risk, Undo, list};
 use logbus_client::Cluster;
-use logbus_model::SuggestedCommand;
+use logbus_model::{CollectRows as _, SuggestedCommand};
 use logbus_ops::acls::{self, Acl, Filter, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::authorization::{self, Seen};
 use logbus_ops::cluster::Side;
@@ -81,7 +81,7 @@ impl Action for ChangeAcls {
         match &self.0 {
             AclChange::Create(all) => plan.changed.extend(all.iter().filter(|acl| !existing.contains(acl)).cloned()),
             AclChange::Delete(filters) => {
-                let existing = BTreeSet::from_iter(&existing);
+                let existing = existing.iter().to_set();
                 for filter in filters {
                     match only_match(filter) {
                         Some(acl) => plan.changed.extend(existing.contains(&acl).then_some(acl)),
@@ -92,9 +92,10 @@ impl Action for ChangeAcls {
             }
         }
         let others: BTreeSet<_> =
-            existing.iter().filter(|acl| !plan.changed.contains(acl)).map(|acl| &acl.pattern).collect();
-        plan.uncovered = plan.changed.iter().map(|acl| acl.pattern.clone()).collect();
-        plan.uncovered.retain(|pattern| !others.iter().any(|other| covers(other, pattern)));
+            existing.iter().filter(|acl| !plan.changed.contains(acl)).map(|acl| &acl.pattern).to_set();
+        let patterns = plan.changed.iter().map(|acl| &acl.pattern).to_set().into_iter();
+        plan.uncovered =
+            patterns.filter(|pattern| !others.iter().any(|other| covers(other, pattern))).cloned().to_set();
         Ok(plan)
     }
 

@@ -1,6 +1,6 @@
 //! Actions for frontends that show any of them in the same dialog: `top` and the console.
 
-use crate::{Action, ActionError, Context, Report, Result, Role, preview, with_connection_options};
+use crate::{Action, ActionError, BoxedAction, Context, Report, Result, Role, with_connection_options};
 use logbus_client::BoxFuture;
 use logbus_model::SuggestedCommand;
 
@@ -32,28 +32,31 @@ impl<A: Action> AnyAction for A {
     }
 
     fn dialog(self: Box<Self>, context: &Context) -> BoxFuture<'_, Result<Dialog>> {
+        Dialog::open(context, BoxedAction::new(*self))
+    }
+}
+
+impl Dialog {
+    fn open(context: &Context, action: BoxedAction) -> BoxFuture<'_, Result<Dialog>> {
         Box::pin(async move {
-            let commands = self.commands(None);
-            let mut preview = match preview(context, *self).await {
+            let commands = action.0.commands(None);
+            let ((report, _), change) = match action.preview(context).await {
                 Err(error) if error.is_conflict() => {
                     return Dialog::new(context, Report { blocked: Some(error), ..Report::default() }, &commands, None);
                 }
                 preview => preview?,
             };
-            let (report, commands) =
-                (std::mem::take(&mut preview.report), preview.action.commands(Some(&preview.plan)));
+            let commands = change.action.commands(Some(&change.plan));
             let confirm: Confirm = Box::new(|context| {
                 Box::pin(async move {
-                    let (report, _) = preview.run(&context).await?;
+                    let (report, _) = change.run(&context).await?;
                     report.failure().cloned().map_or(Ok(report), Err)
                 })
             });
             Dialog::new(context, report, &commands, Some(confirm))
         })
     }
-}
 
-impl Dialog {
     fn new(
         context: &Context,
         report: Report,

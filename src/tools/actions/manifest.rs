@@ -4,7 +4,7 @@ use crate::acls::{AclChange, ChangeAcls};
 use crate::credentials::AlterCredential;
 use crate::topics::{AddPartitions, DeleteTopics};
 use crate::undo::Step;
-use crate::{Context, risks_of};
+use crate::{BoxedAction, Context, risks_of};
 use logbus_ops::acls::Filter;
 use logbus_ops::cluster::Side;
 use logbus_ops::manifest::{self, Change, Step as Request};
@@ -25,19 +25,20 @@ pub async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
                 let set =
                     wanted.as_ref().map(|user| scram::Change::Set { mechanism, iterations: user.iterations, password });
                 let action = AlterCredential(name, set.unwrap_or(scram::Change::Delete(mechanism)));
-                warnings.extend(risks_of(context, &action).await);
+                warnings.extend(risks_of(context, BoxedAction::new(action)).await);
             }
             _ => {}
         }
     }
     if !names.is_empty() {
-        warnings.extend(risks_of(context, &DeleteTopics { names, if_exists: true }).await);
+        warnings.extend(risks_of(context, BoxedAction::new(DeleteTopics { names, if_exists: true })).await);
     }
     if !added.is_empty() {
-        warnings.extend(risks_of(context, &ChangeAcls(AclChange::Create(added), Side::Brokers)).await);
+        warnings.extend(risks_of(context, BoxedAction::new(ChangeAcls(AclChange::Create(added), Side::Brokers))).await);
     }
     if !removed.is_empty() {
-        warnings.extend(risks_of(context, &ChangeAcls(AclChange::Delete(removed), Side::Brokers)).await);
+        warnings
+            .extend(risks_of(context, BoxedAction::new(ChangeAcls(AclChange::Delete(removed), Side::Brokers))).await);
     }
     crate::report::without_repeats(warnings)
 }

@@ -137,8 +137,11 @@ pub(crate) fn without_repeats(warnings: impl IntoIterator<Item = String>) -> Vec
 
 /// Joins the first items of a list, and counts the others.
 pub fn list(items: impl IntoIterator<Item = String>) -> String {
-    let mut items = items.into_iter();
-    let listed = items.by_ref().take(MAX_LISTED).collect::<Vec<_>>().join(", ");
+    list_dyn(&mut items.into_iter())
+}
+
+fn list_dyn(items: &mut dyn Iterator<Item = String>) -> String {
+    let listed = (&mut *items).take(MAX_LISTED).collect::<Vec<_>>().join(", ");
     match items.count() {
         0 if listed.is_empty() => "none".to_owned(),
         0 => listed,

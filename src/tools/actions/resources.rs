@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::Result;
 use logbus_client::{ClientError, Cluster, ErrorKind, Target, Topics};
 use logbus_model::acl::{Operation, ResourceType};
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{CollectRows as _, ErrorCode, Uuid};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 /// The resources that an action touches.
@@ -62,7 +62,7 @@ pub async fn authorized_operations(cluster: &Cluster, topics: &[String]) -> Resu
         let allowed = ResourceType::Topic.operations().iter().copied().filter(is_allowed).collect();
         (topic.name.unwrap_or_default(), allowed)
     });
-    Ok(reported.collect())
+    Ok(reported.to_map())
 }
 
 /// The IDs of the topics in a preview, or `None` for those that did not exist.
@@ -72,12 +72,12 @@ impl TopicIds {
     pub(crate) async fn read(cluster: &Cluster, names: &[String]) -> Result<TopicIds> {
         let topics =
             if names.is_empty() { BTreeMap::new() } else { cluster.metadata(Topics::Named(names)).await?.topics };
-        Ok(TopicIds(topics.into_iter().map(|(name, topic)| (name, topic.error.is_ok().then_some(topic.id))).collect()))
+        Ok(TopicIds(topics.into_iter().map(|(name, topic)| (name, topic.error.is_ok().then_some(topic.id))).to_map()))
     }
 
     /// Returns the IDs of the topics that exist.
     pub(crate) fn into_text(self) -> BTreeMap<String, String> {
-        self.0.into_iter().filter_map(|(name, id)| Some((name, id?.to_string()))).collect()
+        self.0.into_iter().filter_map(|(name, id)| Some((name, id?.to_string()))).to_map()
     }
 
     pub(crate) async fn difference(&self, cluster: &Cluster) -> Result<Option<String>> {

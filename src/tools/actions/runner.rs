@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::erased::{AnyOutcome, AnyValue, BoxedAction, ErasedAction, restore_output};
 use crate::report::without_repeats;
 use crate::resources::TopicIds;
 use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, Role, undo};
@@ -24,29 +25,79 @@ pub struct Preview<A: Action> {
     pub report: Report,
     /// The predicted result.
     pub output: A::Output,
-    pub(crate) action: A,
-    pub(crate) plan: A::Plan,
+    change: PreviewedChange,
+}
+
+/// What the run of a preview needs.
+pub(crate) struct PreviewedChange {
+    pub(crate) action: Box<dyn ErasedAction>,
+    pub(crate) plan: AnyValue,
     warnings: Vec<String>,
     topic_ids: TopicIds,
     privilege: Privilege,
 }
 
 /// An action that is about to run without a preview.
-pub struct Pending<A: Action> {
+pub struct Pending {
     /// The report that its preview would have had.
     pub report: Report,
-    action: A,
-    plan: A::Plan,
+    action: Box<dyn ErasedAction>,
+    plan: AnyValue,
     purpose: Purpose,
 }
 
 /// Previews an action without changing anything. A caller who may not run it still gets the preview, with the reason.
 pub async fn preview<A: Action>(context: &Context, action: A) -> Result<Preview<A>> {
-    plan_and_describe(context, action, true).await
+    let ((report, output), change) = BoxedAction::new(action).preview(context).await?;
+    Ok(Preview { report, output: output.into_inner(), change })
+}
+
+/// Runs an action that needs no confirmation.
+pub fn run<A: Action>(context: &Context, action: A) -> BoxFuture<'_, Result<(Report, A::Output)>> {
+    preview_or_run(context, action, false)
+}
+
+/// Calls [`preview`] in a dry run, and [`run`] otherwise.
+pub fn preview_or_run<A: Action>(
+    context: &Context,
+    action: A,
+    dry_run: bool,
+) -> BoxFuture<'_, Result<(Report, A::Output)>> {
+    restore_output(BoxedAction::new(action).preview_or_run(context, dry_run))
+}
+
+/// Returns the warnings of an action's preview, for a caller that makes the same change in another way.
+pub async fn risks_of(context: &Context, action: BoxedAction) -> Vec<String> {
+    assess(context, &*action.0)
+        .await
+        .map_or_else(|error| Vec::from_iter(unknown_risks(&error)), |(_, report)| report.warnings)
+}
+
+impl BoxedAction {
+    pub(crate) fn preview(self, context: &Context) -> BoxFuture<'_, Result<(AnyOutcome, PreviewedChange)>> {
+        Box::pin(plan_and_describe(context, self.0, true))
+    }
+
+    /// Like [`preview_or_run`].
+    pub fn preview_or_run(self, context: &Context, dry_run: bool) -> BoxFuture<'_, Result<AnyOutcome>> {
+        match dry_run {
+            true => Box::pin(async move { Ok(plan_and_describe(context, self.0, false).await?.0) }),
+            false => Box::pin(async move { self.prepare(context).await?.run(context).await }),
+        }
+    }
+
+    /// Plans the action for a run without a preview, and finds its risks as far as the caller may see them.
+    pub fn prepare(self, context: &Context) -> BoxFuture<'_, Result<Pending>> {
+        Box::pin(prepare(context, self.0))
+    }
 }
 
 /// `is_run_later` is false for a dry run, whose real run will not have a preview.
-async fn plan_and_describe<A: Action>(context: &Context, action: A, is_run_later: bool) -> Result<Preview<A>> {
+async fn plan_and_describe(
+    context: &Context,
+    action: Box<dyn ErasedAction>,
+    is_run_later: bool,
+) -> Result<(AnyOutcome, PreviewedChange)> {
     check_grants(context, Privilege::See, &action.targets(None))?;
     let plan = action.plan(context, Purpose::Preview).await?;
     check_grants(context, Privilege::See, &action.targets(Some(&plan)))?;
@@ -63,24 +114,34 @@ async fn plan_and_describe<A: Action>(context: &Context, action: A, is_run_later
         Ok(()) => resources.authorize(&context.cluster).await.err(),
         denied => denied.err(),
     };
-    Ok(Preview { warnings: report.warnings.clone(), report, output, action, plan, topic_ids, privilege })
+    let change = PreviewedChange { action, plan, warnings: report.warnings.clone(), topic_ids, privilege };
+    Ok(((report, output), change))
 }
 
 impl<A: Action> Preview<A> {
     /// Makes exactly the change that was previewed. Fails without a change if the preview no longer holds.
-    pub async fn run(self, context: &Context) -> Result<(Report, A::Output)> {
-        (context.audit)(self.action.title());
-        authorize(context, self.privilege, &self.action.targets(Some(&self.plan)))?;
-        recheck(context, &self.action, &self.plan, &self.topic_ids, Purpose::Preview).await?;
-        execute(context, &self.action, &self.plan, self.warnings).await
+    pub fn run(self, context: &Context) -> BoxFuture<'_, Result<(Report, A::Output)>> {
+        restore_output(self.change.run(context))
+    }
+}
+
+impl PreviewedChange {
+    pub(crate) fn run(self, context: &Context) -> BoxFuture<'_, Result<AnyOutcome>> {
+        let PreviewedChange { action, plan, warnings, topic_ids, privilege } = self;
+        Box::pin(async move {
+            (context.audit)(action.title());
+            authorize(context, privilege, &action.targets(Some(&plan)))?;
+            recheck(context, &*action, &plan, &topic_ids, Purpose::Preview).await?;
+            execute(context, &*action, &plan, warnings).await
+        })
     }
 }
 
 /// Fails if the cluster has changed in a way that the user has to see.
-async fn recheck<A: Action>(
+async fn recheck(
     context: &Context,
-    action: &A,
-    plan: &A::Plan,
+    action: &dyn ErasedAction,
+    plan: &AnyValue,
     ids: &TopicIds,
     purpose: Purpose,
 ) -> Result<()> {
@@ -92,20 +153,14 @@ async fn recheck<A: Action>(
     Err(ActionError::blocked(format!("{change} after the preview, so the action was not run"), "preview it again"))
 }
 
-/// Runs an action that needs no confirmation.
-pub async fn run<A: Action>(context: &Context, action: A) -> Result<(Report, A::Output)> {
-    prepare(context, action).await?.run(context).await
-}
-
-/// Plans an action for a run without a preview, and finds its risks as far as the caller may see them.
-pub async fn prepare<A: Action>(context: &Context, action: A) -> Result<Pending<A>> {
+async fn prepare(context: &Context, action: Box<dyn ErasedAction>) -> Result<Pending> {
     (context.audit)(action.title());
     authorize(context, action.privilege(), &action.targets(None))?;
     let (mut plan, mut purpose) = (action.plan(context, Purpose::Run).await?, Purpose::Run);
     let mut report = Report::default();
     if action.needs_assessment() {
         check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
-        match assess(context, &action).await {
+        match assess(context, &*action).await {
             Ok(assessed) => ((plan, report), purpose) = (assessed, Purpose::Assess),
             Err(error) => report.warnings.extend(unknown_risks(&error)),
         }
@@ -114,19 +169,12 @@ pub async fn prepare<A: Action>(context: &Context, action: A) -> Result<Pending<
     Ok(Pending { report, action, plan, purpose })
 }
 
-/// Returns the warnings of an action's preview, for a caller that makes the same change in another way.
-pub async fn risks_of<A: Action>(context: &Context, action: &A) -> Vec<String> {
-    assess(context, action)
-        .await
-        .map_or_else(|error| Vec::from_iter(unknown_risks(&error)), |(_, report)| report.warnings)
-}
-
-async fn assess<A: Action>(context: &Context, action: &A) -> Result<(A::Plan, Report)> {
-    let assessed = Box::pin(timeout(ASSESS_TIMEOUT, async {
+async fn assess(context: &Context, action: &dyn ErasedAction) -> Result<(AnyValue, Report)> {
+    let assessed = timeout(ASSESS_TIMEOUT, async {
         let plan = action.plan(context, Purpose::Assess).await?;
         let (report, _) = action.preview(context, &plan).await?;
         Ok((plan, report))
-    }));
+    });
     assessed.await.unwrap_or_else(|_| Err(ActionError::failed("the cluster did not respond in time")))
 }
 
@@ -135,10 +183,10 @@ fn unknown_risks(error: &ActionError) -> Option<String> {
     (!error.is_conflict()).then(|| format!("the risks of this change could not be checked: {}", error.message))
 }
 
-impl<A: Action> Pending<A> {
+impl Pending {
     /// Makes the change.
-    pub async fn run(self, context: &Context) -> Result<(Report, A::Output)> {
-        execute(context, &self.action, &self.plan, self.report.warnings).await
+    pub fn run(self, context: &Context) -> BoxFuture<'_, Result<AnyOutcome>> {
+        Box::pin(async move { execute(context, &*self.action, &self.plan, self.report.warnings).await })
     }
 
     /// Makes the change if `confirm` accepts its report, and the cluster has not changed meanwhile. The result leaves out
@@ -147,29 +195,15 @@ impl<A: Action> Pending<A> {
         self,
         context: &Context,
         confirm: impl FnOnce(&Report) -> Result<(), E>,
-    ) -> Result<(Report, A::Output), E> {
+    ) -> Result<AnyOutcome, E> {
         let resources = self.action.resources(&self.plan);
         resources.authorize(&context.cluster).await?;
         let ids = TopicIds::read(&context.cluster, &resources.topics).await?;
         confirm(&self.report)?;
-        recheck(context, &self.action, &self.plan, &ids, self.purpose).await?;
-        let (mut report, output) = execute(context, &self.action, &self.plan, Vec::new()).await?;
+        recheck(context, &*self.action, &self.plan, &ids, self.purpose).await?;
+        let (mut report, output) = execute(context, &*self.action, &self.plan, Vec::new()).await?;
         report.warnings.retain(|warning| !self.report.warnings.contains(warning));
         Ok((report, output))
-    }
-}
-
-/// Calls [`preview`] in a dry run, and [`run`] otherwise.
-pub fn preview_or_run<A: Action>(
-    context: &Context,
-    action: A,
-    dry_run: bool,
-) -> BoxFuture<'_, Result<(Report, A::Output)>> {
-    match dry_run {
-        true => Box::pin(async {
-            plan_and_describe(context, action, false).await.map(|preview| (preview.report, preview.output))
-        }),
-        false => Box::pin(run(context, action)),
     }
 }
 
@@ -185,19 +219,19 @@ fn authorize(context: &Context, privilege: Privilege, targets: &[Resource<'_>]) 
 }
 
 /// `warnings` are those of the preview.
-async fn execute<A: Action>(
+async fn execute(
     context: &Context,
-    action: &A,
-    plan: &A::Plan,
+    action: &dyn ErasedAction,
+    plan: &AnyValue,
     warnings: Vec<String>,
-) -> Result<(Report, A::Output)> {
+) -> Result<AnyOutcome> {
     if let Some(details) = action.audit_details(plan) {
         (context.audit)(format!("{}: {details}", action.title()));
     }
     action.resources(plan).authorize(&context.cluster).await?;
-    let (mut report, output) = Box::pin(action.run(context, plan)).await?;
+    let (mut report, output) = action.run(context, plan).await?;
     if report.has_changes && report.failure().is_none() {
-        report.problems.extend(verify(VERIFY_TIMEOUT, &|| Box::pin(action.verify(context, plan, &output))).await.err());
+        report.problems.extend(verify(VERIFY_TIMEOUT, &|| action.verify(context, plan, &output)).await.err());
     }
     if report.failure().is_none() {
         report.warnings = without_repeats(warnings.into_iter().chain(std::mem::take(&mut report.warnings)));

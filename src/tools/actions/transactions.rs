@@ -134,8 +134,9 @@ impl AbortTransaction {
 }
 
 async fn plan_marker(cluster: &Cluster, at: &At, start: i64) -> logbus_ops::Result<Plan> {
-    let mut found = transactions::describe_producers(cluster, std::slice::from_ref(at), None).await?;
-    let producers = found.remove(at).unwrap_or(Ok(Vec::new())).map_err(|refusal| refusal.about(name(at)))?;
+    let found = transactions::describe_producers(cluster, std::slice::from_ref(at), None).await?;
+    let producers = found.into_iter().find_map(|(each, producers)| (each == *at).then_some(producers));
+    let producers = producers.unwrap_or(Ok(Vec::new())).map_err(|refusal| refusal.about(name(at)))?;
     let Some(producer) = producers.into_iter().find(|p| p.transaction_start == Some(start)) else {
         let message = Some(format!("no open transaction starts at offset {start}"));
         return Err(ClientError::refused(name(at), ErrorCode::InvalidTxnState, message).into());

@@ -88,21 +88,37 @@ pub(super) struct Table<'a, R> {
 impl<R> Table<'_, R> {
     /// Draws the header and rows. Returns how many rows fit.
     pub(super) fn draw(&self, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
+        let Table { columns, rows, cells, selected, empty } = *self;
+        Grid { columns, len: rows.len(), cells: &|index| cells(&rows[index]), selected, empty }.draw(theme, area, buf)
+    }
+}
+
+/// A [`Table`] without the type of its rows, so that the drawing code is compiled once.
+struct Grid<'a> {
+    columns: &'a [Column<'a>],
+    len: usize,
+    cells: &'a dyn Fn(usize) -> Vec<Cell>,
+    selected: Option<usize>,
+    empty: &'a str,
+}
+
+impl Grid<'_> {
+    fn draw(&self, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
         if area.height == 0 || area.width == 0 {
             return 0;
         }
         let has_titles = self.columns.iter().any(|column| !column.title.is_empty());
         let head = u16::from(has_titles);
         let available = usize::from(area.height - head);
-        if self.rows.is_empty() {
+        if self.len == 0 {
             buf.set_stringn(area.x + 1, area.y, self.empty, usize::from(area.width) - 1, theme.dim());
             return available;
         }
-        let selected = self.selected.map(|i| i.min(self.rows.len() - 1));
+        let selected = self.selected.map(|i| i.min(self.len - 1));
         // The cursor stays in the middle except at both ends, so no scroll position needs to be stored.
-        let first = selected.unwrap_or(0).saturating_sub(available / 2).min(self.rows.len().saturating_sub(available));
-        let shown = &self.rows[first..(first + available).min(self.rows.len())];
-        let cells: Vec<Vec<Cell>> = shown.iter().map(|row| (self.cells)(row)).collect();
+        let first = selected.unwrap_or(0).saturating_sub(available / 2).min(self.len.saturating_sub(available));
+        let shown = first..(first + available).min(self.len);
+        let cells: Vec<Vec<Cell>> = shown.map(self.cells).collect();
         let widths = self.widths(&cells, usize::from(area.width).saturating_sub(MARGIN));
 
         if has_titles {

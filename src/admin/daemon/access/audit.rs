@@ -150,7 +150,7 @@ impl Audit {
         }
         self.event.client_change = client_change(&mut request).await.or(self.event.client_change.take());
         // In a task of its own, the change runs to its end even if the client disconnects.
-        let task = tokio::spawn(async move {
+        let task = logbus_tasks::spawn(async move {
             let response = next.run(request).await;
             self.finish(&response);
             response

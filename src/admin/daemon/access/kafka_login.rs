@@ -114,7 +114,7 @@ impl KafkaLogin {
                 let permit = permit.map_err(|_| unavailable("too many users are signing in; try again"))?;
                 let login = self.new_login(digest, user, password)?;
                 // A task owns the permit, because the checks continue if the client disconnects.
-                let task = tokio::spawn(async move {
+                let task = logbus_tasks::spawn(async move {
                     let _permit = permit;
                     (login.verdicts().await, login)
                 });
@@ -193,7 +193,7 @@ impl Login {
         self.checks.send_modify(|checks| {
             for (index, check) in checks.iter_mut().enumerate().filter(|(_, check)| check.is_due(now)) {
                 (check.is_running, check.started) = (true, Some(now));
-                tokio::spawn(Arc::clone(self).check(index));
+                logbus_tasks::spawn(Arc::clone(self).check(index));
             }
         });
         let mut checks = self.checks.subscribe();

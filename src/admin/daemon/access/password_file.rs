@@ -83,7 +83,7 @@ impl PasswordFile {
         let known = users.hashes.get(user);
         let (hash, password) = (known.unwrap_or(&users.decoy).clone(), password.to_owned());
         // The thread owns the permit, because it keeps running if the client disconnects.
-        let check = tokio::task::spawn_blocking(move || {
+        let check = logbus_tasks::spawn_blocking(move || {
             let _permit = permit;
             bcrypt::verify(password, &hash).unwrap_or(false)
         });

@@ -4,7 +4,6 @@ use axum::extract::rejection::{JsonRejection, QueryRejection};
 use axum::extract::{DefaultBodyLimit, Query, State};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Redirect, Response};
-use axum::routing::get;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +13,7 @@ use super::sessions::Proof;
 use super::{Credentials, EventKind, Identity, Oidc, Role, SignInMethod};
 use super::{authenticate, check_requested_with, identify, methods, reject};
 use crate::http::public_url::{Site, form_encode};
+use crate::http::routing::{delete, get, post};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_grants::{Grants, Privilege};
 
@@ -22,7 +22,7 @@ const MAX_BODY_BYTES: usize = 32 << 10;
 
 pub(crate) fn router() -> Router<Daemon> {
     Router::new()
-        .route("/api/session", get(describe).post(sign_in).delete(sign_out))
+        .route("/api/session", get(describe).merge(post(sign_in)).merge(delete(sign_out)))
         .route("/api/oidc/login", get(begin_oidc))
         .route("/api/oidc/callback", get(finish_oidc))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))

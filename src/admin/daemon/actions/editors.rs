@@ -15,6 +15,7 @@ use logbus_actions::connectors::{ChangeConnector, CreateConnector, UpdateConnect
 use logbus_actions::schemas::{DeleteSchemas, RegisterSchema};
 use logbus_actions::{AnyAction, Context, Undo};
 use logbus_connect::{Config, NAME_KEY, connector_id};
+use logbus_model::CollectRows as _;
 use logbus_registry::{Definition, Reference, SchemaFile};
 use logbus_schema::SchemaType;
 
@@ -85,7 +86,7 @@ impl NewSchema {
 
 impl ConnectorEdit {
     fn config(&self) -> Config {
-        self.config.iter().map(|(key, value)| (key.clone(), Some(value.0.clone()))).collect()
+        self.config.iter().map(|(key, value)| (key.clone(), Some(value.0.clone()))).to_map()
     }
 
     pub(crate) fn creation(&self) -> CreateConnector {

@@ -117,7 +117,7 @@ pub(super) fn undo(mut request: Action, undo: Undo, files: &UndoFiles) -> Option
         }
         (Action::AlterConfigs { set, delete, .. } | Action::AlterQuota { set, delete, .. }, Undo::Values(old)) => {
             *delete = old.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name.clone()).collect();
-            *set = old.into_iter().filter_map(|(name, value)| Some((name, Scalar(value?)))).collect();
+            *set = old.into_iter().filter_map(|(name, value)| Some((name, Scalar(value?)))).to_map();
         }
         (Action::CreateAcl(binding), Undo::Acls) => request = Action::DeleteAcl(binding.clone()),
         (Action::DeleteAcl(binding), Undo::Acls) => request = Action::CreateAcl(binding.clone()),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, watch};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use logbus_client::Cluster;
@@ -14,6 +13,7 @@ use logbus_findings::{Finding, FindingId, Kind, group, group_lag, notices, notic
 use logbus_model::SortRows as _;
 use logbus_ops::health::{self, Check, Inspection, Limits, Sampling};
 use logbus_ops::transactions::HeldBack;
+use logbus_tasks::JoinSet;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::findings as polled;
 use logbus_watch::parts::Part;

@@ -11,7 +11,6 @@ use std::time::Duration;
 use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::views::View;
@@ -20,6 +19,7 @@ use super::health::{HealthChecks, LARGE_CLUSTER};
 use logbus_client::Cluster;
 use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_lag::{Policy, SavedRhythm};
+use logbus_tasks::JoinSet;
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source as _, now_ms, poll};
 use logbus_watch::redaction::{Connect, Connectors, SavedRhythms};
@@ -235,7 +235,7 @@ impl Monitor {
         }
         let monitor = Arc::clone(self.origin.as_ref().unwrap_or(self));
         let source = monitor.source();
-        let polled = tokio::spawn(async move { monitor.update(Some(poll(&*source, part).await)) });
+        let polled = logbus_tasks::spawn(async move { monitor.update(Some(poll(&*source, part).await)) });
         let _ = timeout(if last.is_some() { REFRESH_TIMEOUT } else { FIRST_POLL_TIMEOUT }, polled).await;
     }
 

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use self::topic::{ProbeTopic, Route};
@@ -20,6 +19,7 @@ use crate::ClusterConfig;
 use logbus_client::Cluster;
 use logbus_model::Uuid;
 use logbus_model::durations::Durations;
+use logbus_tasks::JoinSet;
 
 /// The time between two checks of the topic and its leaders.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -100,7 +100,7 @@ impl Probe {
         let spawned = std::thread::Builder::new().name("probe".to_owned()).spawn(move || {
             match tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => {
-                    runtime.spawn(on_thread.run());
+                    logbus_tasks::spawn_on(runtime.handle(), on_thread.run());
                     let _ = runtime.block_on(stopped);
                 }
                 Err(error) => report(&on_thread, error),

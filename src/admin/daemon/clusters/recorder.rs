@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
 use super::monitor::Monitor;
 use crate::history::series::FINE_STEP_MS;
 use crate::history::{History, Sample, file, sample};
+use logbus_tasks::{JoinHandle, spawn_blocking};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
 use logbus_watch::{ClusterSnapshot, rows};
@@ -41,7 +41,7 @@ impl Recorder {
 
     /// Loads the saved history, and records until the monitor stops.
     pub(crate) fn start(self: &Arc<Self>) {
-        *self.task.lock() = Some(tokio::spawn(Arc::clone(self).run()));
+        *self.task.lock() = Some(logbus_tasks::spawn(Arc::clone(self).run()));
     }
 
     /// Waits for the last save, which follows when the monitor stops.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::ManagedCluster;
 use crate::file_version::FileVersion;
 use logbus_client::Properties;
+use logbus_model::SortRows as _;
 
 /// Time between two readings of the files.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -30,7 +31,7 @@ fn with_credentials(current: &Properties, read: &Properties) -> Properties {
 fn destinations(properties: &Properties) -> Vec<(&str, &str)> {
     let is_destination = |key: &str| key.ends_with("url") || ["bootstrap.servers", "security.protocol"].contains(&key);
     let mut found: Vec<_> = properties.iter().filter(|(key, _)| is_destination(key)).collect();
-    found.sort_unstable();
+    found.sort_rows();
     found
 }
 
@@ -45,7 +46,7 @@ pub(super) async fn follow(cluster: Weak<ManagedCluster>, read: ReadProperties) 
     let (mut first, mut last_error) = (None, None);
     loop {
         let read = Arc::clone(&read);
-        let Ok(result) = tokio::task::spawn_blocking(move || read()).await else { return };
+        let Ok(result) = logbus_tasks::spawn_blocking(move || read()).await else { return };
         let Some(cluster) = cluster.upgrade() else { return };
         let (name, current) = (&cluster.config.name, cluster.properties());
         let renewed = result.and_then(|read| {

@@ -23,9 +23,9 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
-use axum::routing::{get, post};
 
 use crate::clusters::ClusterContext;
+use crate::http::routing::{get, post};
 use crate::{Daemon, Problem};
 use logbus_client::{ClientError, ErrorKind};
 use logbus_watch::ClusterSnapshot;

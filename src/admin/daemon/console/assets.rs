@@ -7,9 +7,9 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
 
 use crate::Daemon;
+use crate::http::routing::get;
 use logbus_model::java_string_hash;
 
 /// Allows only the daemon's own scripts, styles and data, and no API that parses a string as HTML.

@@ -15,6 +15,7 @@ use super::series::{Series, Track};
 use super::{History, MAX_SERIES, Measure, Subject};
 use logbus_lag::SavedRhythm;
 use logbus_log::files::{FileClass, replace_file};
+use logbus_model::CollectRows as _;
 use logbus_watch::events::Incident;
 
 const MAGIC: &str = "logbus-admin-history ";
@@ -74,9 +75,9 @@ pub(crate) fn encode(
     out.include_checksum(true)?;
     out.write_all(&serde_json::to_vec(&Header {
         cluster_id,
-        commit_waits_ms: rhythms.iter().map(|(id, saved)| (id.clone(), saved.waits_ms.clone())).collect(),
-        job_periods_ms: rhythms.iter().filter_map(|(id, saved)| Some((id.clone(), saved.job_period_ms?))).collect(),
-        abandoned_topics: abandoned.map(|(id, saved)| (id.clone(), saved.abandoned_topics.clone())).collect(),
+        commit_waits_ms: rhythms.iter().map(|(id, saved)| (id.clone(), saved.waits_ms.clone())).to_map(),
+        job_periods_ms: rhythms.iter().filter_map(|(id, saved)| Some((id.clone(), saved.job_period_ms?))).to_map(),
+        abandoned_topics: abandoned.map(|(id, saved)| (id.clone(), saved.abandoned_topics.clone())).to_map(),
         events: history.events.clone(),
         series,
     })?)?;
@@ -124,7 +125,7 @@ fn decode(file: impl Read) -> io::Result<Saved> {
     };
     Ok(Saved {
         cluster_id: header.cluster_id,
-        rhythms: header.commit_waits_ms.into_iter().map(rhythm).collect(),
+        rhythms: header.commit_waits_ms.into_iter().map(rhythm).to_map(),
         history,
     })
 }

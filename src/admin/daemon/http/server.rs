@@ -61,6 +61,11 @@ impl Limits {
     }
 }
 
+/// A connection with or without TLS. It is boxed, so that hyper's server is compiled once.
+trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Transport for S {}
+
 /// State shared by all connections.
 #[derive(Clone)]
 struct Shared {
@@ -94,7 +99,7 @@ pub(crate) async fn run(
                 certificate: None,
             };
             let shared = shared.clone();
-            tokio::spawn(async move {
+            logbus_tasks::spawn(async move {
                 tokio::select! {
                     () = slot.evicted() => {}
                     () = shared.serve(stream, info, &slot) => {}
@@ -118,7 +123,7 @@ impl Shared {
         // Otherwise a small piece of a streamed response waits for the acknowledgement of the one before.
         let _ = stream.set_nodelay(true);
         let Some(keys) = self.tls.clone() else {
-            return self.serve_http(SendTimeout::new(stream, send_timeout), info, slot).await;
+            return self.serve_http(Box::new(SendTimeout::new(stream, send_timeout)), info, slot).await;
         };
         let limit = self.limits.handshake_timeout;
         let timed_out = |_| Err(format!("the TLS handshake timed out after {} s", limit.as_secs()));
@@ -126,7 +131,7 @@ impl Shared {
             Ok(Some(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let certificate = chain.and_then(|chain| Some(chain.first()?.as_ref().into()));
-                let stream = SendTimeout::new(stream, send_timeout);
+                let stream = Box::new(SendTimeout::new(stream, send_timeout));
                 self.serve_http(stream, ConnectionInfo { is_tls: true, certificate, ..info }, slot).await;
             }
             Ok(None) => {}
@@ -134,12 +139,7 @@ impl Shared {
         }
     }
 
-    async fn serve_http(
-        self,
-        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-        info: ConnectionInfo,
-        slot: &Arc<Slot>,
-    ) {
+    async fn serve_http(self, stream: Box<dyn Transport>, info: ConnectionInfo, slot: &Arc<Slot>) {
         let (Shared { router, limits, mut stopping, .. }, slot) = (self, Arc::clone(slot));
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(ConnectInfo(info.clone()));

@@ -145,7 +145,9 @@ impl Page {
     pub(super) fn into_chunks(mut self, tables: &[&[Metric]]) -> Vec<String> {
         let mut chunks = Vec::new();
         for metric in tables.iter().copied().flatten() {
-            let Some(samples) = self.samples.remove(metric.name).filter(|samples| !samples.is_empty()) else {
+            let Some(samples) =
+                self.samples.get_mut(metric.name).map(std::mem::take).filter(|samples| !samples.is_empty())
+            else {
                 continue;
             };
             let mut header = String::new();

@@ -131,7 +131,7 @@ async fn serve_node(daemon: &Daemon, node: Arc<dyn MetricsSource>, identity: &Id
         reported.iter().for_each(|reported| kminion::collect(reported, &mut page));
     }
     // This is slow with tens of thousands of partitions, so run it on a blocking thread where it cannot delay requests.
-    let rendered = tokio::task::spawn_blocking(move || {
+    let rendered = logbus_tasks::spawn_blocking(move || {
         node.collect(&mut page);
         collect_own(&mut page);
         page.into_chunks(TABLES)

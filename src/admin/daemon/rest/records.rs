@@ -215,7 +215,7 @@ async fn resources(
         }
         Some(list)
     };
-    tokio::task::spawn_blocking(decode)
+    logbus_tasks::spawn_blocking(decode)
         .await
         .ok()
         .flatten()

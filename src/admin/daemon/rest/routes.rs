@@ -1,13 +1,13 @@
 //! The routes below `/v3`, and their part of the OpenAPI document.
 
 use axum::Router;
-use axum::routing::{get, patch, post, put};
 
 use super::{
     acls, client_quotas, cluster, configs, consumers, elections, evidence, group_offsets, groups, health, log_dirs,
     partitions, produce, query, reassignments, records, runner, snapshot, topics, transactions, users,
 };
 use crate::Daemon;
+use crate::http::routing::{delete, from_fn, get, patch, post, put};
 
 const ASSIGNMENT: &str = "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}\
     /assignments/{topic_name}/partitions/{partition_id}";
@@ -20,8 +20,8 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{cluster_id}/health", get(health::check_health))
         .route("/clusters/{cluster_id}/brokers", get(cluster::list_brokers))
         .route("/clusters/{cluster_id}/brokers/{broker_id}", get(cluster::get_broker))
-        .route("/clusters/{cluster_id}/topics", get(topics::list_topics).post(topics::create_topic))
-        .route("/clusters/{cluster_id}/topics/{topic_name}", get(topics::get_topic).delete(topics::delete_topic))
+        .route("/clusters/{cluster_id}/topics", get(topics::list_topics).merge(post(topics::create_topic)))
+        .route("/clusters/{cluster_id}/topics/{topic_name}", get(topics::get_topic).merge(delete(topics::delete_topic)))
         .route("/clusters/{cluster_id}/topics/{topic_name}/configs", get(configs::list_topic_configs))
         .route("/clusters/{cluster_id}/topics/{topic_name}/partitions", get(partitions::list_partitions))
         .route("/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}", get(partitions::get_partition))
@@ -46,13 +46,17 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{cluster_id}/topics/{topic_name}", patch(topics::update_topic))
         .route(
             "/clusters/{cluster_id}/topics/{topic_name}/configs/{name}",
-            get(configs::get_topic_config).put(configs::update_topic_config).delete(configs::delete_topic_config),
+            get(configs::get_topic_config)
+                .merge(put(configs::update_topic_config))
+                .merge(delete(configs::delete_topic_config)),
         )
         .route("/clusters/{cluster_id}/topics/{topic_name}/configs:alter", post(configs::alter_topic_configs))
         .route("/clusters/{cluster_id}/brokers/{broker_id}/configs", get(configs::list_broker_configs))
         .route(
             "/clusters/{cluster_id}/brokers/{broker_id}/configs/{name}",
-            get(configs::get_broker_config).put(configs::update_broker_config).delete(configs::delete_broker_config),
+            get(configs::get_broker_config)
+                .merge(put(configs::update_broker_config))
+                .merge(delete(configs::delete_broker_config)),
         )
         .route("/clusters/{cluster_id}/brokers/{broker_id}/configs:alter", post(configs::alter_broker_configs))
         .route("/clusters/{cluster_id}/topics/-/configs", get(configs::list_all_topic_configs))
@@ -60,7 +64,9 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{cluster_id}/broker-configs", get(configs::list_cluster_configs))
         .route(
             "/clusters/{cluster_id}/broker-configs/{name}",
-            get(configs::get_cluster_config).put(configs::update_cluster_config).delete(configs::delete_cluster_config),
+            get(configs::get_cluster_config)
+                .merge(put(configs::update_cluster_config))
+                .merge(delete(configs::delete_cluster_config)),
         )
         .route("/clusters/{cluster_id}/broker-configs:alter", post(configs::alter_cluster_configs))
         .route(
@@ -91,7 +97,7 @@ pub(crate) fn router() -> Router<Daemon> {
         )
         .route(
             "/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/reassignment",
-            get(reassignments::get_reassignment).delete(reassignments::cancel_reassignment),
+            get(reassignments::get_reassignment).merge(delete(reassignments::cancel_reassignment)),
         )
         .route("/clusters/{cluster_id}/topics/{topic_name}/records", post(produce::produce))
         .route("/clusters/{cluster_id}/topics/{topic_name}/records:batch", post(produce::batch::produce_batch))
@@ -111,13 +117,16 @@ pub(crate) fn router() -> Router<Daemon> {
         .route("/clusters/{cluster_id}/transactions", get(transactions::list_transactions))
         .route("/clusters/{cluster_id}/brokers/{broker_id}/log-dirs", get(log_dirs::list_log_dirs))
         .route("/clusters/{cluster_id}/transactions/{transactional_id}", get(transactions::get_transaction))
-        .route("/clusters/{cluster_id}/acls", get(acls::list_acls).post(acls::create_acl).delete(acls::delete_acls))
+        .route(
+            "/clusters/{cluster_id}/acls",
+            get(acls::list_acls).merge(post(acls::create_acl)).merge(delete(acls::delete_acls)),
+        )
         .route("/clusters/{cluster_id}/acls:batch", post(acls::create_acls))
         .route("/clusters/{cluster_id}/users", get(users::list_users))
-        .route("/clusters/{cluster_id}/users/{user_name}", get(users::get_user).delete(users::delete_user))
+        .route("/clusters/{cluster_id}/users/{user_name}", get(users::get_user).merge(delete(users::delete_user)))
         .route(
             "/clusters/{cluster_id}/users/{user_name}/credentials/{mechanism}",
-            put(users::set_password).delete(users::delete_password),
+            put(users::set_password).merge(delete(users::delete_password)),
         )
         .route("/clusters/{cluster_id}/client-quotas", get(client_quotas::list_quotas))
         .route("/clusters/{cluster_id}/client-quotas:alter", post(client_quotas::alter_quotas))
@@ -129,7 +138,7 @@ pub(crate) fn router() -> Router<Daemon> {
             post(elections::elect_leader),
         )
         .route("/clusters/{cluster_id}/transactions/{transactional_id}/~abort", post(transactions::abort_transaction))
-        .layer(axum::middleware::from_fn(runner::attach_notes))
+        .layer(from_fn(runner::attach_notes))
         .layer(axum::middleware::from_fn(evidence::add_warnings))
         // These routes report unreachable nodes in their bodies, so they need no `Warning` header.
         .route("/clusters/{cluster_id}/picture", get(snapshot::get_picture))

@@ -47,11 +47,15 @@ impl Runner {
     ) -> logbus_actions::Result<(Report, A::Output)> {
         self.notes.lock().audit = validate_only.then_some(AuditNote::Preview);
         let (report, output) = preview_or_run(&self.context, action, validate_only).await?;
+        self.note_warnings(&report);
+        Ok((report, output))
+    }
+
+    fn note_warnings(&self, report: &Report) {
         let warnings =
             report.problems.iter().chain(&report.denied).map(one_line).chain(report.warnings.iter().cloned());
         let shorten = |text: String| text.replace("\n ", "").chars().take(MAX_WARNING_CHARS).collect();
         self.notes.lock().warnings = warnings.take(MAX_WARNINGS).map(shorten).collect();
-        Ok((report, output))
     }
 }
 

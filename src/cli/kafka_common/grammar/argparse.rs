@@ -8,6 +8,8 @@
 //! - An argument that belongs to no option is an error.
 //! - Usage and errors go to stderr in argparse4j's layout, and help goes to stdout.
 
+use logbus_model::SortRows as _;
+
 mod help;
 
 pub(crate) use self::help::{HELP_INDENT, did_you_mean, wrap};
@@ -375,7 +377,7 @@ impl Parser {
         if candidates.is_empty() {
             return Ok(None);
         }
-        candidates.sort_unstable();
+        candidates.sort_rows();
         Err(format!("ambiguous option: {flag} could match {}", candidates.join(", ")))
     }
 

@@ -14,6 +14,7 @@ use logbus_kafka_common::grammar::usage::{
     HELP, Stop, Streams, VERSION, exactly_one_of, help_or_version, key_values, log4j, name_in_use_old_first, require,
 };
 use logbus_kafka_common::report;
+use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
 use logbus_schema::SchemaType;
 use logbus_wire::batch::{TimestampType, batches};
@@ -204,7 +205,7 @@ fn group_id(options: &Options, file: &Properties, pairs: &[(String, String)]) ->
     let from_flag = options.value("group").map_err(Stop::uncaught_option)?;
     let pair = pairs.iter().find(|(key, _)| key == "group.id").map(|(_, value)| value.as_str());
     let mut named: Vec<&str> = [from_flag, file.get("group.id"), pair].into_iter().flatten().collect();
-    named.sort_unstable();
+    named.sort_rows();
     named.dedup();
     logbus_kafka_common::java::hash_map_order(&mut named, |group| group);
     if named.len() > 1 {

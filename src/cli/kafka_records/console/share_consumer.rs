@@ -13,6 +13,7 @@ use logbus_kafka_common::grammar::usage::{
     HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use_old_first, require,
 };
 use logbus_kafka_common::report;
+use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
 
 /// The options, in the order of the help table.
@@ -162,7 +163,7 @@ fn group_id(options: &Options, file: &Properties, pairs: &[(String, String)]) ->
     let from_flag = options.value("group").map_err(Stop::uncaught_option)?;
     let pair = pairs.iter().find(|(key, _)| key == "group.id").map(|(_, value)| value.as_str());
     let mut named: Vec<&str> = [from_flag, file.get("group.id"), pair].into_iter().flatten().collect();
-    named.sort_unstable();
+    named.sort_rows();
     named.dedup();
     logbus_kafka_common::java::hash_map_order(&mut named, |group| group);
     if named.len() > 1 {

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 
 use serde_json::json;
 
@@ -26,6 +25,7 @@ use logbus_kafka_common::java::{fixed, millis};
 use logbus_kafka_common::report;
 use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
+use logbus_tasks::JoinSet;
 
 /// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[

@@ -12,6 +12,7 @@ use logbus_kafka_common::grammar::jopt::{Opt, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::report;
+use logbus_model::CollectRows as _;
 use logbus_ops::brokers::{self, BrokerApis};
 use logbus_ops::cluster::Side;
 use logbus_wire::api::ApiKey;
@@ -103,7 +104,7 @@ fn format_broker(broker: &BrokerApis) -> String {
         return format!("{name} -> ERROR: {}\n", Failure::from_ops_error(&error.clone().into(), "apiVersions"));
     }
     let mut apis: BTreeMap<i16, String> =
-        broker.ranges().map(|(key, name, min, max)| (key, format_api(key, name, min, max))).collect();
+        broker.ranges().map(|(key, name, min, max)| (key, format_api(key, name, min, max))).to_map();
     // List every client API, including those that the broker does not know.
     for api in ApiKey::ALL.iter().copied().filter(|api| api.is_for_clients()) {
         apis.entry(api.code()).or_insert_with(|| format!("{}({}): UNSUPPORTED", api.name(), api.code()));

@@ -202,10 +202,9 @@ async fn producers(
     let to_stop = |error: OpsError| {
         request_failure(what, &error, "describeProducers", |code| describe_producers_error(&name, broker, code))
     };
-    let mut all =
-        transactions::describe_producers(cluster, std::slice::from_ref(&at), broker).await.map_err(to_stop)?;
-    match all.remove(&at) {
-        Some(producers) => producers.map_err(|refusal| to_stop(refusal.about(&name))),
+    let all = transactions::describe_producers(cluster, std::slice::from_ref(&at), broker).await.map_err(to_stop)?;
+    match all.into_iter().find(|(each, _)| *each == at) {
+        Some((_, producers)) => producers.map_err(|refusal| to_stop(refusal.about(&name))),
         None => Ok(Vec::new()),
     }
 }

@@ -179,7 +179,7 @@ fn assignment(partitions: &[At]) -> String {
         return MISSING.to_owned();
     }
     let format_topic = |(topic, mut partitions): (&str, Vec<i32>)| {
-        partitions.sort_unstable();
+        partitions.sort_rows();
         let partitions: Vec<String> = partitions.iter().map(ToString::to_string).collect();
         format!("{topic}:{}", partitions.join(","))
     };

@@ -110,7 +110,7 @@ fn assignment(partitions: &[At]) -> String {
         topics.entry(topic).or_default().push(*partition);
     }
     let format_topic = |(topic, mut partitions): (&str, Vec<i32>)| {
-        partitions.sort_unstable();
+        partitions.sort_rows();
         let partitions: Vec<String> = partitions.iter().map(ToString::to_string).collect();
         format!("{topic}:{}", partitions.join(","))
     };

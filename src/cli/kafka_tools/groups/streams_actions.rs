@@ -19,7 +19,7 @@ use logbus_kafka_common::grammar::jopt::{OptionError, Options};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::{hash_map_order, partition_map_order};
 use logbus_kafka_common::report;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::groups::reset::{ResetTo, Scope};
 use logbus_ops::groups::streams::{self, StreamsGroup, Topology};
 use logbus_ops::groups::{self, ListedGroup};
@@ -176,7 +176,7 @@ fn partition_order<T>(rows: &mut Vec<T>, at: impl Fn(&T) -> At) {
 
 async fn reset(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     let mut names = selected_groups(cluster, options).await?;
-    names.sort_unstable();
+    names.sort_rows();
     names.dedup();
     hash_map_order(&mut names, |name| name);
     let mut new_offsets = NewOffsets::new();

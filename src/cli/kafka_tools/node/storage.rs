@@ -1,6 +1,5 @@
 //! `kafka-storage.sh` (`kafka.tools.StorageTool`).
 
-use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -17,7 +16,7 @@ use logbus_kafka_common::grammar::commands::{Command, Commands};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::report;
 use logbus_log::files::MetaProperties;
-use logbus_model::{Properties, Uuid, text};
+use logbus_model::{CollectRows as _, Properties, Uuid, text};
 
 /// `kafka-storage`.
 pub(crate) const TOOL: Tool = Tool {
@@ -218,7 +217,7 @@ pub(crate) fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
 fn info(directories: &[PathBuf], out: &mut dyn Write) -> Result<(), Stop> {
     let (mut problems, mut found, mut first): (Vec<String>, Vec<&Path>, Option<MetaProperties>) =
         (Vec::new(), Vec::new(), None);
-    for dir in directories.iter().collect::<BTreeSet<_>>() {
+    for dir in directories.iter().to_set() {
         if !dir.exists() {
             problems.push(format!("{} does not exist", dir.display()));
             continue;

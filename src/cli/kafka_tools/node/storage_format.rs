@@ -13,7 +13,7 @@ use logbus_kafka_common::java::{hash_map_order, hash_map_order_copied};
 use logbus_kafka_common::report;
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_log::storage::{FormatError, FormatRequest, InitialVoter, VoterEndpoint, format_with_voters};
-use logbus_model::{SortRows as _, TimestampMs, Uuid};
+use logbus_model::{CollectRows as _, SortRows as _, TimestampMs, Uuid};
 use logbus_ops::features::{
     self, KRAFT_VERSION, LATEST_METADATA_VERSION, METADATA_VERSION, metadata_version_level, metadata_version_name,
     unknown_metadata_version,
@@ -129,7 +129,7 @@ fn format_failure(error: &FormatError, request: &FormatRequest<'_>) -> Stop {
         FormatError::AlreadyFormatted(_) => {
             let dirs = request.log_dirs.iter().map(PathBuf::as_path).chain([request.metadata_dir]);
             let mut known: Vec<&Path> = dirs.filter(|dir| dir.join(META_PROPERTIES_FILE).exists()).collect();
-            known.sort_unstable();
+            known.sort_rows();
             known.dedup();
             let copied = known.len();
             hash_map_order_copied(&mut known, copied, |dir| dir.to_str().unwrap_or_default());
@@ -146,7 +146,7 @@ fn format_failure(error: &FormatError, request: &FormatRequest<'_>) -> Stop {
 fn levels(release: i16, options: &Namespace, is_static: bool) -> Result<BTreeMap<String, i16>, Stop> {
     let failed = |text: String| Err(Stop::Failure(text));
     let mut levels: BTreeMap<String, i16> =
-        features::levels_of(release).map(|(name, level)| (name.to_owned(), level)).collect();
+        features::levels_of(release).map(|(name, level)| (name.to_owned(), level)).to_map();
     for word in options.all("--feature") {
         let invalid = |text| Stop::uncaught("java.lang.RuntimeException", text);
         let (name, level) = crate::cluster::features::parse_level(word).map_err(invalid)?;

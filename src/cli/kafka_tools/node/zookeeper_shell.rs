@@ -19,6 +19,7 @@ use logbus_client::{Broker, Capability, Cluster, ErrorKind, Properties, Topics};
 use logbus_kafka_common::cluster::{Failure, block_on, require_configs};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::report;
+use logbus_model::CollectRows as _;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::topics::{self, DescribedTopic};
@@ -248,7 +249,7 @@ async fn topic(cluster: &Cluster, name: &str) -> logbus_ops::Result<Option<Descr
 async fn broker_configs(cluster: &Cluster, id: i32) -> logbus_ops::Result<BTreeMap<String, String>> {
     let described = configs::describe(cluster, &[Resource::broker(Some(id))], false).await?;
     let entries = described.into_iter().filter_map(|d| d.result.ok()).flatten();
-    Ok(entries.filter_map(|entry| Some((entry.name, entry.value?))).collect())
+    Ok(entries.filter_map(|entry| Some((entry.name, entry.value?))).to_map())
 }
 
 /// Builds `/brokers/ids/N`. The listeners come from the broker's config if it is readable, and from cluster metadata
@@ -262,7 +263,7 @@ fn registration(broker: &Broker, settings: &BTreeMap<String, String>) -> Value {
     let all = if advertised.is_empty() { list("listeners") } else { advertised };
     let controllers = list("controller.listener.names");
     let protocols: BTreeMap<&str, &str> =
-        list("listener.security.protocol.map").into_iter().filter_map(|pair| pair.split_once(':')).collect();
+        list("listener.security.protocol.map").into_iter().filter_map(|pair| pair.split_once(':')).to_map();
     let mut endpoints: Vec<(String, String)> = Vec::new();
     for listener in all {
         let Some((name, address)) = listener.split_once("://") else { continue };

@@ -18,7 +18,7 @@ use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse}
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::java::{hash_map_order, number_set_order};
 use logbus_kafka_common::report;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::file::{self, Entry};
 use logbus_ops::reassign::requests;
@@ -338,9 +338,9 @@ async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<At, Vec<i32>>) -> Resul
     let metadata =
         cluster.metadata(Topics::None).await.map_err(OpsError::from).map_err(execution_error("describeCluster"))?;
     let all = replicas.iter().flat_map(|(at, ids)| ids.iter().map(move |id| (at.clone(), *id)));
-    let live: BTreeSet<(At, i32)> = all.filter(|(_, id)| metadata.brokers.contains_key(id)).collect();
+    let live: BTreeSet<(At, i32)> = all.filter(|(_, id)| metadata.brokers.contains_key(id)).to_set();
     let found = requests::on_disk(cluster, &live).await.map_err(execution_error("describeReplicaLogDirs"))?;
-    Ok(found.into_iter().filter_map(|(replica, on)| Some((replica, on.current?))).collect())
+    Ok(found.into_iter().filter_map(|(replica, on)| Some((replica, on.current?))).to_map())
 }
 
 async fn verify(

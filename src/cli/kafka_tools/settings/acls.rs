@@ -12,6 +12,7 @@ use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse}
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
 use logbus_kafka_common::java::read_reply;
 use logbus_kafka_common::report;
+use logbus_model::CollectRows as _;
 use logbus_ops::OpsError;
 use logbus_ops::acls::{
     self, Acl, CLUSTER_NAME, Entry, Filter, Operation, Pattern, PatternType, Permission, ResourceType,
@@ -448,7 +449,7 @@ fn requested_acls(options: &Options, pattern: PatternType) -> Result<AclsByResou
         let mut entries = Entry::of(&allowed?, &allow_hosts, &operations, Permission::Allow);
         let denied = principals(options, "deny-principal")?;
         entries.extend(Entry::of(&denied, &hosts(options, "deny-host"), &operations, Permission::Deny));
-        all.extend(resources.iter().map(|resource| (resource.clone(), entries.iter().cloned().collect())));
+        all.extend(resources.iter().map(|resource| (resource.clone(), entries.iter().cloned().to_set())));
         if resources.is_empty() {
             return Err(usage(NO_RESOURCE));
         }

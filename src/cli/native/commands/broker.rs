@@ -16,7 +16,6 @@ use sd_notify::NotifyState;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{oneshot, watch};
-use tokio::task::JoinHandle;
 
 use self::container::Variables;
 use self::status_socket::Status;
@@ -26,6 +25,7 @@ use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
 use logbus_embedded_admin::{self as admin, AdminState, AllowedHosts};
 use logbus_model::address;
+use logbus_tasks::JoinHandle;
 
 /// Maximum time that a shutdown waits for the admin daemon.
 const ADMIN_STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -258,7 +258,7 @@ async fn start_admin(server: &Server, address: &str, names: AllowedHosts) -> Res
     let url = admin_url(bound, state.is_secured());
     let state = state.with_url(&url);
     let (stop, stopped) = oneshot::channel::<()>();
-    let task = tokio::spawn(async move {
+    let task = logbus_tasks::spawn(async move {
         let stopped = async move {
             let _ = stopped.await;
         };

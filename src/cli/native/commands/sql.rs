@@ -121,7 +121,7 @@ impl<'a> Session<'a> {
         let engine = args.engine(runtime)?;
         let running: Arc<Mutex<Option<Arc<Control>>>> = Arc::default();
         let to_cancel = Arc::clone(&running);
-        runtime.spawn(async move {
+        logbus_tasks::spawn_on(runtime, async move {
             loop {
                 interrupted().await;
                 // A second signal ends a statement that is blocked on its output.

@@ -25,7 +25,7 @@ pub fn read(
     let in_loss = |gap: &Offset| missing.iter().filter_map(|problem| problem.lost).any(|lost| lost.contains(*gap));
     losses.extend(gaps_after(&replica.segments[segments.start..], &checks).into_iter().filter(in_loss));
     if !losses.is_empty() {
-        losses.sort_unstable();
+        losses.sort_rows();
         activity = read_once(replica, segments, filter, &Progress::none(), &losses).0;
     }
     (activity, checks.into_iter().flat_map(|check| check.problems).chain(missing).collect())

@@ -12,7 +12,7 @@ use crate::copies::{Copy, rows_table};
 use crate::database::{Database, Prepared};
 use crate::table::{Input, TopicTable};
 use crate::{Result, Value};
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_ops::times::rfc3339;
 use logbus_transfer::fetch::Chunk;
 
@@ -57,7 +57,7 @@ impl<'a> Operator<'a> {
     /// Discards the open windows, and continues from a checkpoint.
     pub fn restore(&mut self, checkpoint: &Checkpoint) -> Result<()> {
         self.read_before =
-            checkpoint.positions.iter().map(|(partition, position)| (*partition, position.read_to)).collect();
+            checkpoint.positions.iter().map(|(partition, position)| (*partition, position.read_to)).to_map();
         if let (Some((windows, _)), Some(tumble)) = (&mut self.windows, self.table.tumble()) {
             *windows = Windows::new(tumble.clone(), checkpoint.closed_until.unwrap_or(i64::MIN));
             if windows.reopen_future(TimestampMs::now().0) {
@@ -82,7 +82,7 @@ impl<'a> Operator<'a> {
             (*partition, Progress { resume_at, read_to, read: poller.read(*partition) })
         };
         let closed_until = windows.map(Windows::closed_until).filter(|until| *until > i64::MIN);
-        Checkpoint { positions: poller.positions().iter().map(position).collect(), closed_until }
+        Checkpoint { positions: poller.positions().iter().map(position).to_map(), closed_until }
     }
 
     /// Processes records, and emits the rows that are final. `active` are the partitions that can keep a window open.

@@ -1,6 +1,6 @@
 //! Tracks the positions of a continuous query, and finds the records that have arrived since.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use super::checkpoint::Checkpoint;
@@ -35,7 +35,7 @@ pub struct Poller<'a> {
     /// The end of the records that this run or an earlier one has read in each partition.
     read: BTreeMap<i32, Position>,
     /// The time since which each partition has been at its high watermark.
-    caught_up_since: BTreeMap<i32, Instant>,
+    caught_up_since: HashMap<i32, Instant>,
     polled_at: Instant,
     refreshed_at: Option<Instant>,
 }
@@ -58,7 +58,7 @@ impl<'a> Poller<'a> {
             positions: initial.clone(),
             initial,
             read: BTreeMap::new(),
-            caught_up_since: BTreeMap::new(),
+            caught_up_since: HashMap::new(),
             polled_at: Instant::now(),
             refreshed_at: None,
         })

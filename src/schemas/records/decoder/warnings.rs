@@ -1,6 +1,6 @@
 //! Counts the failures of a decoder, and keeps one warning for each cause.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use crate::Part;
 
@@ -9,7 +9,7 @@ const MAX_WARNINGS: usize = 10;
 
 #[derive(Default)]
 pub struct Warnings {
-    causes: BTreeSet<String>,
+    causes: HashSet<String>,
     /// The warnings that have not been taken, each with its part and its cause.
     unread: Vec<(Part, String, String)>,
     pub failures: u64,

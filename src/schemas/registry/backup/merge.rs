@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Backup, Subject, Version};
 use crate::types::Definition;
-use logbus_model::CollectRows as _;
+use logbus_model::{CollectRows as _, SortRows as _};
 
 /// Returns whether two texts are one schema, although a new release of the registry may print it with other spacing.
 fn is_same_text(one: &Definition, other: &Definition) -> bool {
@@ -53,7 +53,7 @@ impl Backup {
                 }
                 kept.versions.push(old);
             }
-            kept.versions.sort_by_key(|each| each.version);
+            kept.versions.sort_rows_by_key(|each| each.version);
         }
         Ok(())
     }

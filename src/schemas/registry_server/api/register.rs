@@ -15,6 +15,7 @@ use crate::parser::{self, Fingerprints, MAX_REFERENCES};
 use crate::record::{Change, Fields, Key};
 use crate::state::Version;
 use crate::subject::{self, DEFAULT_CONTEXT, context_of, qualify};
+use logbus_model::SortRows as _;
 use logbus_schema::{MAX_SCHEMA_BYTES, Schema, SchemaType};
 
 /// The body of a request that contains a schema.
@@ -249,7 +250,9 @@ impl<'a> Api<'a> {
         let schema = self.parser.parse(self.state, subject, &content).map_err(Error::invalid_schema);
         let normalize = self.call.flag("normalize") || self.setting(subject, "normalize") == Some(&Value::Bool(true));
         if normalize {
-            content.references.sort_by(|a, b| (&a.subject, a.version, &a.name).cmp(&(&b.subject, b.version, &b.name)));
+            content
+                .references
+                .sort_rows_by(|a, b| (&a.subject, a.version, &a.name).cmp(&(&b.subject, b.version, &b.name)));
         }
         // Printing an invalid schema could lose parts of it.
         let is_printable =

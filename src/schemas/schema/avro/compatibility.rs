@@ -8,6 +8,7 @@ use std::collections::{HashMap, HashSet};
 use super::types::{Branch, Field, Kind, Name, Record, Type, TypeId};
 use super::{Schema, text};
 use crate::Incompatibility;
+use logbus_model::SortRows as _;
 
 /// Maximum number of types, fields, aliases and symbols to compare. The work can be quadratic in the schemas' size.
 const MAX_STEPS: usize = 2_000_000;
@@ -190,7 +191,7 @@ impl<'a> Checker<'a> {
         });
         let keys = writer.name.as_ref().map_or(["", ""], |name| [name.simple(), &name.full]);
         let mut positions: Vec<usize> = keys.iter().filter_map(|key| index.get(key)).flatten().copied().collect();
-        positions.sort_unstable();
+        positions.sort_rows();
         positions.dedup();
         positions.into_iter().map(|position| branches[position].type_id).collect()
     }

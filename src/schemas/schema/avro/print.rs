@@ -6,6 +6,7 @@ use super::logical::Logical;
 use super::text::{self, MAX_NESTING};
 use super::types::{Field, Kind, Name, Properties, Type, TypeId, split_name};
 use super::{Schema, defaults};
+use logbus_model::SortRows as _;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Form {
@@ -135,7 +136,7 @@ impl<'a> Printer<'a> {
     fn aliases(&mut self, aliases: &[String], namespace: &str) {
         let mut aliases: Vec<&String> = aliases.iter().collect();
         if self.normalize {
-            aliases.sort();
+            aliases.sort_rows();
         }
         if !aliases.is_empty() {
             self.strings("aliases", aliases.into_iter().map(|alias| relative_name(alias, namespace)));
@@ -152,7 +153,7 @@ impl<'a> Printer<'a> {
                 Some(_) => &["logicalType"],
                 None => &[],
             };
-            entries.sort_by_key(|(key, _)| (!leading.contains(&key.as_str()), *key));
+            entries.sort_rows_by_key(|(key, _)| (!leading.contains(&key.as_str()), *key));
         }
         for (key, value) in entries {
             self.key(key);

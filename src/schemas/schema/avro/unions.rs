@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::encode::{self, Notation};
 use super::logical::Logical;
 use super::types::{Branch, Kind, Type, Wrap};
+use logbus_model::SortRows as _;
 
 /// In a larger union, a value that may be ambiguous is always wrapped, because checking it would be slow.
 const MAX_CHECKED_BRANCHES: usize = 64;
@@ -112,7 +113,7 @@ fn shapes(types: &[Type]) -> Vec<usize> {
     let shape = |(id, this): (usize, &Type)| {
         let Kind::Record(record) = &this.kind else { return id };
         let mut names: Vec<String> = record.positions.keys().cloned().collect();
-        names.sort_unstable();
+        names.sort_rows();
         *first_with_names.entry(names).or_insert(id)
     };
     types.iter().enumerate().map(shape).collect()

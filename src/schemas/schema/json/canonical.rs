@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use serde_json::{Number, Value};
 
 use super::text;
+use logbus_model::SortRows as _;
 
 /// Maximum nesting of a schema's text. Each level of a value takes two levels in its schema.
 const MAX_SCHEMA_DEPTH: usize = 256;
@@ -70,7 +71,7 @@ impl Tree {
             Tree::Object(entries) => {
                 let mut entries: Vec<_> = entries.iter().collect();
                 if order == KeyOrder::Sorted {
-                    entries.sort_by(|a, b| a.0.encode_utf16().cmp(b.0.encode_utf16()));
+                    entries.sort_rows_by(|a, b| a.0.encode_utf16().cmp(b.0.encode_utf16()));
                 }
                 out.push('{');
                 for (index, (key, value)) in entries.into_iter().enumerate() {

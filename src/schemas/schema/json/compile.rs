@@ -16,6 +16,7 @@ use super::resolve::{Document, Draft, Index, Located, Target};
 use super::text::excerpt;
 use super::{uri, values};
 use crate::InvalidSchema;
+use logbus_model::CollectRows as _;
 
 /// Maximum number of subschemas that are in use.
 const MAX_NODES: usize = 200_000;
@@ -36,7 +37,8 @@ pub fn compile(documents: &[Document]) -> Compiled<Graph> {
         let anchors = resource.dynamic_anchors.iter();
         let nodes =
             anchors.map(|(&name, &value)| Ok((name.to_owned(), compiler.node(Located { value, resource: id })?)));
-        dynamic_anchors.push(nodes.collect::<Compiled<_>>()?);
+        let nodes: Compiled<_> = nodes.try_to_map();
+        dynamic_anchors.push(nodes?);
     }
     // A queue instead of recursion, because a chain of references can be arbitrarily long.
     let mut nodes = Vec::new();
@@ -123,7 +125,7 @@ impl<'a> Compiler<'a> {
 
     fn names(&self, value: &Value) -> Compiled<BTreeSet<String>> {
         let names = value.as_array().ok_or_else(|| self.expected("an array of property names", value))?.iter();
-        names.map(|name| name.as_str().map(str::to_owned).ok_or_else(|| self.expected("a string", name))).collect()
+        names.map(|name| name.as_str().map(str::to_owned).ok_or_else(|| self.expected("a string", name))).try_to_set()
     }
 
     fn schema(&mut self, keyword: &str) -> Compiled<Option<NodeId>> {
@@ -156,7 +158,7 @@ impl<'a> Compiler<'a> {
         let permitted = self.typed("enum", "an array", Value::as_array)?;
         let rules = [
             self.types()?,
-            permitted.map(|permitted| Rule::Enum(permitted.iter().map(values::identity).collect())),
+            permitted.map(|permitted| Rule::Enum(permitted.iter().map(values::identity).to_set())),
             self.get("const").map(|value| Rule::Const(values::identity(value))),
             self.reference("$ref")?,
             self.reference("$recursiveRef")?,
@@ -291,7 +293,7 @@ impl<'a> Compiler<'a> {
     }
 
     fn schemas_by_name(&mut self, keyword: &str) -> Compiled<BTreeMap<String, NodeId>> {
-        self.entries(keyword)?.map(|(name, schema)| Ok((name.clone(), self.child(schema)?))).collect()
+        self.entries(keyword)?.map(|(name, schema)| Ok((name.clone(), self.child(schema)?))).try_to_map()
     }
 }
 

@@ -4,7 +4,7 @@ pub mod well_known;
 
 use std::collections::{HashMap, HashSet};
 
-use logbus_model::base64_decode;
+use logbus_model::{SortRows as _, base64_decode};
 use serde_json::Value;
 
 use super::types::{Enum, Field, Integer, Message, Shape, Type, Types, WellKnown};
@@ -236,7 +236,7 @@ fn enum_number(enumeration: &Enum, value: &Value) -> Result<u64, DataError> {
             Some(&number) => Ok(i64::from(number) as u64),
             None => integer(Integer::Int32, value).map_err(|_| {
                 let mut known: Vec<_> = enumeration.names.iter().collect();
-                known.sort_unstable();
+                known.sort_rows();
                 let names: Vec<&str> = known.iter().take(10).map(|(_, name)| &name[..]).collect();
                 let more = if known.len() > names.len() { ", …" } else { "" };
                 expected(&format!("a value of enum {} ({}{more})", enumeration.name, names.join(", ")), value)

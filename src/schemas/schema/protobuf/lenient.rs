@@ -8,6 +8,7 @@ use prost_reflect::{DescriptorError, DescriptorPool};
 use super::builtin;
 use super::options::quoted;
 use super::print::camel_case;
+use logbus_model::SortRows as _;
 
 /// The options that affect the encoding, or that other declarations depend on.
 const ESSENTIAL_OPTIONS: [&str; 4] = ["packed", "map_entry", "allow_alias", "message_set_wire_format"];
@@ -38,7 +39,7 @@ pub fn add(pool: &mut DescriptorPool, mut file: FileDescriptorProto) -> Result<V
         }));
         pool.add_file_descriptor_proto(file)?;
     }
-    ignored.sort();
+    ignored.sort_rows();
     Ok(ignored)
 }
 

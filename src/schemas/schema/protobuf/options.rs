@@ -8,6 +8,7 @@ use prost_reflect::{DynamicMessage, FileDescriptor, Kind, MessageDescriptor, Ref
 
 use super::names::Names;
 use super::{builtin, wire};
+use logbus_model::SortRows as _;
 
 pub struct OptionPrinter {
     /// The encoded options of extension ranges, by the path of their message. `prost-reflect` has no accessor for them.
@@ -43,7 +44,7 @@ impl OptionPrinter {
             .map(|(extension, value)| (extension_name(extension.full_name()), extension.kind(), value));
         let mut all: Vec<_> = standard.chain(custom).collect();
         if self.normalize {
-            all.sort_by(|a, b| a.0.trim_start_matches(['(', '.']).cmp(b.0.trim_start_matches(['(', '.'])));
+            all.sort_rows_by(|a, b| a.0.trim_start_matches(['(', '.']).cmp(b.0.trim_start_matches(['(', '.'])));
         }
         let mut assignments = Vec::new();
         for (name, kind, value) in all {
@@ -110,7 +111,7 @@ fn items(value: &Value, kind: &Kind) -> Option<Vec<String>> {
         (Value::Map(map), Kind::Message(entry)) => {
             let value_kind = entry.map_entry_value_field().kind();
             let mut entries: Vec<_> = map.iter().collect();
-            entries.sort_by_key(|(key, _)| *key);
+            entries.sort_rows_by_key(|(key, _)| *key);
             let printed = entries.into_iter().map(|(key, value)| {
                 let key = format!("{}: {}", entry.map_entry_key_field().name(), constant(&key.clone().into(), kind));
                 let value = format!("{}: {}", entry.map_entry_value_field().name(), constant(value, &value_kind));

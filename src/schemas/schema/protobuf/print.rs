@@ -14,6 +14,7 @@ use super::options::{OptionPrinter, block, constant, quoted};
 use super::validate::group_name;
 use super::wire::MAX_FIELD_NUMBER;
 use crate::MAX_SCHEMA_BYTES;
+use logbus_model::SortRows as _;
 
 /// Prints a file. The text is incomplete if it is longer than [`MAX_SCHEMA_BYTES`].
 pub fn print(file: &FileDescriptor, written: &FileDescriptorProto, normalize: bool) -> String {
@@ -230,7 +231,7 @@ impl Printer {
             _ => "",
         };
         let mut imports: Vec<_> = (0..).map(modifier).zip(&file.dependency).collect();
-        imports.sort_by_key(|&(modifier, path)| (modifier, self.normalize.then_some(path)));
+        imports.sort_rows_by_key(|&(modifier, path)| (modifier, self.normalize.then_some(path)));
         self.section(imports, |printer, (modifier, path)| {
             printer.line(&format!("import {modifier}{};", quoted(path.as_bytes())));
         });
@@ -243,8 +244,8 @@ impl Printer {
     fn reserved(&mut self, mut ranges: Vec<(i32, i32)>, max: i32, names: &[String]) {
         let mut names: Vec<String> = names.iter().map(|name| quoted(name.as_bytes())).collect();
         if self.normalize {
-            names.sort();
-            ranges.sort_unstable();
+            names.sort_rows();
+            ranges.sort_rows();
             ranges.dedup_by(|next, previous| {
                 let is_adjacent = previous.1.checked_add(1) == Some(next.0);
                 if is_adjacent {
@@ -288,7 +289,7 @@ impl Printer {
         });
         let mut fields: Vec<Field<'_>> = fields.collect();
         if self.normalize {
-            fields.sort_by_key(|field| field.proto.number());
+            fields.sort_rows_by_key(|field| field.proto.number());
         }
         let extensions = extension_fields(&proto.extension, message.child_extensions());
         let scope = Scope::new(&proto.nested_type, message.child_messages(), &fields, &extensions, self.normalize);
@@ -303,7 +304,7 @@ impl Printer {
         }
         oneofs.retain(|(_, members)| !members.is_empty());
         if self.normalize {
-            oneofs.sort_by_key(|(_, members)| members[0].proto.number());
+            oneofs.sort_rows_by_key(|(_, members)| members[0].proto.number());
         }
         self.section(plain, |printer, field| printer.field(&scope, field));
         self.section(oneofs, |printer, (oneof, members)| {
@@ -320,7 +321,7 @@ impl Printer {
     fn extension_ranges(&mut self, proto: &DescriptorProto, message: &MessageDescriptor) {
         let mut ranges: Vec<_> = proto.extension_range.iter().zip(self.options.of_extension_ranges(message)).collect();
         if self.normalize {
-            ranges.sort_by_key(|(range, _)| range.start());
+            ranges.sort_rows_by_key(|(range, _)| range.start());
         }
         self.section(ranges, |printer, (numbers, options)| {
             let options = printer.assignments(&options);
@@ -368,7 +369,9 @@ impl Printer {
 
     fn extends(&mut self, scope: &Scope<'_>, mut fields: Vec<Field<'_>>) {
         if self.normalize {
-            fields.sort_by_cached_key(|field| (field.owner.full_name().to_owned(), field.proto.number()));
+            fields.sort_rows_by(|a, b| {
+                (a.owner.full_name(), a.proto.number()).cmp(&(b.owner.full_name(), b.proto.number()))
+            });
         }
         self.section(fields.chunk_by(|a, b| a.owner == b.owner), |printer, fields| {
             let extendee = printer.type_name(&Kind::Message(fields[0].owner.clone()));
@@ -387,7 +390,7 @@ impl Printer {
             let mut values: Vec<_> = proto.value.iter().filter_map(|v| linked.get_value_by_name(v.name())).collect();
             if printer.normalize {
                 // The first value stays, because it is the default.
-                values[1..].sort_by_key(|value| value.number());
+                values[1..].sort_rows_by_key(|value| value.number());
             }
             lines.extend(values.iter().map(|value| {
                 let options = bracketed(&printer.assignments(&value.options()));

@@ -11,6 +11,7 @@ use super::indexes::{nested_order, served_order};
 use super::lenient::written_name;
 use super::source::HEADER_FIELDS;
 use super::wire;
+use logbus_model::SortRows as _;
 
 /// The field of `FileDescriptorProto` that has the messages.
 const MESSAGE_TYPE: u32 = 4;
@@ -34,7 +35,7 @@ pub fn serialize(linked: &FileDescriptor, written: &FileDescriptorProto) -> Vec<
     let header = header.encode_to_vec();
     let mut fields: Vec<_> = wire::fields(&body).filter(|field| !HEADER_FIELDS.contains(&field.0)).collect();
     fields.extend(wire::fields(&header));
-    fields.sort_by_key(|field| field.0);
+    fields.sort_rows_by_key(|field| field.0);
     fields.into_iter().flat_map(|field| field.2).copied().collect()
 }
 

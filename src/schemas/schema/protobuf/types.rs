@@ -6,6 +6,7 @@ use prost_reflect::{Cardinality, DescriptorPool, EnumDescriptor, Kind, MessageDe
 
 use super::lenient::written_name;
 use super::wire;
+use logbus_model::SortRows as _;
 
 #[derive(Debug)]
 pub struct Types {
@@ -255,7 +256,7 @@ impl Indexes {
             (Field::new(name, name, field.number(), kind, shape), name.to_owned())
         });
         let mut all: Vec<(Field, String)> = declared.chain(extensions).collect();
-        all.sort_by_key(|(field, _)| field.number);
+        all.sort_rows_by_key(|(field, _)| field.number);
         all.dedup_by_key(|(field, _)| field.number);
         let (fields, json_names): (Vec<Field>, Vec<String>) = all.into_iter().unzip();
         let names = fields.iter().map(|field| field.name.clone()).zip(0..);

@@ -6,6 +6,7 @@ use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 
 use super::scan::NO_EDITIONS;
+use logbus_model::SortRows as _;
 
 /// Maximum length of a full name. The linker stores one for each declaration.
 const MAX_NAME_BYTES: usize = 512;
@@ -90,7 +91,7 @@ fn ranges(name: &str, mut ranges: Vec<(i64, i64)>) -> Result<(), Problem> {
     if let Some((start, end)) = ranges.iter().find(|(start, end)| start > end) {
         return fail(format!("the range {start} to {end} of {name} ends before it starts"));
     }
-    ranges.sort_unstable();
+    ranges.sort_rows();
     match ranges.windows(2).find(|pair| pair[1].0 <= pair[0].1) {
         Some(pair) => fail(format!("two reserved or extension ranges of {name} contain {}", pair[1].0)),
         None => Ok(()),

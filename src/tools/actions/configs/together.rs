@@ -4,7 +4,7 @@
 use super::AlterConfigs;
 use super::impact::{min_isr_warning, old_and_new, removal_warning};
 use crate::{Action, Context, Purpose, Report, Resources, Result, Risk, list};
-use logbus_model::SuggestedCommand;
+use logbus_model::{SortRows as _, SuggestedCommand};
 use logbus_ops::configs::impact::{Impact, Proposal, preview};
 use logbus_ops::configs::{self, Change, ResourceType};
 use logbus_ops::tiering::protection;
@@ -100,7 +100,7 @@ impl AlterConfigsTogether {
             (each.resource.clone(), Vec::from_iter(each.changes.iter().filter_map(pin)))
         };
         // The same holds for a broker's own configs and the default of all brokers.
-        others.sort_by_key(|each| match each.changes.iter().any(|(_, change)| *change == Change::Unset) {
+        others.sort_rows_by_key(|each| match each.changes.iter().any(|(_, change)| *change == Change::Unset) {
             _ if each.resource.name.is_empty() => 1,
             true => 2,
             false => 0,

@@ -9,7 +9,7 @@ use crate::command::Optional as _;
 use crate::groups::Selection;
 use crate::{ActionError, Resources, Result};
 use logbus_client::{At, Cluster, read_text};
-use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand};
 use logbus_ops::reassign::{apply, file, name};
 use logbus_planner::{self as planner, Limits, Move, PlanError, Snapshot};
 use logbus_reassignment::{Survey, Traffic, blocked};
@@ -68,7 +68,7 @@ impl Goal {
         let mut survey = Survey { disk_size: constraints.disk_size, ..Survey::default() };
         let mut chosen = None;
         let goal = match self {
-            Goal::Drain(brokers) => planner::Goal::Drain(brokers.iter().copied().collect()),
+            Goal::Drain(brokers) => planner::Goal::Drain(brokers.iter().copied().to_set()),
             Goal::File(path) => {
                 let wanted = read(path)?;
                 check_not_recreated(cluster, path).await?;
@@ -80,12 +80,12 @@ impl Goal {
                 match placement {
                     Placement::Replicas(ids) => {
                         apply::nothing_moves(cluster).await?;
-                        let wanted = partitions.iter().map(|index| ((topic.clone(), *index), ids.clone())).collect();
+                        let wanted = partitions.iter().map(|index| ((topic.clone(), *index), ids.clone())).to_map();
                         return assign(cluster, &wanted, constraints).await;
                     }
                     Placement::Onto(ids) => {
                         chosen = Some(partitions);
-                        planner::Goal::Onto(ids.iter().copied().collect())
+                        planner::Goal::Onto(ids.iter().copied().to_set())
                     }
                 }
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::groups::Selection;
 use crate::{ActionError, Result, list, topics};
 use logbus_client::{At, Cluster};
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, plural};
 use logbus_ops::cluster::{Node, listed_brokers};
 use logbus_ops::reassign::{Layout, Move, Plan, apply, name};
 use logbus_text::display;
@@ -65,9 +65,9 @@ pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<Strin
     let moved = Vec::from_iter(plan.moves.iter().map(Move::at));
     let described = moved.iter().zip(super::describe(cluster, moved.clone()).await?);
     let offline = described.filter(|(_, now)| now.as_ref().is_some_and(|p| p.leader < 0)).map(|(at, _)| at.clone());
-    let mut warnings = placement_warnings(plan, &nodes, &offline.collect());
+    let mut warnings = placement_warnings(plan, &nodes, &offline.to_set());
     let shrinking = plan.moves.iter().filter(|m| m.to.len() < m.from.len());
-    for (topic, factor) in shrinking.map(|m| (&m.topic, m.to.len())).collect::<BTreeSet<_>>() {
+    for (topic, factor) in shrinking.map(|m| (&m.topic, m.to.len())).to_set() {
         let min_isr = topics::config(cluster, topic, "min.insync.replicas").await;
         warnings.extend(tolerance_warning(factor, min_isr.map_err(|error| error.message)));
     }
@@ -75,7 +75,7 @@ pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<Strin
 }
 
 fn placement_warnings(plan: &Plan, nodes: &[Node], offline: &BTreeSet<At>) -> Vec<String> {
-    let brokers: BTreeMap<_, _> = nodes.iter().map(|node| (node.id, node.rack.clone())).collect();
+    let brokers: BTreeMap<_, _> = nodes.iter().map(|node| (node.id, node.rack.clone())).to_map();
     let layout = Layout { brokers, ..Layout::default() };
     let racks = layout.spread(&Vec::from_iter(layout.brokers.keys().copied()));
     let is_down = |id: &i32| !nodes.iter().any(|node| node.id == *id && !node.fenced);

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Step;
 use crate::{ActionError, Report, Result};
 use logbus_client::{Cluster, Topics, is_loopback};
-use logbus_model::{TimestampMs, Uuid};
+use logbus_model::{CollectRows as _, TimestampMs, Uuid};
 
 /// The number of changes that are kept, for all clusters together.
 const MAX_ENTRIES: u64 = 1_000;
@@ -129,7 +129,7 @@ impl Journal {
         let id = |file: fs::DirEntry| {
             file.file_name().to_str()?.strip_prefix(FILE_PREFIX)?.strip_suffix(".json")?.parse().ok()
         };
-        Ok(files.flatten().filter_map(id).collect::<BTreeSet<u64>>().into_iter().rev().collect())
+        Ok(files.flatten().filter_map(id).to_set().into_iter().rev().collect())
     }
 
     pub(super) fn add(&self, cluster: ClusterIdentity, title: String, steps: Vec<Step>) -> Result<Entry> {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::Undo;
+use logbus_model::CollectRows as _;
 use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::quotas::{EntityType, Part};
@@ -50,7 +51,7 @@ impl Step {
     }
 
     pub(crate) fn quota(entity: &[Part], name: &str, old: Option<f64>, new: Option<f64>) -> Step {
-        let entity = entity.iter().map(|part| (part.kind.name().to_owned(), part.name.clone())).collect();
+        let entity = entity.iter().map(|part| (part.kind.name().to_owned(), part.name.clone())).to_map();
         Step::Quota { entity, name: name.to_owned(), old, new }
     }
 

@@ -2,6 +2,7 @@
 
 use super::{Cause, Failure, State, Step};
 use crate::hook::Hook;
+use logbus_model::SortRows as _;
 
 /// A broker or a dedicated controller, as the cluster reports it.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +65,7 @@ pub(super) fn order(steps: &mut [Step], nodes: &[Node]) {
             (step.host, step.port) = (node.host.clone(), node.port);
         }
     }
-    steps.sort_by_key(|step| match step.state {
+    steps.sort_rows_by_key(|step| match step.state {
         State::Restarted => 0,
         State::Unfinished => 1,
         State::Pending if step.down => 2,

@@ -7,6 +7,7 @@ use super::proof::Probe;
 use super::witness::open_port;
 use super::{Cause, Failure};
 use logbus_client::{Cluster, ErrorKind, Metadata, Topics};
+use logbus_model::SortRows as _;
 use logbus_ops::cluster::{listed_brokers, unlisted_brokers};
 use logbus_ops::evidence::Evidence;
 use logbus_ops::quorum::Quorum;
@@ -49,7 +50,7 @@ impl Survey {
                     && open_port(cluster, &address).await.is_err_and(|probe| probe == Probe::Refused);
             }
         }
-        nodes.sort_by_key(|node| node.id);
+        nodes.sort_rows_by_key(|node| node.id);
         Ok(Survey { nodes, metadata, has_controller, quorum })
     }
 

@@ -13,7 +13,7 @@ use logbus_actions::partitions::MoveToLogDirs;
 use logbus_actions::topics::TrimTopic;
 use logbus_client::Cluster;
 use logbus_findings::{Kind, Subject, uploads};
-use logbus_model::{SuggestedCommand, TimestampMs, format, plural};
+use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs, format, plural};
 use logbus_ops::log_dirs;
 use logbus_ops::reassign::{name, requests};
 use logbus_ops::records::{Trim, TrimTo};
@@ -147,14 +147,16 @@ impl DiskFull {
 
     async fn move_replicas(&self, run: &mut Run<'_>) -> Result<()> {
         let disks = self.read(&run.cluster()).await?;
-        let brokers = Vec::from_iter(BTreeSet::from_iter(disks.full().map(|dir| dir.broker)));
+        let brokers = Vec::from_iter(disks.full().map(|dir| dir.broker).to_set());
         let plan = moves::plan(&disks.dirs, &log_dirs::cordons(&run.cluster(), &brokers).await, self.limit);
         if plan.moves.is_empty() && disks.full().next().is_some() {
             run.note("no other log directory of the same broker has space for a replica");
             run.suggest("move replicas to other brokers", &SuggestedCommand::new("brokers rebalance"));
         }
         for moves::Move { at, from, to } in &plan.moves {
-            let preview = run.preview(MoveToLogDirs([((at.clone(), from.broker), (*to).to_owned())].into())).await?;
+            let preview = run
+                .preview(MoveToLogDirs([((at.clone(), from.broker), (*to).to_owned())].into_iter().to_map()))
+                .await?;
             if run.apply(format!("move {} of broker {} to {to}", name(at), from.broker), preview).await?.is_some() {
                 let undo = MoveToLogDirs::command(at, from.broker, &from.log_dir.path);
                 run.print(LineKind::Undo, run.command(&undo));

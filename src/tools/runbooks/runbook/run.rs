@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::{Conclusion, Line, LineKind, Outcome, Report, Result, Runbook};
 use crate::hook::Hook;
 use logbus_actions::{Action, ActionError, Context, Preview, Undo, with_connection_options};
-use logbus_client::{Cluster, ErrorKind};
+use logbus_client::{Cluster, ErrorKind, LocalBoxFuture};
 use logbus_findings::{Finding, FindingId, Kind, Subject};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::evidence::{Evidence, Missing};
@@ -16,6 +16,27 @@ use logbus_ops::wait::{self, Condition};
 
 /// Pause between two checks of a step's result.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A [`Runbook`] of any type, so that [`Run::follow`] is compiled once.
+trait AnyRunbook {
+    fn name(&self) -> &'static str;
+    fn needs_broker(&self) -> bool;
+    fn steps<'a>(&'a self, run: &'a mut Run<'_>) -> LocalBoxFuture<'a, Result<Conclusion>>;
+}
+
+impl<R: Runbook> AnyRunbook for R {
+    fn name(&self) -> &'static str {
+        R::NAME
+    }
+
+    fn needs_broker(&self) -> bool {
+        R::NEEDS_BROKER
+    }
+
+    fn steps<'a>(&'a self, run: &'a mut Run<'_>) -> LocalBoxFuture<'a, Result<Conclusion>> {
+        Box::pin(self.run(run))
+    }
+}
 
 /// One run of a runbook.
 pub struct Run<'a> {
@@ -39,10 +60,14 @@ impl<'a> Run<'a> {
     }
 
     /// Follows a runbook to its end, or until `stop` completes.
-    pub async fn follow<R: Runbook>(mut self, runbook: &R, stop: impl Future<Output = ()>) -> Report {
+    pub fn follow(self, runbook: &'a impl Runbook, stop: impl Future<Output = ()> + 'a) -> LocalBoxFuture<'a, Report> {
+        Box::pin(self.follow_any(runbook, Box::pin(stop)))
+    }
+
+    async fn follow_any(mut self, runbook: &dyn AnyRunbook, stop: LocalBoxFuture<'_, ()>) -> Report {
         let steps = async {
-            let before = if R::NEEDS_BROKER { Some(Evidence::gather(&self.cluster()).await?) } else { None };
-            let (Ok(conclusion) | Err(conclusion)) = Box::pin(runbook.run(&mut self)).await;
+            let before = if runbook.needs_broker() { Some(Evidence::gather(&self.cluster()).await?) } else { None };
+            let (Ok(conclusion) | Err(conclusion)) = runbook.steps(&mut self).await;
             self.qualify(conclusion, before).await
         };
         let (Ok(conclusion) | Err(conclusion)) = tokio::select! {
@@ -54,7 +79,7 @@ impl<'a> Run<'a> {
             self.print(kind, text);
         }
         let Run { execute: executed, changed, findings, lines, .. } = self;
-        Report { runbook: R::NAME, executed, changed, conclusion, findings, lines }
+        Report { runbook: runbook.name(), executed, changed, conclusion, findings, lines }
     }
 
     /// Names the nodes that do not respond. If there is one, the metadata behind a success may be stale.
@@ -170,7 +195,7 @@ impl<'a> Run<'a> {
     }
 
     pub(super) async fn preview<A: Action>(&self, action: A) -> Result<Preview<A>> {
-        Ok(Box::pin(logbus_actions::preview(&self.context, action)).await?)
+        Ok(logbus_actions::preview(&self.context, action).await?)
     }
 
     /// Runs a previewed action. Returns `None` if the run is a preview.
@@ -181,7 +206,7 @@ impl<'a> Run<'a> {
         if !execute {
             return Ok(None);
         }
-        let (report, output) = Box::pin(preview.run(&self.context)).await?;
+        let (report, output) = preview.run(&self.context).await?;
         if let Some(undo) = report.undo.as_ref().and_then(Undo::command) {
             self.print(LineKind::Undo, self.command(&undo));
         }

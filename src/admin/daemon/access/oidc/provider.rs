@@ -76,7 +76,7 @@ impl Provider {
         let Some((discovered, fetched_at)) = self.0.current.lock().clone() else { return self.refresh().await };
         if fetched_at.elapsed() > MAX_AGE && self.0.last_fetch.try_lock().is_ok() {
             let provider = self.clone();
-            tokio::spawn(async move { provider.refresh().await.is_ok() });
+            logbus_tasks::spawn(async move { provider.refresh().await.is_ok() });
         }
         Ok(discovered)
     }

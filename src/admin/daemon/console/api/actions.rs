@@ -9,7 +9,6 @@ use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::post;
 use axum::{Extension, Json, Router};
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +18,7 @@ use crate::access::{ClientChange, Role};
 use crate::actions::request::{Request, RunResponse, run_of};
 use crate::actions::{Action, ActionContext, Column, Table, render};
 use crate::clusters::{Caller, ClusterContext};
+use crate::http::routing::post;
 use crate::{ApiResult, Daemon, Problem};
 use logbus_grants::{Privilege, Resource};
 use logbus_model::acl::Operation;
@@ -184,7 +184,7 @@ async fn run(
         }
     })?;
     // A task of its own continues if the client disconnects, so that no change stops halfway.
-    let task = tokio::spawn(async move {
+    let task = logbus_tasks::spawn(async move {
         authorize_service(&caller, pending.client_change.as_ref()).await?;
         let outcome = (pending.plan)(context(&caller)).await?;
         let user = caller.identity.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();

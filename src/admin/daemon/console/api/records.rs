@@ -2,11 +2,11 @@
 
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query};
-use axum::routing::get;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 
 use crate::clusters::Caller;
+use crate::http::routing::get;
 use crate::rest::records::{FormatsQuery, MAX_BYTES, check_limit};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_client::StartAt;

@@ -14,6 +14,7 @@ use crate::actions::AclBinding;
 use crate::clusters::Caller;
 use logbus_actions::list;
 use logbus_client::{At, ErrorKind};
+use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
 use logbus_ops::acls::{Acl, Pattern, PatternType, ResourceType};
 use logbus_ops::authorization::{self, Known, Seen};
@@ -64,7 +65,7 @@ impl Producers {
         }
         let mut rows: Vec<Producer> = by_id.into_values().collect();
         // An old producer with an open transaction blocks consumers, so it is never omitted.
-        rows.sort_by_key(|row| (row.open_transactions.is_empty(), Reverse(row.last_timestamp)));
+        rows.sort_rows_by_key(|row| (row.open_transactions.is_empty(), Reverse(row.last_timestamp)));
         let omitted_rows = rows.len().saturating_sub(MAX_PRODUCERS);
         rows.truncate(MAX_PRODUCERS);
         let missing: Vec<String> = failed

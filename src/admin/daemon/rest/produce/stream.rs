@@ -41,7 +41,7 @@ pub(super) fn start(state: ClusterContext, revocation: Revocation, path: TopicPa
     let mut chunks = body.into_data_stream();
     // A client may send as many records as in an ordinary request before it reads a receipt.
     let (receipts, lines) = mpsc::channel(MAX_RECORDS);
-    tokio::spawn(async move {
+    logbus_tasks::spawn(async move {
         run(&state, revocation.wait(), &path, &mut chunks, receipts, IDLE_TIMEOUT).await;
         let _ = timeout(LINGER, async { while let Some(Ok(_)) = chunks.next().await {} }).await;
     });

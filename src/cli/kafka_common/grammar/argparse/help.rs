@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use super::{Argument, Group, Parser, Takes};
 use crate::grammar::usage::line_break_segments;
 use crate::report;
+use logbus_model::SortRows as _;
 
 /// The line width that argparse4j uses when it cannot query a terminal.
 const WIDTH: usize = 75;
@@ -144,7 +145,7 @@ impl Parser {
 pub(crate) fn did_you_mean(body: &str, words: impl Iterator<Item = (&'static str, &'static str)>) -> String {
     let mut words: Vec<(usize, &str)> =
         words.map(|(name, word)| (if name.starts_with(body) { 0 } else { distance(body, name) }, word)).collect();
-    words.sort_unstable();
+    words.sort_rows();
     let nearest = words.first().map_or(0, |(distance, _)| *distance);
     words.retain(|(distance, _)| *distance == nearest && nearest < 7);
     let words: Vec<&str> = words.into_iter().map(|(_, word)| word).collect();

@@ -13,7 +13,7 @@ use logbus_kafka_common::grammar::usage::Streams;
 use logbus_kafka_common::java::datetime::parse_datetime;
 use logbus_kafka_common::java::{parse_duration, partition_map_order, partition_map_order_sized};
 use logbus_kafka_common::report;
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_ops::csv;
 use logbus_ops::groups::OffsetRows;
 use logbus_ops::groups::streams_reset::{self, Ends};
@@ -114,7 +114,7 @@ impl Reset<'_> {
     async fn targets(&self, partitions: &[At], streams: &mut Streams<'_>) -> Result<BTreeMap<At, i64>, ActionError> {
         let options = self.options;
         let ends = streams_reset::ends(&self.cluster, partitions).await.map_err(|e| consumer_error(&e))?;
-        let all = |to: fn(&(i64, i64)) -> i64| ends.iter().map(|(at, ends)| (at.clone(), to(ends))).collect();
+        let all = |to: fn(&(i64, i64)) -> i64| ends.iter().map(|(at, ends)| (at.clone(), to(ends))).to_map();
         if options.has("to-offset") {
             let offset: i64 = options.number("to-offset")?.unwrap_or_default();
             return clamp_offsets(
@@ -204,7 +204,7 @@ impl Reset<'_> {
             writeln!(streams.out, "Topic: {topic}")?;
         }
         let ends = streams_reset::ends(&self.cluster, partitions).await.map_err(|e| consumer_error(&e))?;
-        Ok(ends.into_iter().map(|(at, (_, end))| (at, end)).collect())
+        Ok(ends.into_iter().map(|(at, (_, end))| (at, end)).to_map())
     }
 }
 

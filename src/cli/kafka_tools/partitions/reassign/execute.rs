@@ -14,7 +14,7 @@ use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::Streams;
 use logbus_kafka_common::java::number_set_order;
 use logbus_kafka_common::report;
-use logbus_model::{ErrorCode, SortRows as _};
+use logbus_model::{CollectRows as _, ErrorCode, SortRows as _};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::file::{self, Entry};
 use logbus_ops::reassign::requests::LogDirs;
@@ -43,12 +43,12 @@ pub(super) async fn execute(
     }
     let metadata =
         cluster.metadata(Topics::None).await.map_err(OpsError::from).map_err(execution_error("describeCluster"))?;
-    let mut ids: Vec<i32> = wanted.values().flatten().copied().collect::<BTreeSet<_>>().into_iter().collect();
+    let mut ids: Vec<i32> = wanted.values().flatten().copied().to_set().into_iter().collect();
     number_set_order(&mut ids);
     if let Some(unknown) = ids.iter().find(|id| !metadata.brokers.contains_key(id)) {
         return Err(command_failed(format!("Unknown broker id {unknown}")).into());
     }
-    let topics: BTreeSet<&String> = wanted.keys().map(|(topic, _)| topic).collect();
+    let topics: BTreeSet<&String> = wanted.keys().map(|(topic, _)| topic).to_set();
     let topics: Vec<String> = topics.into_iter().cloned().collect();
     let mut current = assignments(cluster, &topics).await?;
     current.retain(|at, _| wanted.contains_key(at));
@@ -75,12 +75,12 @@ pub(super) async fn execute(
         writeln!(streams.out, "The inter-broker throttle limit was set to {rate} B/s")?;
     }
     if let Ok(rate) = u64::try_from(log_dir_throttle) {
-        let brokers = dirs.keys().map(|(_, id)| *id).collect();
+        let brokers = dirs.keys().map(|(_, id)| *id).to_set();
         let limited = throttle::limit_brokers(cluster, &brokers, &[LOG_DIRS_RATE], rate).await;
         limited.map_err(execution_error("incrementalAlterConfigs"))?;
         writeln!(streams.out, "The replica-alter-dir throttle limit was set to {rate} B/s")?;
     }
-    let targets = wanted.iter().map(|(at, ids)| (at.clone(), Some(ids.clone()))).collect();
+    let targets = wanted.iter().map(|(at, ids)| (at.clone(), Some(ids.clone()))).to_map();
     let may_change = !options.has("disallow-replication-factor-change");
     let refused = requests::alter(cluster, &targets, may_change).await;
     let refused = refused.map_err(execution_error("alterPartitionReassignments"))?;
@@ -159,11 +159,11 @@ pub(super) async fn cancel(
     let json = read(options.value("reassignment-json-file")?.unwrap_or_default())?;
     let timeout: i64 = options.number("timeout")?.unwrap_or(10_000);
     let entries = file::parse(&json).map_err(|error| text::plan_failure(&error))?;
-    let wanted: BTreeSet<At> = entries.iter().map(Entry::at).collect();
+    let wanted: BTreeSet<At> = entries.iter().map(Entry::at).to_set();
     let moving =
         requests::moving(cluster, Some(&wanted)).await.map_err(execution_error("listPartitionReassignments"))?;
     let active = moving.into_iter().filter(|(_, m)| !m.adding.is_empty() || !m.removing.is_empty());
-    let active: BTreeMap<At, Option<Vec<i32>>> = active.map(|(at, _)| (at, None)).collect();
+    let active: BTreeMap<At, Option<Vec<i32>>> = active.map(|(at, _)| (at, None)).to_map();
     report::set_kind(report::ACTIONS);
     if active.is_empty() {
         writeln!(streams.out, "None of the specified partition reassignments are active.")?;
@@ -181,13 +181,13 @@ pub(super) async fn cancel(
         writeln!(streams.out, "Successfully cancelled partition reassignment{suffix} for: {names}")?;
     }
     let dirs = file::log_dirs(&entries);
-    let found = requests::on_disk(cluster, &dirs.keys().cloned().collect()).await;
+    let found = requests::on_disk(cluster, &dirs.keys().cloned().to_set()).await;
     let found = found.map_err(execution_error("describeReplicaLogDirs"))?;
     let original_dirs: LogDirs = found
         .into_iter()
         .filter(|(_, on)| on.future.is_some())
         .filter_map(|(replica, on)| Some((replica, on.current?)))
-        .collect();
+        .to_map();
     if original_dirs.is_empty() {
         // Kafka's tool prints no newline after this message.
         write!(streams.out, "None of the specified partition moves are active.")?;

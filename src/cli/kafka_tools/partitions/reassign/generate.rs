@@ -11,6 +11,7 @@ use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::Streams;
 use logbus_kafka_common::java::split_list;
 use logbus_kafka_common::report;
+use logbus_model::CollectRows as _;
 use logbus_ops::reassign::file;
 use logbus_ops::reassign::requests::LogDirs;
 use logbus_ops::reassign::{Layout, PlanError, balance, gather};
@@ -54,7 +55,7 @@ pub(super) async fn generate(
 fn propose(layout: &Layout) -> Result<BTreeMap<At, Vec<i32>>, Failure> {
     let mut replicas: BTreeMap<At, Vec<i32>> =
         layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
-    let plan = balance::onto(layout, &layout.brokers.keys().copied().collect()).map_err(|error| {
+    let plan = balance::onto(layout, &layout.brokers.keys().copied().to_set()).map_err(|error| {
         let message = match error {
             PlanError::TooFewBrokers { wanted, usable, .. } => format!(
                 "The target replication factor of {wanted} cannot be reached because only {usable} broker(s) are registered or some brokers have all their log directories cordoned."

@@ -18,6 +18,7 @@ use logbus_config_file::secret::Secret;
 use logbus_connect::{ConnectClusters, DEFAULT_NAME};
 use logbus_lag::Policy;
 use logbus_machine::profiles::is_secret;
+use logbus_model::CollectRows as _;
 use logbus_registry::{self as registry, RegistryClient};
 use logbus_settings::{Inputs, Layer, Source};
 
@@ -200,7 +201,7 @@ fn set_connect_urls(
     default: Option<String>,
     named: impl IntoIterator<Item = (String, String)>,
 ) -> Result<(), CliError> {
-    let mut urls = std::collections::BTreeMap::from_iter(named);
+    let mut urls = named.into_iter().to_map();
     if default.is_some_and(|url| urls.insert(DEFAULT_NAME.to_owned(), url).is_some()) {
         return Err(CliError::usage(format!("two Connect clusters are named {DEFAULT_NAME}"))
             .with_hint("remove connect_url, which has that name, or rename the entry in connect_clusters"));

@@ -48,7 +48,7 @@ pub(super) fn serve(path: &Path, status: watch::Receiver<Status>) -> Result<(), 
         std::fs::remove_file(path).map_err(failed)?;
     }
     let listener = UnixListener::bind(path).map_err(failed)?;
-    tokio::spawn(async move {
+    logbus_tasks::spawn(async move {
         loop {
             match listener.accept().await {
                 Ok((mut stream, _)) => {

@@ -2,9 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::Router;
-use axum::http::header::CONTENT_TYPE;
-use axum::routing::get;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
@@ -43,11 +40,7 @@ pub(super) fn serve(listener: TcpListener, status: Arc<Mutex<Status>>) {
     if let Ok(address) = listener.local_addr() {
         note!("serving metrics at http://{address}/metrics");
     }
-    let scrape = move || {
-        let text = page(&status.lock(), TimestampMs::now().0);
-        std::future::ready(([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text))
-    };
-    tokio::spawn(axum::serve(listener, Router::new().route("/metrics", get(scrape))).into_future());
+    logbus_admin::spawn_metrics_server(listener, Arc::new(move || page(&status.lock(), TimestampMs::now().0)));
 }
 
 fn page(status: &Status, now_ms: i64) -> String {

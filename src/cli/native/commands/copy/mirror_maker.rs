@@ -17,6 +17,7 @@ use logbus_client::{Cluster, Guard, Properties};
 use logbus_connect::{CLASS_KEY, Config, ConnectClient, ConnectClusters, ConnectError, Definition, MASK, NAME_KEY};
 use logbus_findings::connectors::health;
 use logbus_mirror::{ConnectorConfig, Connectors, Endpoint, MirrorMaker, Plan};
+use logbus_model::CollectRows as _;
 
 const HEADING: &str = "MirrorMaker 2";
 const SCHEMAS_HINT: &str =
@@ -62,7 +63,7 @@ struct Connector {
 impl Connector {
     fn new(config: ConnectorConfig) -> Connector {
         let name = config[NAME_KEY].clone();
-        Connector { name, config: config.into_iter().map(|(key, value)| (key, Some(value))).collect() }
+        Connector { name, config: config.into_iter().map(|(key, value)| (key, Some(value))).to_map() }
     }
 
     fn masked(&self) -> Connector {

@@ -12,6 +12,7 @@ use crate::display;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_log::check::{Problem, Replica, Report, SegmentFile, Unverified, ValidBatch};
+use logbus_model::SortRows as _;
 use logbus_offline::dump::{SegmentSummary, cores, in_order};
 use logbus_record_io::dump_log::problem_json;
 use logbus_record_io::dump_log::progress::Progress;
@@ -106,7 +107,7 @@ fn rows(replica: &Replica, report: &Report) -> Vec<Row> {
     let segments = replica.segments.iter().zip(&report.segments).zip(problems);
     let row = |((segment, check), problems): ((&SegmentFile, _), Vec<&Problem>)| {
         let mut kinds: Vec<String> = problems.iter().map(|problem| problem.kind.name().replace('_', " ")).collect();
-        kinds.sort_unstable();
+        kinds.sort_rows();
         kinds.dedup();
         Row {
             partition: replica.name.clone(),

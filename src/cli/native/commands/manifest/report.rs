@@ -10,6 +10,7 @@ use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_actions::configs::impact;
 use logbus_cli_common::terminal;
+use logbus_model::CollectRows as _;
 use logbus_ops::configs::ResourceType;
 use logbus_ops::configs::impact::{Effective, Impact, RecordsAtRisk, ValueChange};
 use logbus_ops::manifest::{Action, Change, Kind};
@@ -49,7 +50,7 @@ fn rows<'a>(changes: &'a [Change], impact: &'a Impact) -> Vec<Row<'a>> {
         (ResourceType::Broker, id) => (Kind::Broker, id, value.name.as_str()),
         (_, name) => (Kind::Group, name, value.name.as_str()),
     };
-    let values: BTreeMap<_, _> = impact.values.iter().map(|value| (key(value), value)).collect();
+    let values: BTreeMap<_, _> = impact.values.iter().map(|value| (key(value), value)).to_map();
     let mut risks: BTreeMap<&str, Vec<&RecordsAtRisk>> = BTreeMap::new();
     for risk in &impact.at_risk {
         risks.entry(&risk.topic).or_default().push(risk);
@@ -57,7 +58,9 @@ fn rows<'a>(changes: &'a [Change], impact: &'a Impact) -> Vec<Row<'a>> {
     let row = |change: &'a Change| {
         let value = values.get(&(change.kind, change.name.as_str(), change.what.as_str())).copied();
         let records_at_risk = match change.kind {
-            Kind::Topic if value.is_some() => risks.remove(change.name.as_str()).unwrap_or_default(),
+            Kind::Topic if value.is_some() => {
+                risks.get_mut(change.name.as_str()).map(std::mem::take).unwrap_or_default()
+            }
             // Changes are sorted with topics first, so what is left comes from a broker default.
             Kind::Broker if value.is_some() => std::mem::take(&mut risks).into_values().flatten().collect(),
             _ => Vec::new(),

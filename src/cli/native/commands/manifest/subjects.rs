@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::connection::{ConnectionArgs, block_on};
 use crate::decoding::RegistryUrl;
 use crate::error::CliError;
+use logbus_model::CollectRows as _;
 use logbus_ops::manifest::{Action, DeclaredSubject};
 use logbus_registry::check::reasons;
 use logbus_registry::manifest::{self, Change, Step, Wanted};
@@ -68,7 +69,7 @@ impl SubjectPlan {
             let wanted = wanted(name, subject, directory).map_err(|error| error.about(&format!("subject {name}")))?;
             Ok((name.clone(), wanted))
         };
-        let wanted = declared.iter().map(entry).collect::<Result<_, CliError>>()?;
+        let wanted = declared.iter().map(entry).try_to_map::<_, _, CliError>()?;
         Ok(SubjectPlan { changes: block_on(manifest::plan(&registry, &wanted))??, registry: Some(registry) })
     }
 

@@ -9,7 +9,7 @@ use crate::table::Table;
 use logbus_actions::partitions::MoveToLogDirs;
 use logbus_actions::preview_or_run;
 use logbus_client::At;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::reassign::name;
 use logbus_ops::reassign::requests::LogDirs;
 
@@ -50,7 +50,7 @@ struct MoveResult {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let wanted = self.partitions.iter().map(|word| Ok(((parse_partition(word)?, self.broker), self.to.clone())));
-        let wanted = wanted.collect::<Result<LogDirs, CliError>>()?;
+        let wanted: LogDirs = wanted.try_to_map::<_, _, CliError>()?;
         let context = self.connect.context()?;
         self.output.validate(&[(); 0], |_, _| table(&[], ""))?;
         let (report, codes) = block_on(preview_or_run(&context, MoveToLogDirs(wanted), self.dry_run))??;

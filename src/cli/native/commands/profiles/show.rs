@@ -8,6 +8,7 @@ use crate::table::Table;
 use logbus_client::{Guard, is_known_config, may_be_part_of_value};
 use logbus_connect::{MASK, mask_inline};
 use logbus_machine::profiles::{Profiles, is_secret};
+use logbus_model::CollectRows as _;
 use logbus_route::PROXY_CONFIG;
 
 /// Show a profile's configuration, with secrets hidden
@@ -35,7 +36,7 @@ impl Args {
             .iter()
             .filter(|(key, _)| *key != Guard::PROFILE)
             .map(|(key, value)| (if may_be_part_of_value(key, value) { MASK } else { key }, shown_value(key, value)))
-            .collect();
+            .to_map();
         let names = || shown.keys().map(|key| (*key).to_owned()).collect();
         self.output.show("profile", &shown, names, |_, _| {
             let mut table = Table::new(&["SETTING", "VALUE"]);

@@ -6,6 +6,7 @@ use super::options::{Registry, unknown_subject, wait_for};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
+use logbus_model::SortRows as _;
 use logbus_registry::{Reference, Registered, RegistryClient};
 use logbus_schema::SchemaType;
 
@@ -68,7 +69,7 @@ async fn subjects(client: &RegistryClient, with_deleted: bool) -> logbus_registr
         for subject in client.subjects(true).await?.iter().filter(|name| live.binary_search(name).is_err()) {
             rows.extend(versions(client, subject, true).await?.pop());
         }
-        rows.sort_by(|a, b| a.subject.cmp(&b.subject));
+        rows.sort_rows_by(|a, b| a.subject.cmp(&b.subject));
     }
     Ok(rows)
 }

@@ -9,6 +9,7 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{print_json, print_out};
 use crate::table::Table;
+use logbus_model::CollectRows as _;
 use logbus_ops::reassign::{Layout, Placed, balance, leaders};
 use logbus_sim::scale::{Cost, LargeCluster, Phase};
 
@@ -74,7 +75,7 @@ fn layout_with_new_brokers(cluster: &LargeCluster) -> Layout {
     let image = cluster.image();
     let count = image.brokers().count() as i32;
     let brokers = (0..count + (count / 100).max(1) * 3).map(|id| (id, Some(format!("rack-{}", id % 3))));
-    let mut layout = Layout { brokers: brokers.collect(), ..Layout::default() };
+    let mut layout = Layout { brokers: brokers.to_map(), ..Layout::default() };
     for (number, topic) in image.topics().enumerate() {
         for (index, partition) in topic.iter() {
             let replicas: Vec<i32> = partition.replicas.iter().map(|id| id.get()).collect();

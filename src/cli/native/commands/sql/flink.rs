@@ -160,7 +160,7 @@ fn manage_jobs(args: &Args, engine: &Engine, gateway: &Gateway) -> Result<Exit, 
 fn watch_interrupts(runtime: &Handle) -> Arc<AtomicBool> {
     let is_interrupted = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&is_interrupted);
-    runtime.spawn(async move {
+    logbus_tasks::spawn_on(runtime, async move {
         interrupted().await;
         flag.store(true, Relaxed);
         interrupted().await;

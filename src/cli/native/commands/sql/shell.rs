@@ -19,6 +19,7 @@ use rustyline::{CompletionType, Config, Context, Editor, Helper};
 
 use super::Session;
 use crate::error::{CliError, Exit};
+use logbus_model::SortRows as _;
 use logbus_sql::tokens::{Kind, quote_name, quote_name_if_needed, tokenize};
 use logbus_sql::{Engine, ResultColumn, RowSink, SqlError, Value};
 
@@ -166,7 +167,7 @@ fn candidates(typed: &str, topics: &[String], columns: &[String]) -> (usize, Vec
         let builtin = FUNCTIONS.iter().chain(KEYWORDS.iter().filter(|_| !expects_table));
         found.extend(builtin.filter(|name| name.to_lowercase().starts_with(&prefix)).map(|name| (*name).to_owned()));
     }
-    found.sort();
+    found.sort_rows();
     found.dedup();
     (typed.len() - word.len(), found)
 }

@@ -11,7 +11,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, Topics};
 use logbus_findings::{remote_metadata, uploads};
-use logbus_model::{TimestampMs, plural};
+use logbus_model::{CollectRows as _, TimestampMs, plural};
 use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, Uploads};
 use logbus_ops::topics::log_size::{LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
@@ -180,7 +180,7 @@ async fn fetch_topics(
     let mut all_tiers = Box::pin(poller.evaluate(cluster, &tiered, &logs)).await?;
     let shown = described.into_iter().map(|topic| {
         let tiering =
-            Tiers { topics: all_tiers.topics.remove_entry(&topic.name).into_iter().collect(), ..Tiers::default() };
+            Tiers { topics: all_tiers.topics.remove_entry(&topic.name).into_iter().to_map(), ..Tiers::default() };
         let extents = topic.partitions.iter().map(|p| {
             let log = logs.partitions.get(&(topic.name.clone(), p.partition)).copied().unwrap_or_default();
             let (start, end, size) = (log.start, log.end, log.size);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::secrets;
 use logbus_config::{Scope, table};
-use logbus_model::Properties;
+use logbus_model::{CollectRows as _, Properties};
 
 const PREFIX: &str = "KAFKA_";
 const LISTENERS: &str = "KAFKA_LISTENERS";
@@ -21,7 +21,7 @@ impl Variables {
     /// Reads the environment. Like the JVM, it replaces bytes that are not UTF-8.
     pub(in crate::commands::broker) fn of_process() -> Variables {
         let text = |word: std::ffi::OsString| word.to_string_lossy().into_owned();
-        Variables::new(std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect())
+        Variables::new(std::env::vars_os().map(|(name, value)| (text(name), text(value))).to_map())
     }
 
     fn new(mut all: BTreeMap<String, String>) -> Variables {

@@ -32,7 +32,7 @@ impl Staging {
         let _entered = runtime.enter();
         for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
             let (mut signals, root) = (signal(kind)?, root.clone());
-            runtime.spawn(async move {
+            logbus_tasks::spawn_on(runtime, async move {
                 if signals.recv().await.is_some() {
                     let _ = fs::remove_dir_all(&root);
                     std::process::exit(128 + kind.as_raw_value());
