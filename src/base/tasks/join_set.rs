@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 use tokio::task::{AbortHandle, JoinError};
 
-use super::{AnyFuture, AnyOutput, AnyWork, erase, restore};
+use super::{AnyFuture, AnyLocalFuture, AnyOutput, AnyWork, erase, erase_local, restore};
 
 /// Like [`tokio::task::JoinSet`]. Dropping it aborts its tasks.
 pub struct JoinSet<T> {
@@ -37,6 +37,11 @@ impl<T: Send + 'static> JoinSet<T> {
     /// Spawns a task on the current runtime.
     pub fn spawn(&mut self, future: impl Future<Output = T> + Send + 'static) -> AbortHandle {
         self.tasks.spawn(erase(future))
+    }
+
+    /// Spawns a task on the current [`LocalSet`](tokio::task::LocalSet).
+    pub fn spawn_local(&mut self, future: impl Future<Output = T> + 'static) -> AbortHandle {
+        self.tasks.spawn_local(erase_local(future))
     }
 
     /// Runs blocking work on the current runtime's pool.
@@ -69,6 +74,11 @@ impl<T: Send + 'static> JoinSet<T> {
     /// Aborts all tasks. They stay in the set until they are joined.
     pub fn abort_all(&mut self) {
         self.tasks.abort_all();
+    }
+
+    /// Removes all tasks from the set, and lets them run on.
+    pub fn detach_all(&mut self) {
+        self.tasks.detach_all();
     }
 
     /// Aborts all tasks, and waits until they have ended.
@@ -112,6 +122,10 @@ impl AnySet {
         self.0.spawn(future)
     }
 
+    fn spawn_local(&mut self, future: AnyLocalFuture) -> AbortHandle {
+        self.0.spawn_local(future)
+    }
+
     fn spawn_blocking(&mut self, work: AnyWork) -> AbortHandle {
         self.0.spawn_blocking(work)
     }
@@ -126,5 +140,9 @@ impl AnySet {
 
     fn abort_all(&mut self) {
         self.0.abort_all();
+    }
+
+    fn detach_all(&mut self) {
+        self.0.detach_all();
     }
 }

@@ -22,6 +22,7 @@ pub use self::join_set::JoinSet;
 
 type AnyOutput = Box<dyn Any + Send>;
 type AnyFuture = Pin<Box<dyn Future<Output = AnyOutput> + Send>>;
+type AnyLocalFuture = Pin<Box<dyn Future<Output = AnyOutput>>>;
 type AnyWork = Box<dyn FnOnce() -> AnyOutput + Send>;
 
 /// Like [`tokio::spawn`].
@@ -35,6 +36,11 @@ pub fn spawn_on<T: Send + 'static>(
     future: impl Future<Output = T> + Send + 'static,
 ) -> JoinHandle<T> {
     JoinHandle { task: spawn_any(runtime, erase(future)), output: PhantomData }
+}
+
+/// Like [`tokio::task::spawn_local`].
+pub fn spawn_local<T: Send + 'static>(future: impl Future<Output = T> + 'static) -> JoinHandle<T> {
+    JoinHandle { task: spawn_any_local(erase_local(future)), output: PhantomData }
 }
 
 /// Like [`tokio::task::spawn_blocking`].
@@ -97,6 +103,11 @@ fn box_output<T: Send + 'static>(future: Pin<Box<dyn Future<Output = T> + Send>>
     Box::pin(async move { Box::new(future.await) as AnyOutput })
 }
 
+fn erase_local<T: Send + 'static>(future: impl Future<Output = T> + 'static) -> AnyLocalFuture {
+    let future = Box::pin(future);
+    Box::pin(async move { Box::new(future.await) as AnyOutput })
+}
+
 fn restore<T: 'static>(result: Result<AnyOutput, JoinError>) -> Result<T, JoinError> {
     Ok(*result?.downcast().expect("a handle has the output type of its task"))
 }
@@ -104,6 +115,11 @@ fn restore<T: 'static>(result: Result<AnyOutput, JoinError>) -> Result<T, JoinEr
 #[inline(never)]
 fn spawn_any(runtime: &Handle, future: AnyFuture) -> tokio::task::JoinHandle<AnyOutput> {
     runtime.spawn(future)
+}
+
+#[inline(never)]
+fn spawn_any_local(future: AnyLocalFuture) -> tokio::task::JoinHandle<AnyOutput> {
+    tokio::task::spawn_local(future)
 }
 
 #[inline(never)]
