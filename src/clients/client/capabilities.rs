@@ -8,6 +8,7 @@ mod releases;
 mod tests;
 
 pub(crate) use self::releases::{explain_disabled, needs};
+use crate::connection::AnyRequest;
 use crate::{BrokerVersions, ClientError, Cluster, Connection, OffsetAt, Result, Target};
 use logbus_wire::api::ApiKey;
 use logbus_wire::schema::Request;
@@ -112,16 +113,21 @@ impl Connection {
     /// Fails if the broker is too old for a field of the request, which the encoder would leave out.
     #[doc(hidden)]
     pub fn check_fields<R: Request>(&self, request: &R) -> Result<()> {
+        self.check_fields_of(request)
+    }
+
+    pub(crate) fn check_fields_of(&self, request: &dyn AnyRequest) -> Result<()> {
+        let key = request.api_key();
         // Brokers choose the fields of their own requests by the cluster's metadata version.
-        let is_older = |latest: &i16| latest < R::VERSIONS.end() && R::KEY.is_for_clients();
-        let Some(latest) = self.versions().latest(R::KEY).filter(is_older) else { return Ok(()) };
+        let is_older = |latest: &i16| latest < request.client_versions().end() && key.is_for_clients();
+        let Some(latest) = self.versions().latest(key).filter(is_older) else { return Ok(()) };
         let mut lost = None;
-        request.newer_fields(latest, &mut |field, since| {
-            if !is_ignorable(R::KEY, field) {
+        request.visit_newer_fields(latest, &mut |field, since| {
+            if !is_ignorable(key, field) {
                 lost = lost.max(Some((since, field)));
             }
         });
-        lost.map_or(Ok(()), |(since, field)| Err(self.lost_field(R::KEY, field, since)))
+        lost.map_or(Ok(()), |(since, field)| Err(self.lost_field(key, field, since)))
     }
 
     #[cold]

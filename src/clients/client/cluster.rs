@@ -172,36 +172,27 @@ impl Cluster {
     async fn send_with_retries<R: Routed>(
         &self,
         target: Target<'_>,
-        mut request: &R,
+        request: &R,
         retry_request: &R,
         cap: i16,
     ) -> Result<R::Response> {
-        self.check_not_denied(R::KEY)?;
         let mut retries = Retries::new(self, target, R::KEY);
-        loop {
-            let connected = self.connection(target).await;
-            let is_connected = connected.is_ok();
-            let result = match connected.and_then(|connection| Ok((connection.version_of::<R>()?, connection))) {
-                Ok((version, connection)) => {
-                    connection.send_with_probe(request, version.min(cap), self.inner.config.request_timeout).await
-                }
-                Err(error) => Err(error),
-            };
-            let failure = match &result {
-                Ok(response) if R::retriable(response).is_some() => Failure::Response,
-                Ok(response) if retries.awaits_election && found_no_controller::<R>(response) => Failure::Response,
-                Ok(response) => {
-                    self.note_response(R::KEY, response);
-                    return result;
-                }
-                Err(error) if is_connected => Failure::Send(error),
-                Err(error) => Failure::Connect(error),
-            };
-            if !retries.wait(failure).await {
-                return result;
+        let mut response = R::Response::default();
+        while let Some(connection) = retries.next_connection().await? {
+            let request = if retries.is_retry { retry_request } else { request };
+            let frame = connection.exchange_with_probe(request, cap, self.inner.config.request_timeout).await;
+            if let Err(error) = connection.read_response(request, frame, &mut response) {
+                retries.record(Failure::Send(error));
+            } else if R::retriable(&response).is_some()
+                || retries.awaits_election && found_no_controller::<R>(&response)
+            {
+                retries.record(Failure::Response);
+            } else {
+                self.note_response(R::KEY, &response);
+                break;
             }
-            request = retry_request;
         }
+        Ok(response)
     }
 
     /// Returns the backoff for retries. It lasts for the API timeout or, if unresponsive brokers are detected, for the
@@ -504,7 +495,10 @@ mod tests {
 
     #[tokio::test]
     async fn finds_a_new_coordinator_when_the_old_one_is_unreachable() {
-        let dead = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        // The socket does not listen, and keeps other tests from taking its port.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let dead = socket.local_addr().unwrap();
         let mut lookups = 0;
         let cluster = scripted::cluster(move |requested| match requested.key {
             ApiKey::FindCoordinator if lookups == 0 => {

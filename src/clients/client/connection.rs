@@ -1,11 +1,12 @@
 //! A connection to one broker, with version negotiation and pipelined requests.
 
+mod erased;
 mod frames;
 mod node_id;
 mod versions;
 
 use std::collections::VecDeque;
-use std::future::Future;
+use std::future::{Future, ready};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -16,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::io::{BufReader, DuplexStream};
 use tokio::sync::{mpsc, oneshot};
 
+pub(crate) use self::erased::{AnyRequest, AnyResponse};
 use self::frames::{UnexpectedTls, spawn_tasks};
 pub use self::versions::BrokerVersions;
 use self::versions::max_version_with_topic_names;
@@ -38,6 +40,14 @@ struct Pending {
 struct Frame {
     bytes: Bytes,
     written: Option<oneshot::Sender<()>>,
+}
+
+/// A response that is not decoded yet.
+#[derive(Clone)]
+pub(crate) struct ResponseFrame {
+    bytes: Bytes,
+    /// The version of the request.
+    version: i16,
 }
 
 /// The event that completes a request.
@@ -230,10 +240,14 @@ impl Connection {
     async fn negotiate(&self, within: Duration) -> Result<ApiVersionsResponse> {
         let within = if self.shared.probe_config.is_some() { within } else { self.shared.request_timeout };
         let request = api_versions_request();
+        let decode = |frame| {
+            let mut response = ApiVersionsResponse::default();
+            self.decode(ApiKey::ApiVersions, frame, &mut response).map(|()| response)
+        };
         let mut version = *ApiVersionsRequest::VERSIONS.end();
         loop {
-            let frame = self.exchange(&request, version, within)?.await?;
-            let decoded = self.decode::<ApiVersionsRequest>(frame.clone(), version);
+            let frame = self.exchange(&request, version, within).await?;
+            let decoded = decode(frame.clone());
             let unsupported = ErrorCode::UnsupportedVersion.code();
             match decoded {
                 Ok(response) if response.error_code == 0 => return Ok(response),
@@ -247,7 +261,7 @@ impl Connection {
                 }
                 _ => {
                     let api_key = ApiKey::ApiVersions.code();
-                    let fallback = self.decode::<ApiVersionsRequest>(frame, 0).ok();
+                    let fallback = decode(ResponseFrame { version: 0, ..frame }).ok();
                     let range = fallback.and_then(|r| r.api_keys.into_iter().find(|a| a.api_key == api_key));
                     version = range.map_or(0, |r| r.max_version.clamp(0, version - 1));
                 }
@@ -283,9 +297,13 @@ impl Connection {
     /// # Errors
     /// [`ClientError::Unsupported`] if the client and the broker have no version in common.
     pub fn version_of<R: Request>(&self) -> Result<i16> {
+        self.common_version(R::KEY, &R::VERSIONS)
+    }
+
+    fn common_version(&self, api: ApiKey, client_range: &RangeInclusive<i16>) -> Result<i16> {
         self.versions
-            .pick::<R>(max_version_with_topic_names(R::KEY))
-            .ok_or_else(|| self.unsupported(R::KEY, &R::VERSIONS))
+            .latest_in(api, client_range, max_version_with_topic_names(api))
+            .ok_or_else(|| self.unsupported(api, client_range))
     }
 
     #[cold]
@@ -312,18 +330,20 @@ impl Connection {
     /// # Errors
     /// [`ClientError`] if the request fails. Error codes in the response are left to the caller.
     pub async fn send<R: Request>(&self, request: &R) -> Result<R::Response> {
-        self.send_with_probe(request, self.version_of::<R>()?, self.shared.request_timeout).await
+        let frame = self.exchange_with_probe(request, i16::MAX, self.shared.request_timeout).await;
+        self.response_to(request, frame)
     }
 
     /// Like [`Connection::send`], with a custom timeout for requests that the broker may delay.
     pub async fn send_within<R: Request>(&self, request: &R, timeout: Duration) -> Result<R::Response> {
-        self.send_in(request, self.version_of::<R>()?, timeout).await
+        let frame = self.exchange_in_latest(request, i16::MAX, timeout).await;
+        self.response_to(request, frame)
     }
 
     /// Sends a request in the given version.
     pub async fn send_in<R: Request>(&self, request: &R, version: i16, timeout: Duration) -> Result<R::Response> {
-        let frame = self.exchange(request, version, timeout)?.await?;
-        self.response_to(request, frame, version)
+        let frame = self.exchange(request, version, timeout).await;
+        self.response_to(request, frame)
     }
 
     /// Sends a request that has no response (Produce with acks=0) and waits until it is written. This wait is the only
@@ -355,26 +375,34 @@ impl Connection {
         self.shared.unresponsive_since.get().copied()
     }
 
-    /// Decodes the response to `request`, and converts any records in an old message format.
-    pub(super) fn response_to<R: Request>(&self, request: &R, frame: Bytes, version: i16) -> Result<R::Response> {
-        let mut response = self.decode::<R>(frame, version)?;
-        super::old_formats::convert(request, &mut response);
-        if let (ApiKey::Metadata | ApiKey::DescribeCluster, Some(origin)) = (R::KEY, &self.shared.guard.origin) {
-            origin.learn(self.address(), &response);
-        }
-        self.shared.guard.redact(request, &mut response);
+    fn response_to<R: Request>(&self, request: &R, frame: Result<ResponseFrame>) -> Result<R::Response> {
+        let mut response = R::Response::default();
+        self.read_response(request, frame, &mut response)?;
         Ok(response)
     }
 
-    fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response> {
-        let mut reader = Reader::new(frame);
-        read_response_header(&mut reader, R::KEY, version)
-            .and_then(|_| R::Response::read(&mut reader, version))
-            .map_err(|source| ClientError::Malformed {
-                broker: self.address().to_owned(),
-                during: R::KEY.name(),
-                source,
-            })
+    /// Decodes the response to `request`, and converts any records in an old message format.
+    pub(super) fn read_response(
+        &self,
+        request: &dyn AnyRequest,
+        frame: Result<ResponseFrame>,
+        response: &mut dyn AnyResponse,
+    ) -> Result<()> {
+        let key = request.api_key();
+        self.decode(key, frame?, response)?;
+        super::old_formats::convert(request, response);
+        if let (ApiKey::Metadata | ApiKey::DescribeCluster, Some(origin)) = (key, &self.shared.guard.origin) {
+            origin.learn(self.address(), response);
+        }
+        self.shared.guard.redact(request, response);
+        Ok(())
+    }
+
+    fn decode(&self, key: ApiKey, frame: ResponseFrame, response: &mut dyn AnyResponse) -> Result<()> {
+        let mut reader = Reader::new(frame.bytes);
+        read_response_header(&mut reader, key, frame.version)
+            .and_then(|_| response.read_body(&mut reader, frame.version))
+            .map_err(|source| ClientError::Malformed { broker: self.address().to_owned(), during: key.name(), source })
     }
 
     fn disconnected(&self, during: &'static str) -> ClientError {
@@ -391,33 +419,49 @@ impl Connection {
         let (reply, response) = oneshot::channel();
         let write = |out: &mut Vec<u8>| out.extend_from_slice(body);
         self.enqueue_frame(api_key, "a quorum request", version, &write, Reply::Frame(reply))?;
-        let frame = self.await_response("a quorum request", response, timeout).await?;
+        let frame = self.await_response("a quorum request", version, response, timeout).await?.bytes;
         // The correlation id was checked when the frame arrived.
         Ok(frame.slice(4.min(frame.len())..))
     }
 
-    /// Queues a request and returns a future for its response.
-    pub(super) fn exchange<R: Request>(
+    /// Like [`Connection::exchange`], in the latest common version up to `cap`.
+    pub(super) fn exchange_in_latest(
         &self,
-        request: &R,
+        request: &dyn AnyRequest,
+        cap: i16,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<ResponseFrame>> {
+        match self.common_version(request.api_key(), &request.client_versions()) {
+            Ok(version) => self.exchange(request, version.min(cap), timeout),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+
+    /// Queues a request and returns a future for its response.
+    fn exchange(
+        &self,
+        request: &dyn AnyRequest,
         version: i16,
         timeout: Duration,
-    ) -> Result<BoxFuture<'_, Result<Bytes>>> {
+    ) -> BoxFuture<'_, Result<ResponseFrame>> {
         let (reply, response) = oneshot::channel();
-        self.enqueue(request, version, Reply::Frame(reply))?;
-        Ok(self.await_response(R::KEY.name(), response, timeout))
+        match self.enqueue(request, version, Reply::Frame(reply)) {
+            Ok(()) => self.await_response(request.api_key().name(), version, response, timeout),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
     }
 
     /// Waits for a response. The future is boxed so that it is compiled once, not once per request type.
     fn await_response(
         &self,
         what: &'static str,
+        version: i16,
         response: oneshot::Receiver<Bytes>,
         timeout: Duration,
-    ) -> BoxFuture<'_, Result<Bytes>> {
+    ) -> BoxFuture<'_, Result<ResponseFrame>> {
         Box::pin(async move {
             match tokio::time::timeout(timeout, response).await {
-                Ok(Ok(frame)) => Ok(frame),
+                Ok(Ok(bytes)) => Ok(ResponseFrame { bytes, version }),
                 Ok(Err(_)) => Err(self.disconnected(what)),
                 Err(_) => {
                     // Nothing waits for a late response any more, and a broker this slow is treated as down.
@@ -428,11 +472,12 @@ impl Connection {
         })
     }
 
-    fn enqueue<R: Request>(&self, request: &R, version: i16, reply: Reply) -> Result<()> {
-        self.shared.guard.check(request)?;
-        self.check_fields(request)?;
-        let write = |out: &mut Vec<u8>| request.write(out, version);
-        self.enqueue_frame(R::KEY.code(), R::KEY.name(), version, &write, reply)
+    fn enqueue(&self, request: &dyn AnyRequest, version: i16, reply: Reply) -> Result<()> {
+        let key = request.api_key();
+        self.shared.guard.check_request(key, request)?;
+        self.check_fields_of(request)?;
+        let write = |out: &mut Vec<u8>| request.write_body(out, version);
+        self.enqueue_frame(key.code(), key.name(), version, &write, reply)
     }
 
     fn enqueue_frame(

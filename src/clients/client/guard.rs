@@ -155,12 +155,15 @@ impl Guard {
 
     /// Returns an error if the profile forbids the request.
     pub fn check<R: Request>(&self, request: &R) -> Result<()> {
-        let request: &dyn Any = request;
-        self.check_grants(R::KEY, request)?;
+        self.check_request(R::KEY, request)
+    }
+
+    pub(crate) fn check_request(&self, key: ApiKey, request: &dyn Any) -> Result<()> {
+        self.check_grants(key, request)?;
         if self.read_only && may_create_topics(request) {
             return Err(self.read_only_error("creating a topic"));
         } else if !is_validate_only(request) {
-            self.check_key(R::KEY)?;
+            self.check_key(key)?;
         }
         if self.protected.is_empty() {
             return Ok(());

@@ -1,6 +1,7 @@
 //! Decoding the records of a Fetch response: batches, decompression and isolation levels.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
 use super::{ClientError, Result};
 use logbus_model::Offset;
@@ -38,6 +39,31 @@ pub fn for_each_record(
     aborted: &AbortedTransactions,
     mut visit: impl FnMut(&Record<'_>) -> bool,
 ) -> Result<i64> {
+    for_each_batch(partition, bytes, from, aborted, &mut |records, mut next| {
+        for record in records {
+            let record = record?;
+            if record.offset >= Offset(next) {
+                next = record.offset.0 + 1;
+                if !visit(&record) {
+                    return Ok(ControlFlow::Break(next));
+                }
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    })
+}
+
+/// Receives the records of a batch and the next offset to read. It can stop the reading at an offset.
+type VisitBatch<'a> = dyn FnMut(RecordsIter<'_>, i64) -> std::result::Result<ControlFlow<i64>, BatchError> + 'a;
+
+/// The part of [`for_each_record`] that is compiled once.
+fn for_each_batch(
+    partition: &str,
+    bytes: &[u8],
+    from: i64,
+    aborted: &AbortedTransactions,
+    visit: &mut VisitBatch<'_>,
+) -> Result<i64> {
     let mut next = from;
     let mut scratch = Vec::new();
     let mut waiting = aborted.by_first_offset.clone();
@@ -62,16 +88,11 @@ pub fn for_each_record(
                 open.remove(&header.producer_id.0);
             }
         } else if !(header.is_transactional() && open.contains(&header.producer_id.0)) {
-            let records = RecordsIter::of(&header, raw, &mut scratch, DEFAULT_DECOMPRESSED_LIMIT)
+            let flow = RecordsIter::of(&header, raw, &mut scratch, DEFAULT_DECOMPRESSED_LIMIT)
+                .and_then(|records| visit(records, next))
                 .map_err(|source| batch_error(partition, offset, source))?;
-            for record in records {
-                let record = record.map_err(|source| batch_error(partition, offset, source))?;
-                if record.offset >= Offset(next) {
-                    if !visit(&record) {
-                        return Ok(record.offset.0 + 1);
-                    }
-                    next = record.offset.0 + 1;
-                }
+            if let ControlFlow::Break(next) = flow {
+                return Ok(next);
             }
         }
         next = header.next_offset().0;

@@ -8,16 +8,15 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 
+use super::connection::{AnyRequest, ResponseFrame};
 use super::{BoxFuture, ClientConfig, ClientError, Connection, Guard, Result, Security};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartitionData, DescribeQuorumRequestTopicData,
 };
-use logbus_wire::schema::Request;
 
 /// Time without a response after which a broker counts as unresponsive, if other brokers are available.
 pub(super) const DEFAULT_RESPONSE_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -108,25 +107,18 @@ fn timed_out_error(address: &str, time: Duration) -> ClientError {
 }
 
 impl Connection {
-    /// Sends a request and probes the broker if the response is late. Fails long before `limit` if the broker is
-    /// unresponsive, or if the request needs an active controller and there is none.
-    pub(super) async fn send_with_probe<R: Request>(
+    /// Sends a request in at most version `cap`, and probes the broker if the response is late. Fails long before
+    /// `limit` if the broker is unresponsive, or if the request needs an active controller and there is none.
+    pub(super) fn exchange_with_probe(
         &self,
-        request: &R,
-        version: i16,
+        request: &dyn AnyRequest,
+        cap: i16,
         limit: Duration,
-    ) -> Result<R::Response> {
-        let frame = self.await_with_probe(R::KEY, self.exchange(request, version, limit)?).await?;
-        self.response_to(request, frame, version)
-    }
-
-    fn await_with_probe<'a>(
-        &'a self,
-        key: ApiKey,
-        mut response: BoxFuture<'a, Result<Bytes>>,
-    ) -> BoxFuture<'a, Result<Bytes>> {
+    ) -> BoxFuture<'_, Result<ResponseFrame>> {
+        let key = request.api_key();
+        let mut response = self.exchange_in_latest(request, cap, limit);
+        let Some((config, timeout)) = self.probe_settings() else { return response };
         Box::pin(async move {
-            let Some((config, timeout)) = self.probe_settings() else { return response.await };
             let (started, mut pause) = (Instant::now(), timeout / FIRST_PROBE_DIVISOR);
             let mut election = timeout * (NO_FALLBACK_FACTOR - 1);
             if is_metadata_change(key) {

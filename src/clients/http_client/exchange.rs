@@ -8,6 +8,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::header::{HOST, HeaderMap, USER_AGENT};
 use hyper_util::rt::TokioIo;
+use logbus_client::BoxFuture;
 use logbus_client::security::TlsFailure;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -22,7 +23,19 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 impl Server {
     /// Sends a request and returns the head of the response. Redirects are not followed: servers forward requests to
     /// their leader themselves, and a redirect could carry secrets elsewhere.
-    pub(crate) async fn send(
+    ///
+    /// The future is boxed so that hyper's client is compiled here, and not in every crate that awaits it.
+    pub(crate) fn send<'a>(
+        &'a self,
+        method: Method,
+        path: &'a str,
+        headers: HeaderMap,
+        body: String,
+    ) -> BoxFuture<'a, Result<hyper::Response<Incoming>, ServerError>> {
+        Box::pin(self.connect_and_send(method, path, headers, body))
+    }
+
+    async fn connect_and_send(
         &self,
         method: Method,
         path: &str,
@@ -44,7 +57,7 @@ impl Server {
         let handshake = hyper::client::conn::http1::handshake(TokioIo::new(socket)).await;
         let (mut sender, connection) = handshake.map_err(|error| ServerError::NotSent(cause_text(&error)))?;
         // The task ends when the response is complete or dropped, and its error is that of the response.
-        tokio::spawn(connection);
+        logbus_tasks::spawn(connection);
         sender.send_request(request).await.map_err(|error| ServerError::NoResponse(cause_text(&error)))
     }
 

@@ -3,16 +3,15 @@
 use super::{Cluster, MAX_RECONNECTS, Target};
 use crate::routing::is_transient;
 use crate::unresponsive::is_metadata_change;
-use crate::{Backoff, BoxFuture, ClientError, Guard};
+use crate::{Backoff, BoxFuture, ClientError, Connection, Guard, Result};
 use logbus_wire::api::ApiKey;
 
 /// The way in which an attempt failed.
-#[derive(Clone, Copy)]
-pub(super) enum Failure<'a> {
+pub(super) enum Failure {
     /// There is no connection to the target.
-    Connect(&'a ClientError),
+    Connect(ClientError),
     /// The request got no valid response.
-    Send(&'a ClientError),
+    Send(ClientError),
     /// The response reports that the broker is the wrong one or is not ready.
     Response,
 }
@@ -24,6 +23,9 @@ pub(super) struct Retries<'a> {
     key: ApiKey,
     backoff: Backoff,
     reconnects: usize,
+    last_failure: Option<Failure>,
+    /// Whether an earlier attempt has failed.
+    pub(super) is_retry: bool,
     /// Whether the request waits for a controller to be elected.
     pub(super) awaits_election: bool,
 }
@@ -34,43 +36,71 @@ impl<'a> Retries<'a> {
         let awaits_election = config.patience.is_some() && is_metadata_change(key);
         let backoff =
             if awaits_election { Backoff::within(config, config.election_timeout()) } else { cluster.backoff() };
-        Retries { cluster, target, key, backoff, reconnects: 0, awaits_election }
+        Retries { cluster, target, key, backoff, reconnects: 0, last_failure: None, is_retry: false, awaits_election }
+    }
+
+    /// Records the failure of an attempt.
+    pub(super) fn record(&mut self, failure: Failure) {
+        self.last_failure = Some(failure);
+        self.is_retry = true;
+    }
+
+    /// Returns the connection for the next attempt, once that is due. If there should be no more attempts, it returns
+    /// the last one's error, or `None` if that attempt got a response.
+    pub(super) fn next_connection(&mut self) -> BoxFuture<'_, Result<Option<Connection>>> {
+        Box::pin(async move {
+            if !self.is_retry {
+                self.cluster.check_not_denied(self.key)?;
+            }
+            loop {
+                if let Some(failure) = self.last_failure.take()
+                    && !self.wait(&failure).await
+                {
+                    return match failure {
+                        Failure::Connect(error) | Failure::Send(error) => Err(error),
+                        Failure::Response => Ok(None),
+                    };
+                }
+                match self.cluster.connection(self.target).await {
+                    Ok(connection) => return Ok(Some(connection)),
+                    Err(error) => self.record(Failure::Connect(error)),
+                }
+            }
+        })
     }
 
     /// Waits until the next attempt is due. Returns `false` if there should be none.
-    pub(super) fn wait<'b>(&'b mut self, failure: Failure<'b>) -> BoxFuture<'b, bool> {
-        Box::pin(async move {
-            let error = match failure {
-                Failure::Response => return self.reroute().await,
-                Failure::Send(error) if error.is_transport() => {
-                    self.cluster.invalidate(self.target);
-                    self.reconnects += 1;
-                    return self.reconnects <= MAX_RECONNECTS && self.backoff.pause().await;
-                }
-                Failure::Connect(error) | Failure::Send(error) => error,
-            };
-            match error {
-                // The broker is unresponsive, and another can serve the request. Only read-only requests are resent.
-                ClientError::TimedOut { .. }
-                    if matches!(self.target, Target::Any)
-                        && self.cluster.config().patience.is_some()
-                        && Guard::is_read_only_api(self.key)
-                        && self.reconnects < MAX_RECONNECTS =>
-                {
-                    self.reconnects += 1;
-                    true
-                }
-                ClientError::NoController { .. } => false,
-                // Wait for a coordinator that is not ready yet.
-                _ if error.code().is_some_and(is_transient) => self.reroute().await,
-                // Wait for failover from a broker that is down, as long as some other broker responds.
-                _ if error.is_outage() && !matches!(self.target, Target::Any | Target::Broker(_)) => {
-                    self.cluster.invalidate(self.target);
-                    self.cluster.any().await.is_ok() && self.backoff.pause().await
-                }
-                _ => false,
+    async fn wait(&mut self, failure: &Failure) -> bool {
+        let error = match failure {
+            Failure::Response => return self.reroute().await,
+            Failure::Send(error) if error.is_transport() => {
+                self.cluster.invalidate(self.target);
+                self.reconnects += 1;
+                return self.reconnects <= MAX_RECONNECTS && self.backoff.pause().await;
             }
-        })
+            Failure::Connect(error) | Failure::Send(error) => error,
+        };
+        match error {
+            // The broker is unresponsive, and another can serve the request. Only read-only requests are resent.
+            ClientError::TimedOut { .. }
+                if matches!(self.target, Target::Any)
+                    && self.cluster.config().patience.is_some()
+                    && Guard::is_read_only_api(self.key)
+                    && self.reconnects < MAX_RECONNECTS =>
+            {
+                self.reconnects += 1;
+                true
+            }
+            ClientError::NoController { .. } => false,
+            // Wait for a coordinator that is not ready yet.
+            _ if error.code().is_some_and(is_transient) => self.reroute().await,
+            // Wait for failover from a broker that is down, as long as some other broker responds.
+            _ if error.is_outage() && !matches!(self.target, Target::Any | Target::Broker(_)) => {
+                self.cluster.invalidate(self.target);
+                self.cluster.any().await.is_ok() && self.backoff.pause().await
+            }
+            _ => false,
+        }
     }
 
     async fn reroute(&mut self) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use logbus_model::CollectRows;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::api_versions::ApiVersionsResponse;
 use logbus_wire::schema::Request;
@@ -18,15 +19,19 @@ pub struct BrokerVersions {
 
 impl BrokerVersions {
     pub(super) fn from_response(response: ApiVersionsResponse) -> BrokerVersions {
-        let ranges = response.api_keys.iter().map(|a| (a.api_key, a.min_version..=a.max_version)).collect();
+        let ranges = response.api_keys.iter().map(|a| (a.api_key, a.min_version..=a.max_version)).to_map();
         BrokerVersions { ranges, response }
     }
 
     /// Returns the latest version of `R` that both sides support, up to `cap`.
     pub fn pick<R: Request>(&self, cap: i16) -> Option<i16> {
-        let broker_range = self.ranges.get(&R::KEY.code())?;
-        let version = (*broker_range.end()).min(*R::VERSIONS.end()).min(cap);
-        (version >= *broker_range.start() && version >= *R::VERSIONS.start()).then_some(version)
+        self.latest_in(R::KEY, &R::VERSIONS, cap)
+    }
+
+    pub(super) fn latest_in(&self, api: ApiKey, client_range: &RangeInclusive<i16>, cap: i16) -> Option<i16> {
+        let broker_range = self.ranges.get(&api.code())?;
+        let version = (*broker_range.end()).min(*client_range.end()).min(cap);
+        (version >= *broker_range.start() && version >= *client_range.start()).then_some(version)
     }
 }
 
