@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use logbus_model::CollectRows;
 use logbus_wire::codec::{DecodeError, Put as _, Reader, Writer};
 
 /// A topic name and a partition index.
@@ -42,7 +43,7 @@ impl Assignor {
         members: &BTreeMap<String, Vec<String>>,
         partitions: &BTreeMap<String, i32>,
     ) -> BTreeMap<String, Vec<At>> {
-        let mut assignments: BTreeMap<String, Vec<At>> = members.keys().map(|m| (m.clone(), Vec::new())).collect();
+        let mut assignments: BTreeMap<String, Vec<At>> = members.keys().map(|m| (m.clone(), Vec::new())).to_map();
         match self {
             Assignor::Range => range(members, partitions, &mut assignments),
             Assignor::RoundRobin => round_robin(members, partitions, &mut assignments),

@@ -6,7 +6,7 @@ use super::offsets::At;
 use super::routing::is_transient;
 use super::{ClientError, Cluster, ErrorKind, Permission, Result, Target};
 use crate::BoxFuture;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
 use logbus_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -147,7 +147,7 @@ pub(super) async fn commit(
     let codes = response.topics.into_iter().flat_map(|t| {
         t.partitions.into_iter().map(move |p| ((t.name.clone(), p.partition_index), ErrorCode::from_code(p.error_code)))
     });
-    Ok(codes.collect())
+    Ok(codes.to_map())
 }
 
 impl Cluster {

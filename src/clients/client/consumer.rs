@@ -14,7 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::task::JoinSet;
 
 pub use config::{ConsumerConfig, GroupProtocol, StartAt};
 use positions::Position;
@@ -28,7 +27,8 @@ use super::outage::Outage;
 use super::records::{AbortedTransactions, for_each_record};
 use super::{ClientError, Cluster, CommittedOffset, Result};
 use crate::BoxFuture;
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
+use logbus_tasks::JoinSet;
 use logbus_wire::batch::Record;
 use logbus_wire::messages::fetch::FetchResponse;
 
@@ -343,8 +343,7 @@ impl Consumer {
         let assignment = member.join().await?;
         let group = member.group.clone();
         if self.config.report_rebalances {
-            self.rebalances
-                .push(Rebalance::Assigned(assignment.iter().cloned().collect::<BTreeSet<At>>().into_iter().collect()));
+            self.rebalances.push(Rebalance::Assigned(assignment.iter().cloned().to_set().into_iter().collect()));
         }
         let initialized = self.init_positions(&group, &assignment).await;
         // Without positions, the member would keep its assignment and consume nothing.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::assignor::{self, Assignor, At};
 use super::{Backoff, ClientError, Cluster, Result, Target, Topics};
-use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_model::{CollectRows as _, ErrorCode, SortRows};
 use logbus_wire::messages::heartbeat::HeartbeatRequest;
 use logbus_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
@@ -174,10 +174,10 @@ impl GroupMember {
             .map(|m| (m.member_id.clone(), assignor::decode_subscription(m.metadata.clone()).unwrap_or_default()))
             .to_map();
         let mut topics: Vec<String> = members.values().flatten().cloned().collect();
-        topics.sort();
+        topics.sort_rows();
         topics.dedup();
         let metadata = self.cluster.metadata(Topics::Named(&topics)).await?;
-        let counts = metadata.topics.into_iter().map(|(name, t)| (name, t.partitions.len() as i32)).collect();
+        let counts = metadata.topics.into_iter().map(|(name, t)| (name, t.partitions.len() as i32)).to_map();
         let assignments = assignor.assign(&members, &counts);
         let to_assignment = |(member_id, partitions): (String, Vec<At>)| SyncGroupRequestAssignment {
             member_id,

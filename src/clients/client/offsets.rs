@@ -112,7 +112,7 @@ impl Cluster {
                     self.by_leader(std::mem::take(&mut pending), |((topic, p), _)| (topic, *p));
                 let mut retry: Vec<((At, OffsetAt), ErrorCode)> =
                     leaderless.into_iter().map(|item| (item, ErrorCode::LeaderNotAvailable)).collect();
-                let mut requests = tokio::task::JoinSet::new();
+                let mut requests = logbus_tasks::JoinSet::new();
                 for (leader, items) in by_leader {
                     let cluster = self.clone();
                     requests.spawn(async move {

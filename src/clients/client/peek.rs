@@ -1,13 +1,12 @@
 //! Looks up the timestamps at given offsets in many partitions, by fetching only batch headers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
-
-use tokio::task::JoinSet;
 
 use super::offsets::At;
 use super::{Cluster, Target};
 use crate::BoxFuture;
+use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, TimestampType};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 
@@ -80,7 +79,7 @@ fn request(items: &[(At, i64)]) -> FetchRequest {
 }
 
 fn times(items: &[(At, i64)], response: &FetchResponse) -> BTreeMap<At, Peeked> {
-    let wanted: BTreeMap<&At, i64> = items.iter().map(|(at, offset)| (at, *offset)).collect();
+    let wanted: HashMap<&At, i64> = items.iter().map(|(at, offset)| (at, *offset)).collect();
     let mut found = BTreeMap::new();
     for topic in &response.responses {
         for partition in &topic.partitions {

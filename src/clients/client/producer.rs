@@ -13,8 +13,6 @@ mod transactional;
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinSet;
-
 use partition_queue::{Batch, PartitionQueue};
 use request::{can_retry, find, is_out_of_order, request};
 pub use settings::ProducerConfig;
@@ -24,6 +22,7 @@ use super::backoff::{next_random, seed};
 use super::{ClientError, Cluster, Result, Target, Topics};
 use crate::BoxFuture;
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs, partition_for_key};
+use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BuilderOptions, RecordToWrite};
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
 use logbus_wire::messages::produce::{ProduceRequest, ProduceResponse};

@@ -142,10 +142,10 @@ pub async fn cluster(script: impl FnMut(&MockRequest) -> Option<Bytes> + Send + 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let local_address = listener.local_addr().unwrap();
     let script = Arc::new(Mutex::new(script));
-    tokio::spawn(async move {
+    logbus_tasks::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let script = Arc::clone(&script);
-            tokio::spawn(async move { serve(stream, local_address, |request| (*script.lock())(request)).await });
+            logbus_tasks::spawn(async move { serve(stream, local_address, |request| (*script.lock())(request)).await });
         }
     });
     let mut config = ClientConfig::new(vec![local_address.to_string()]);

@@ -11,7 +11,7 @@ use crate::denials::is_recent;
 use crate::{BoxFuture, ClientError, Cluster, ErrorKind, Permission, Result, Target, Topics};
 use logbus_grants::{Grants, Resource};
 use logbus_model::acl::{self, Operation, PatternType, ResourceType};
-use logbus_model::{ErrorCode, TopicName};
+use logbus_model::{CollectRows, ErrorCode, TopicName};
 use logbus_wire::messages::describe_acls::DescribeAclsRequest;
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
 use logbus_wire::messages::describe_groups::DescribeGroupsRequest;
@@ -176,7 +176,7 @@ impl Cluster {
             Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => Vec::new(),
             Err(error) => return Err(error),
         };
-        Ok(Some(resources.into_iter().map(|resource| (resource.resource_type, resource.resource_name)).collect()))
+        Ok(Some(resources.into_iter().map(|resource| (resource.resource_type, resource.resource_name)).to_set()))
     }
 
     async fn first_hidden_topic(&self, names: &[String]) -> Result<Option<String>> {

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::{BOOTSTRAP, Problem, librdkafka, tools};
 use logbus_client::{Properties, is_known_config};
 use logbus_config::table::nearest_of;
+use logbus_model::CollectRows;
 
 /// The hint for a file in an unknown format.
 pub const SUPPORTED: &str = "use a file of KEY=VALUE lines for the Java client, librdkafka or kcat; \
@@ -105,7 +106,7 @@ pub fn detect(text: &str) -> Result<Format, Problem> {
         .iter()
         .filter(|line| line.key == BOOTSTRAP || line.key == librdkafka::BROKER_LIST)
         .map(|line| line.rest.trim_start_matches(['=', ':']).trim())
-        .collect();
+        .to_set();
     if clusters.len() > 1 && lines.iter().any(Line::is_section_header) {
         let message = "the sections of this INI file have different bootstrap servers";
         return Err(Problem::new(message, "copy one section to a file of its own"));

@@ -42,7 +42,7 @@ pub fn other_controllers(config: &BrokerConfig) -> Vec<String> {
 pub async fn running_controllers(config: &BrokerConfig) -> Vec<RunningController> {
     let Ok(security) = Security::from_properties(&crate::to_controllers(config)) else { return Vec::new() };
     let client = ClientConfig { security, ..ClientConfig::new(Vec::new()) };
-    let mut requests = tokio::task::JoinSet::new();
+    let mut requests = logbus_tasks::JoinSet::new();
     for address in other_controllers(config) {
         requests.spawn(tokio::time::timeout(TIMEOUT, describe(address, client.clone())));
     }

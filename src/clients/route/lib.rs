@@ -206,7 +206,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_closed_forwarded_port_does_not_show_that_the_broker_is_down() {
-        let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        // The socket does not listen, and keeps other tests from taking its port.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let closed = socket.local_addr().unwrap().to_string();
         let timeouts = Duration::from_secs(60).into();
         assert!(Route::default().connect(&closed, timeouts).await.unwrap_err().is_refused);
         let mapped = route(&[(ADDRESS_MAP_CONFIG, format!("kafka:9092={closed}").leak())]).unwrap();

@@ -200,7 +200,7 @@ impl ConnectClient {
         }
         // A response with statuses omits the connectors that have none, such as one that hangs in `start()`.
         let all: BTreeMap<String, WithInfo> = self.get("/connectors?expand=info".into()).await?.json()?;
-        let mut statuses: BTreeMap<String, WithStatus> = self.get("/connectors?expand=status".into()).await?.json()?;
+        let mut statuses: HashMap<String, WithStatus> = self.get("/connectors?expand=status".into()).await?.json()?;
         let mut connectors = Vec::new();
         for (name, WithInfo { info }) in all {
             if self.grants.as_ref().is_some_and(|grants| !grants.show(Resource::Connector(self.cluster(), &name))) {

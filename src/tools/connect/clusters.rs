@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use logbus_client::{ClientError, Properties};
+use logbus_model::CollectRows;
 
 use crate::client::ConnectClient;
 use crate::error::{ConnectError, Result};
@@ -155,7 +156,7 @@ fn prefix(cluster: &str) -> String {
 fn names(properties: &Properties) -> BTreeSet<&str> {
     let named = properties.iter().filter_map(|(key, _)| key.strip_prefix(NAMED_PREFIX)?.split('.').next());
     let has_default = properties.get(URL_CONFIG).is_some_and(|list| list.split(',').any(|url| !url.trim().is_empty()));
-    named.chain(has_default.then_some(DEFAULT_NAME)).collect()
+    named.chain(has_default.then_some(DEFAULT_NAME)).to_set()
 }
 
 /// Returns the properties with only this cluster's configs, under the keys of the default cluster.

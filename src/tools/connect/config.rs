@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use logbus_model::{Properties, text};
+use logbus_model::{CollectRows, Properties, text};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -40,7 +40,7 @@ impl Definition {
             return Definition::from_json(value.map_err(|e| ConnectError::Invalid(format!("invalid JSON: {e}")))?);
         }
         let properties = Properties::read(bytes).map_err(invalid)?;
-        let config = properties.iter().map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).collect();
+        let config = properties.iter().map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).to_map();
         Ok(Definition { config, initial_state: None })
     }
 
@@ -87,7 +87,7 @@ fn flat_config(fields: Map<String, Value>) -> Result<Config> {
             Err(ConnectError::Invalid(format!("the value of {key} must be a string; write a list as \"a,b\"")))
         }
     };
-    fields.into_iter().map(entry).collect()
+    fields.into_iter().map(entry).try_to_map()
 }
 
 /// A difference between two configs, with secrets masked. A changed secret has the same text on both sides.
@@ -103,7 +103,7 @@ pub struct Change {
 
 /// Returns the differences, sorted by key.
 pub fn diff(before: &Config, after: &Config, secrets: &Secrets) -> Vec<Change> {
-    let keys: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    let keys: BTreeSet<&String> = before.keys().chain(after.keys()).to_set();
     let change = |key: &String| {
         let shown = |config: &Config| {
             config.get(key).map(|value| value.as_ref().map_or("null".to_owned(), |text| secrets.mask_value(key, text)))

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use logbus_model::SortRows;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{CLASS_KEY, Config};
@@ -167,7 +168,7 @@ impl Connector {
         };
         let Task { state, worker, cause, trace, .. } = task(status.connector);
         let mut tasks: Vec<Task> = status.tasks.into_iter().map(task).collect();
-        tasks.sort_unstable_by_key(|task| task.id);
+        tasks.sort_rows_by_key(|task| task.id);
         Connector {
             name,
             kind: info.kind.clone().unwrap_or_else(|| "unknown".to_owned()),

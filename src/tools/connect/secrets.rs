@@ -5,6 +5,7 @@ mod find;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
 
 use self::find::{REFERENCE, inline_secrets, is_secret_name};
@@ -95,7 +96,7 @@ impl Secrets {
     /// Masks a config.
     pub fn mask_config(&self, config: &Config) -> Config {
         let mask = |key, value: &Option<String>| value.as_deref().map(|value| self.mask_value(key, value));
-        config.iter().map(|(key, value)| (key.clone(), mask(key, value))).collect()
+        config.iter().map(|(key, value)| (key.clone(), mask(key, value))).to_map()
     }
 
     /// Masks a trace or an error message.

@@ -3,7 +3,7 @@
 mod retention;
 mod storage_notices;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -167,7 +167,7 @@ async fn evaluate_groups(
     checks
         .push(failure.map_or_else(|| group::check(&groups, is_complete), |why| Check::unknown(CheckId::Groups, &why)));
     group_lag::add_uncommitted(facts, checks, &options.limits, &measured.rows, options.lag_reach);
-    let rows: BTreeMap<_, _> = measured.rows.iter().map(|row| ((&row.group, &row.topic), &row.assessments)).collect();
+    let rows: HashMap<_, _> = measured.rows.iter().map(|row| ((&row.group, &row.topic), &row.assessments)).collect();
     group_lag::exempt(facts, checks, &options.limits, *covers_all_groups, |lag| {
         let partitions = rows.get(&(&lag.group, &lag.topic)).copied().into_iter().flatten();
         options.lag_reach.exempts(&lag.group, partitions, policy)

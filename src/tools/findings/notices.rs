@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::count;
 use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_model::{SuggestedCommand, format};
+use logbus_model::{CollectRows, SuggestedCommand, format};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 use logbus_ops::times::rfc3339;
 
@@ -196,7 +196,7 @@ fn loss(all: &[&Notice]) -> Option<Finding> {
 /// Returns the offset ranges in order, with those that overlap or touch as one.
 fn merged_ranges(all: &[&Notice]) -> Vec<(i64, i64)> {
     let mut merged: Vec<(i64, i64)> = Vec::new();
-    for (first, end) in BTreeSet::from_iter(all.iter().filter_map(|n| n.first_offset.zip(n.end_offset))) {
+    for (first, end) in all.iter().filter_map(|n| n.first_offset.zip(n.end_offset)).to_set() {
         match merged.last_mut() {
             Some((_, last_end)) if first <= *last_end => *last_end = end.max(*last_end),
             _ => merged.push((first, end)),
@@ -245,8 +245,8 @@ fn set_aside_check(notices: &Notices) -> Option<Check> {
     let [unusual, routine] = [SET_ASIDE, ROUTINE].map(|kind| Vec::from_iter(notices.of_kind(kind)));
     let next = command(unusual.first().or(routine.first())?);
     let summary = |all: &[&Notice], kind| {
-        let reasons = Vec::from_iter(BTreeSet::from_iter(all.iter().map(|notice| notice.reason.as_str())));
-        let partitions = BTreeSet::from_iter(all.iter().map(|notice| (&notice.topic, notice.partition)));
+        let reasons = Vec::from_iter(all.iter().map(|notice| notice.reason.as_str()).to_set());
+        let partitions = all.iter().map(|notice| (&notice.topic, notice.partition)).to_set();
         let (size, partitions) = (format::size(total_bytes(all)), count(partitions.len(), "partition"));
         (!all.is_empty()).then(|| format!("{}{size} of {partitions} ({})", notices.more_than(kind), reasons.join(", ")))
     };

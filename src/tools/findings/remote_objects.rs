@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::cluster::count;
 use crate::notices::{Notice, Notices};
 use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_model::{SuggestedCommand, format};
+use logbus_model::{CollectRows, SuggestedCommand, format};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 
 /// The kinds of finding and their checks. A notice has the name of its finding.
@@ -61,9 +61,9 @@ fn finding(kind: Kind, notices: &Notices) -> Option<(Finding, usize)> {
     let all: Vec<&Notice> = notices.of_kind(kind.name()).collect();
     let oldest = *all.iter().min_by_key(|notice| notice.since_ms)?;
     let Notice { broker, topic, partition, location, reason, .. } = oldest;
-    let brokers: BTreeSet<i32> = all.iter().map(|notice| notice.broker).collect();
+    let brokers: BTreeSet<i32> = all.iter().map(|notice| notice.broker).to_set();
     let named = all.iter().filter(|notice| !notice.topic.is_empty());
-    let partitions = BTreeSet::from_iter(named.map(|notice| (&notice.topic, notice.partition))).len();
+    let partitions = named.map(|notice| (&notice.topic, notice.partition)).to_set().len();
     let size = format::size(all.iter().filter_map(|notice| notice.bytes).fold(0, i64::saturating_add));
     let affected = format!("{}{}", notices.more_than(kind.name()), count(partitions, "partition"));
     let last_offset = oldest.end_offset.map(|end| end.saturating_sub(1));

@@ -84,8 +84,9 @@ fn transactions(facts: &Facts, limits: &Limits) -> impl Iterator<Item = Finding>
         };
         open.entry(subject).or_insert((producer.producer_id, facts.now_ms - began_ms, 0)).2 += 1;
     }
-    open.retain(|_, (_, open_ms, _)| *open_ms > limits.transaction.as_millis() as i64);
-    open.into_iter().map(|(subject, (producer_id, open_ms, partitions))| {
+    let max_open_ms = limits.transaction.as_millis() as i64;
+    let overdue = open.into_iter().filter(move |(_, (_, open_ms, _))| *open_ms > max_open_ms);
+    overdue.map(|(subject, (producer_id, open_ms, partitions))| {
         let (kind, cause) = if matches!(subject, Subject::Partition(..)) {
             (Kind::HangingTransaction, format!("{subject} has a hanging transaction of producer {producer_id}"))
         } else {

@@ -8,6 +8,7 @@ use std::collections::{HashMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use crate::{HORIZON_MS, HOUR_MS, MINUTE_MS, RetentionPolicy, in_about};
+use logbus_model::SortRows;
 use logbus_model::format;
 
 /// Kafka's default `log.retention.check.interval.ms`.
@@ -157,7 +158,7 @@ impl DiskTrend {
         let low = |n: i64| between(start + n * interval, start + (n + 1) * interval).min();
         let lows = (0..INTERVALS as i64).map(low).collect::<Option<Vec<i64>>>()?;
         let mut rises: Vec<i64> = lows.windows(2).map(|pair| pair[1] - pair[0]).collect();
-        rises.sort_unstable();
+        rises.sort_rows();
         // Unlike the mean, the median ignores a burst on top of slow growth.
         let median = rises[rises.len() / 2];
         let is_steady = rises[0] > median / 3 && median > 0;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::readers::DEPLOYMENT_MS;
 use crate::rhythm::{MAX_INTERVAL_MS, is_job};
 use crate::{Commits, FIRST_COMMIT_MS, Logged, RebalanceLoop, Subscription};
+use logbus_model::CollectRows;
 
 /// How many of the latest intervals between commits are considered.
 const INTERVALS: usize = 5;
@@ -300,7 +301,7 @@ impl GroupHistory {
         };
         let longest_interval_ms = self.all_commits().filter_map(|all| intervals(since_reset(all)).pop()).max();
         let topics = self.commits.keys().chain(self.departed.keys()).map(String::as_str);
-        let abandoned = topics.filter(|topic| self.is_abandoned(topic)).collect();
+        let abandoned = topics.filter(|topic| self.is_abandoned(topic)).to_set();
         Summary { abandoned, history: self, now_ms, of_group, longest_interval_ms }
     }
 

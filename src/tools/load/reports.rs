@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::{LoadSource, Missing};
 use logbus_client::{ClientError, ErrorKind, Permission, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _, plural};
 use logbus_ops::cluster::listed_brokers;
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_load::{DescribeLoadRequest, Load};
 
 /// The response of one broker.

@@ -71,7 +71,7 @@ impl NullBroker {
                 let _ = stream.set_nodelay(true);
                 let connection = Connection { address: self.address, partitions: self.partitions, written: 0 };
                 // A disconnect or an unsupported request affects only this connection.
-                tokio::spawn(async move { drop(connection.serve(stream).await) });
+                logbus_tasks::spawn(async move { drop(connection.serve(stream).await) });
             }
         })
     }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::notes::{self, Note, Notes};
 use crate::{Plan, Result, blocked};
 use logbus_client::{Cluster, LocalBoxFuture, Topics};
-use logbus_model::{TimestampMs, format};
+use logbus_model::{CollectRows, TimestampMs, format};
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_transfer::copy;
@@ -74,7 +74,7 @@ pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> 
                 let note = note(topic);
                 (topic.clone(), Note { failed_over_ms: note.failed_over_ms.or(Some(now)), ..note })
             };
-            notes::write(cluster, &selected.iter().map(fence).collect()).await?;
+            notes::write(cluster, &selected.iter().map(fence).to_map()).await?;
             if !open.is_empty() {
                 tokio::time::sleep(SETTLE_TIME).await;
             }

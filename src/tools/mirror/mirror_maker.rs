@@ -80,7 +80,8 @@ enum Policy<'a> {
 impl Endpoint {
     fn client_configs(&self) -> ConnectorConfig {
         // The protocol is always set, because the worker's own would apply otherwise.
-        let mut configs = ConnectorConfig::from([("security.protocol".to_owned(), "PLAINTEXT".to_owned())]);
+        let mut configs = ConnectorConfig::new();
+        configs.insert("security.protocol".to_owned(), "PLAINTEXT".to_owned());
         let is_security = |key: &str| key == "security.protocol" || key.starts_with("ssl.") || key.starts_with("sasl.");
         let security = self.properties.iter().filter(|(key, _)| is_security(key));
         configs.extend(security.map(|(key, value)| (key.to_owned(), value.trim().to_owned())));

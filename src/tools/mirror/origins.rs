@@ -1,6 +1,7 @@
 //! Keeps records from being copied back to a topic that they came from.
 
 use logbus_client::{Metadata, Topics};
+use logbus_model::CollectRows;
 use logbus_transfer::transfer::TopicIdentity;
 
 use crate::notes::{self, Note, Notes};
@@ -56,6 +57,6 @@ impl Origins {
             let rest = note(&origins.first()?.topic);
             Some((to.topic, Note { origins, ..rest }))
         };
-        self.0.into_iter().filter_map(with_origins).collect()
+        self.0.into_iter().filter_map(with_origins).to_map()
     }
 }

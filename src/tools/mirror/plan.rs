@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use logbus_client::{LocalBoxFuture, Topics};
+use logbus_model::CollectRows;
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::is_pattern;
@@ -154,7 +155,7 @@ impl Plan {
             let message = format!("subject {name} is not copied: {}", with_hint(&error));
             (name, message)
         };
-        Ok(schemas.sync_subjects(topics).await?.into_iter().map(describe).collect())
+        Ok(schemas.sync_subjects(topics).await?.into_iter().map(describe).to_map())
     }
 
     async fn prepare_subjects(&self, pairs: &[TopicPair]) -> Result<BTreeMap<String, String>> {
@@ -186,7 +187,8 @@ impl Plan {
         let failed_subjects =
             match if with_subjects { self.prepare_subjects(&pairs).await } else { Ok(BTreeMap::new()) } {
                 Err(error) if error.is_retriable() && job.until == Until::Never => {
-                    [(String::new(), format!("cannot follow the subjects: {}", with_hint(&error)))].into()
+                    std::iter::once((String::new(), format!("cannot follow the subjects: {}", with_hint(&error))))
+                        .to_map()
                 }
                 failed => failed?,
             };

@@ -15,7 +15,7 @@ mod synced;
 mod topics;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,13 +23,15 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
-use tokio::task::{JoinSet, LocalSet};
+use tokio::task::LocalSet;
 
 pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
 pub(crate) use self::synced::SyncedOffsets;
 use crate::{Finished, Plan, Preflight, Result, failover};
 use logbus_client::LocalBoxFuture;
+use logbus_model::SortRows;
 use logbus_ops::OpsError;
+use logbus_tasks::JoinSet;
 use logbus_transfer::copy::{Copied, Outcome, TopicPair};
 use logbus_transfer::transfer::TransferError;
 
@@ -53,7 +55,7 @@ struct Topic {
     /// Whether one of the two topics may have changed.
     must_revalidate: bool,
     /// For each partition behind an open transaction: its offset, and since when, until that has been reported.
-    held_since: BTreeMap<i32, (i64, Option<i64>)>,
+    held_since: HashMap<i32, (i64, Option<i64>)>,
     lag: lag::Lag,
     wake: Rc<Notify>,
 }
@@ -183,7 +185,7 @@ fn follow_boxed(
             }
             standby.stopping.send_replace(true);
             let mut ended = standby.tasks.take().join_all().await;
-            ended.sort_by(|one, other| one.0.cmp(&other.0));
+            ended.sort_rows_by(|one, other| one.0.cmp(&other.0));
             let mut finished = Finished { is_refused: standby.is_refused(), ..Finished::default() };
             for (name, result) in ended {
                 match result {

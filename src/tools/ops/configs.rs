@@ -9,7 +9,7 @@ pub(crate) mod software;
 pub(crate) mod throttle_rates;
 mod topic_values;
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use serde::Serialize;
 
@@ -19,7 +19,7 @@ use crate::evidence::NO_ZOOKEEPER;
 use crate::{Refusal, Result};
 use logbus_client::{Capability, ClientError, Cluster, Target, Topics};
 use logbus_config::Scope;
-use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -305,8 +305,8 @@ pub async fn describe_at(
             include_documentation: false,
         };
         let response = cluster.request(target, &request).await?;
-        let by_name: BTreeMap<(i8, &str), &Resource> =
-            batch.iter().map(|r| ((r.kind as i8, r.name.as_str()), *r)).to_map();
+        let by_name: HashMap<(i8, &str), &Resource> =
+            batch.iter().map(|r| ((r.kind as i8, r.name.as_str()), *r)).collect();
         for r in response.results {
             let Some(resource) = by_name.get(&(r.resource_type, r.resource_name.as_str())).copied() else { continue };
             let entries = r.configs.into_iter().map(|c| ConfigEntry {

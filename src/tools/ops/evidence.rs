@@ -10,13 +10,13 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::Result;
 use logbus_client::{Broker, ClientError, Cluster, ErrorKind, Metadata, Target, Topics};
 use logbus_client::{is_unreachable_from_here, unreachable_from_here};
 use logbus_model::{ErrorCode, SortRows as _};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
 

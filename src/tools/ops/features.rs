@@ -5,7 +5,7 @@ pub use logbus_model::feature_levels::{
     level_text, levels_of, metadata_version_level, metadata_version_name, unknown_metadata_version,
 };
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::Serialize;
 
@@ -104,8 +104,8 @@ pub async fn update(
     let target = if side == Side::Brokers { Target::Controller } else { Target::Any };
     let response = cluster.request(target, &request).await?;
     let top_level = Refusal::check(response.error_code, response.error_message);
-    let mut each: BTreeMap<String, Result<(), Refusal>> =
-        response.results.into_iter().map(|r| (r.feature, Refusal::check(r.error_code, r.error_message))).to_map();
+    let mut each: HashMap<String, Result<(), Refusal>> =
+        response.results.into_iter().map(|r| (r.feature, Refusal::check(r.error_code, r.error_message))).collect();
     let outcome = |name: &String| {
         let result = top_level.clone().and_then(|()| each.remove(name).unwrap_or(Ok(())));
         Outcome { name: name.clone(), result }

@@ -84,7 +84,7 @@ pub async fn adding_replicas(cluster: &Cluster, metadata: &Metadata) -> AddingRe
         return AddingReplicas::new();
     }
     let moving = moving(cluster, None).await.unwrap_or_default();
-    moving.into_iter().map(|(at, moving)| (at, moving.adding)).collect()
+    moving.into_iter().map(|(at, moving)| (at, moving.adding)).to_map()
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::cluster::{self, Side};
@@ -18,6 +17,7 @@ use super::topics::{self, DescribedTopic};
 use crate::Result;
 use logbus_client::{At, Cluster, Target, Topics};
 use logbus_model::CollectRows as _;
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 pub use crate::compat::isr::*;
@@ -125,7 +125,7 @@ pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<
     }
     measure_lag(cluster, &brokers.live, &mut found).await;
     if let Some(quorum) = brokers.quorum.filter(|_| !found.is_empty()) {
-        let topics = described.into_iter().map(|topic| (topic.name, topic.id)).collect();
+        let topics = described.into_iter().map(|topic| (topic.name, topic.id)).to_map();
         since::fill(cluster, &quorum, &topics, &mut found).await;
     }
     Ok(found)
@@ -169,11 +169,11 @@ async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOf
     let mut requests = JoinSet::new();
     for &broker in &involved {
         let on_broker = |f: &&OutOfSync| f.leader == Some(broker) || f.replica == broker;
-        let wanted: BTreeSet<At> = found.iter().filter(on_broker).map(|f| (f.topic.clone(), f.partition)).collect();
+        let wanted: BTreeSet<At> = found.iter().filter(on_broker).map(|f| (f.topic.clone(), f.partition)).to_set();
         let cluster = cluster.clone();
         requests.spawn(async move { (broker, log_ends(&cluster, broker, &wanted).await) });
     }
-    let ends: BTreeMap<i32, BTreeMap<At, i64>> = requests.join_all().await.into_iter().collect();
+    let ends: BTreeMap<i32, BTreeMap<At, i64>> = requests.join_all().await.into_iter().to_map();
     for f in found {
         let Some(leader) = f.leader else { continue };
         let at = (f.topic.clone(), f.partition);

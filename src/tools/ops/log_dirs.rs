@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 
 use crate::Result;
 use logbus_client::{ClientError, Cluster, Permission, Target};
 use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
 pub use crate::compat::log_dirs::*;

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 
 use crate::Result;
 use crate::log_dirs::{self, Directories};
 use crate::remote_metadata::MetadataReader;
 use crate::remote_metadata::coverage::coverage;
 use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
+use logbus_tasks::JoinSet;
 use logbus_wire::batch::batches;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
@@ -227,7 +227,7 @@ async fn estimate_remote_tiers(cluster: &Cluster, logs: &mut Logs, sampled: &mut
     sampled.retain(|topic, _| logs.of_topic(topic).next().is_some());
     let tiered = logs.partitions.iter().filter(|(_, log)| log.size.is_estimate());
     let first_remote: BTreeMap<&String, (At, i64)> =
-        tiered.filter_map(|(at, log)| Some((&at.0, (at.clone(), log.start?)))).collect();
+        tiered.filter_map(|(at, log)| Some((&at.0, (at.clone(), log.start?)))).to_map();
     let (mut by_topic, mut to_sample) = (BTreeMap::new(), Vec::new());
     for (topic, position) in first_remote {
         match logs.local_record_bytes(topic) {
@@ -293,7 +293,7 @@ impl<'a> ReplicaSizes<'a> {
             let replicas = dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future);
             (id, replicas.map(|replica| ((replica.topic.as_str(), replica.partition), replica.size)).collect())
         });
-        ReplicaSizes(by_broker.collect())
+        ReplicaSizes(by_broker.to_map())
     }
 
     /// Returns the size of a replica, or `None` if it is unknown. A broker may omit a replica that `is_empty`.

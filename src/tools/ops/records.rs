@@ -245,7 +245,7 @@ async fn check_timestamps(cluster: &Cluster, plan: &[Trim]) -> Result<()> {
 /// Applies a plan, and returns it with each partition's new log start offset.
 pub async fn trim(cluster: &Cluster, mut plan: Vec<Trim>) -> Result<Vec<Trim>> {
     let changed = plan.iter().filter(|t| t.records() > 0);
-    let before: BTreeMap<At, i64> = changed.map(|t| ((t.topic.clone(), t.partition), t.to)).collect();
+    let before: BTreeMap<At, i64> = changed.map(|t| ((t.topic.clone(), t.partition), t.to)).to_map();
     let deleted = delete(cluster, &before).await?;
     for trim in &mut plan {
         match deleted.get(&(trim.topic.clone(), trim.partition)) {

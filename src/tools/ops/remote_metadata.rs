@@ -6,13 +6,13 @@ mod replay;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 pub(crate) use self::replay::{Attempts, Key, Replay};
 
 use logbus_client::{At, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Permission, Topic, Topics};
-use logbus_model::{ErrorCode, Uuid, format};
+use logbus_model::{CollectRows, ErrorCode, Uuid, format};
+use logbus_tasks::JoinSet;
 use logbus_tiering::{Event, METADATA_TOPIC, metadata_partition};
 use logbus_wire::batch::{BatchError, RecordsIter, batches, validate_crc};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
@@ -94,12 +94,13 @@ impl MetadataReader {
     }
 
     async fn read_into(&mut self, cluster: &Cluster, partitions: &[At], read: &mut Read) -> Result<(), Reason> {
-        let names: BTreeSet<&str> = partitions.iter().map(|at| at.0.as_str()).chain([METADATA_TOPIC]).collect();
+        let names: BTreeSet<&str> = partitions.iter().map(|at| at.0.as_str()).chain([METADATA_TOPIC]).to_set();
         let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
-        let mut topics = cluster.metadata(Topics::Named(&names)).await.map_err(|error| reason_of(&error))?.topics;
+        let topics = cluster.metadata(Topics::Named(&names)).await.map_err(|error| reason_of(&error))?.topics;
         let id = |name: &str| topics.get(name).map(|topic| topic.id).filter(|id| !id.is_zero());
         read.keys = partitions.iter().filter_map(|at| Some((at.clone(), (id(&at.0)?, at.1)))).collect();
-        let topic = topics.remove(METADATA_TOPIC).filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition);
+        let topic =
+            topics.get(METADATA_TOPIC).cloned().filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition);
         let Some(topic) = topic else {
             (*self, read.is_absent) = (MetadataReader::default(), true);
             return Ok(());
@@ -111,8 +112,8 @@ impl MetadataReader {
             *self = MetadataReader { topic_id: topic.id, ..MetadataReader::default() };
         }
         read.topic = Some(topic);
-        let mut pending: BTreeSet<i32> = partitions.iter().filter_map(|at| read.metadata_partition(at)).collect();
-        read.unread = pending.iter().map(|index| (*index, timed_out())).collect();
+        let mut pending: BTreeSet<i32> = partitions.iter().filter_map(|at| read.metadata_partition(at)).to_set();
+        read.unread = pending.iter().map(|index| (*index, timed_out())).to_map();
         if cluster.was_denied(&read_permission()) {
             return Err(reason_of_code(ErrorCode::TopicAuthorizationFailed));
         }

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::task::JoinSet;
 
 use crate::{OpsError, Result, offsets};
 use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::ErrorCode;
 use logbus_offline::dump::Batch;
+use logbus_tasks::JoinSet;
 use logbus_wire::batch::BatchError;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 
 use crate::Result;
 use crate::quotas::{self, EntityType, Part, Quotas};
 use logbus_client::{ClientConfig, Cluster, Connection, Topics};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 pub use crate::compat::throttle::*;

@@ -1,7 +1,7 @@
 //! Selects and renames topics with glob patterns. A topic name cannot contain `*` or `?`, so a pattern is never
 //! mistaken for a name.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use crate::{OpsError, Result};
 use logbus_client::{Cluster, Metadata, Topic, glob_matches};
@@ -117,7 +117,7 @@ pub fn rename_all(names: Vec<String>, rules: &[Rename]) -> Result<Vec<(String, S
     if let Some(unused) = rules.iter().find(|rule| names.iter().all(|name| rule.apply(name).is_none())) {
         return Err(OpsError::Invalid(format!("cannot rename {}: it matches no selected topic", unused.from)));
     }
-    let mut sources = BTreeMap::new();
+    let mut sources = HashMap::new();
     let mut pairs = Vec::with_capacity(names.len());
     for name in names {
         let new = rules.iter().find_map(|rule| rule.apply(&name)).unwrap_or_else(|| name.clone());

@@ -15,11 +15,11 @@ pub use owners::{Owner, owner};
 pub use producers::{Producer, ProducersOf, describe_producers};
 
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinSet;
 
 use crate::Result;
 use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Target, Topics};
 use logbus_model::{SortRows as _, TimestampMs};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_transactions::DescribeTransactionsRequest;
 use logbus_wire::messages::list_transactions::ListTransactionsRequest;
 

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use logbus_model::TimestampMs;
+use logbus_model::{SortRows, TimestampMs};
 
 /// The environment variable that overrides the undo directory.
 const DIR_ENV: &str = "LOGBUS_UNDO_DIR";
@@ -84,7 +84,7 @@ fn files_in(dirs: &[impl AsRef<Path>], prefix: &str) -> Vec<PathBuf> {
         Some((at, entry.path()))
     });
     let mut found: Vec<_> = found.collect();
-    found.sort_unstable();
+    found.sort_rows();
     found.into_iter().rev().map(|(_, path)| path).collect()
 }
 

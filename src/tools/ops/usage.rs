@@ -10,7 +10,7 @@ use crate::groups::describe_one;
 use crate::lag::commit_log;
 use logbus_client::{At, Cluster};
 use logbus_lag::{CommitSchedule, GroupHistory};
-use logbus_model::{TimestampMs, format};
+use logbus_model::{CollectRows, TimestampMs, format};
 
 /// The longest wait for the next commit. It covers the default `auto.commit.interval.ms`.
 const MAX_WAIT_MS: i64 = 7_000;
@@ -103,5 +103,5 @@ pub(crate) async fn recent(cluster: &Cluster, groups: &[&str]) -> BTreeMap<Strin
         is_committing: history.schedule_without_members(|_, _| true, now_ms).is_some_and(|found| found.is_established),
         last_ms: history.last_consumer_ms(),
     };
-    histories.into_iter().map(|(group, history)| (group, of(history))).collect()
+    histories.into_iter().map(|(group, history)| (group, of(history))).to_map()
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::disks::Space;
 use crate::racks::Racks;
 use crate::{Goal, Limits, Move, Partition, Snapshot, Status};
+use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
 
 /// Whether a replica may use the space that another move frees.
@@ -248,7 +249,7 @@ impl<'a> Draft<'a> {
         let id = |broker: usize| self.snapshot.brokers[broker].id;
         let log_dir = |slot: &Slot| self.snapshot.brokers[slot.broker].log_dir(slot.disk).filter(|_| slot.is_new);
         let to_move = |(now, partition): (&Placement, _)| Move {
-            log_dirs: now.slots.iter().filter_map(log_dir).collect(),
+            log_dirs: now.slots.iter().filter_map(log_dir).to_map(),
             ..Move::new(partition, now.brokers().map(id).collect())
         };
         changed.map(to_move).collect()

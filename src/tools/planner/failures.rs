@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::{Goal, Limits, Partition, Plan, PlanError, Snapshot, Status};
+use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
 
 /// The brokers that fail together.
@@ -54,7 +55,7 @@ pub fn loss(snapshot: &Snapshot, brokers: &BTreeSet<i32>, limits: &Limits) -> Lo
         partition.leader = partition.leader.filter(|id| left.contains(id)).or(left.first().copied());
     }
     let down = after.brokers.iter().filter(|broker| broker.status == Status::Down).map(|broker| broker.id);
-    Loss { offline, under_min_isr, recovery: crate::plan(&after, &Goal::Drain(down.collect()), limits) }
+    Loss { offline, under_min_isr, recovery: crate::plan(&after, &Goal::Drain(down.to_set()), limits) }
 }
 
 /// The number of brokers that can hold today's replicas after one of them has failed.

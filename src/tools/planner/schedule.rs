@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::disks::Space;
 use crate::{Broker, Partition, PlanError, Snapshot};
+use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
 
 /// The number of replicas that one broker sends or receives at a time.
@@ -94,7 +95,7 @@ impl<'a> Simulation<'a> {
             });
         }
         places.iter().for_each(|(broker, disk)| self.space.take(*broker, *disk, bytes));
-        Ok(places.into_iter().filter_map(|(broker, disk)| self.snapshot.brokers[broker].log_dir(disk)).collect())
+        Ok(places.into_iter().filter_map(|(broker, disk)| self.snapshot.brokers[broker].log_dir(disk)).to_map())
     }
 
     /// Takes the space that a running move has not written yet.

@@ -1,12 +1,13 @@
 //! Runs a plan: starts a few moves, and before each further batch checks the cluster again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use crate::job::topics_of;
 use crate::throttles::Throttles;
 use crate::{Job, MoveState, ThrottleSwitch, at, blocked, survey};
 use logbus_client::{At, Cluster, Metadata, Topics};
+use logbus_model::CollectRows;
 use logbus_model::plural;
 use logbus_ops::log_dirs::FULL_PERCENT;
 use logbus_ops::reassign::requests::{self, Moving};
@@ -281,10 +282,10 @@ impl Execution {
 
     async fn send(&mut self, cluster: &Cluster, batch: Vec<Move>) -> Result<()> {
         let log_dirs = batch.iter().flat_map(|m| m.log_dirs.iter().map(|(id, path)| ((at(m), *id), path.clone())));
-        let log_dirs: requests::LogDirs = log_dirs.collect();
+        let log_dirs: requests::LogDirs = log_dirs.to_map();
         // A broker refuses this for a replica that it does not have yet, but remembers the directory.
         requests::alter_log_dirs(cluster, &log_dirs).await?;
-        let wanted: BTreeMap<_, _> = batch.iter().map(|m| (at(m), Some(m.to.clone()))).collect();
+        let wanted: BTreeMap<_, _> = batch.iter().map(|m| (at(m), Some(m.to.clone()))).to_map();
         let result = requests::alter(cluster, &wanted, true).await;
         // A request whose response was lost may have started moves, which the next poll then finds.
         self.has_started |= result.as_ref().map_or_else(OpsError::is_retriable, |refused| refused.len() < wanted.len());
@@ -320,9 +321,9 @@ impl Execution {
                 .find(|copy| copy.bytes.is_some() && disk(copy.broker, copy.disk).is_some_and(is_full))
                 .map(|copy| (at(m), copy.broker))
         };
-        let full: BTreeMap<At, i32> = self.running.iter().filter_map(full_target).collect();
+        let full: BTreeMap<At, i32> = self.running.iter().filter_map(full_target).to_map();
         let Some(broker) = full.values().next() else { return Ok(()) };
-        let refused = requests::alter(cluster, &full.keys().map(|at| (at.clone(), None)).collect(), true).await?;
+        let refused = requests::alter(cluster, &full.keys().map(|at| (at.clone(), None)).to_map(), true).await?;
         self.running.retain(|m| !full.contains_key(&at(m)) || refused.contains_key(&at(m)));
         self.fail(OpsError::Blocked {
             message: format!("a disk of broker {broker} has passed {limit}%, so the copies to it were cancelled"),
@@ -370,7 +371,7 @@ fn bytes_left(snapshot: &Snapshot, m: &Move) -> u64 {
 /// The bytes per second that producers write, from the growth of the logs.
 #[derive(Default)]
 struct LiveTraffic {
-    sizes: BTreeMap<At, u64>,
+    sizes: HashMap<At, u64>,
     measured: Option<Instant>,
     rates: BTreeMap<At, f64>,
 }

@@ -1,11 +1,11 @@
 //! Reads the planner's snapshot.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::time::Duration;
 
 use crate::{disks, traffic};
 use logbus_client::{ClientError, Cluster, ErrorKind, Metadata, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
 use logbus_ops::in_sync::{self, MinIsrRule};
 use logbus_ops::log_dirs::{self, Directories};
 use logbus_ops::{Result, cluster};
@@ -73,7 +73,7 @@ pub(crate) async fn placement(cluster: &Cluster, metadata: &Metadata, disk_size:
     );
     let down = |id: i32, rack| (id, Broker { id, rack, status: Status::Down, disks: Vec::new() });
     let holders = metadata.topics.values().flat_map(|topic| &topic.partitions).flat_map(|p| &p.replicas);
-    let mut brokers = BTreeMap::from_iter(BTreeSet::from_iter(holders).into_iter().map(|id| down(*id, None)));
+    let mut brokers = holders.to_set().into_iter().map(|id| down(*id, None)).to_map();
     brokers.extend(listed.into_iter().flat_map(|listed| listed.nodes).map(|node| down(node.id, node.rack)));
     // If no broker may or can report its directories, that says nothing about any of them.
     let is_reported = dirs.values().any(Directories::is_ok);

@@ -1,12 +1,13 @@
 //! The throttle of a running reassignment. Kafka counts a throttled partition's live traffic against the rate, so each
 //! broker gets that traffic on top of its allowance for copying. A busy partition would otherwise never catch up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::at;
 use logbus_client::{At, Cluster, ErrorKind, Topics};
+use logbus_model::CollectRows;
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Change, Resource};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
@@ -30,8 +31,8 @@ impl ThrottleSwitch {
 
 /// Returns the sources and destinations of the moves that copy.
 fn routes<'a>(moves: impl IntoIterator<Item = &'a Move>) -> BTreeMap<At, Route> {
-    let route = |m: &Move| Route { sources: m.from.iter().copied().collect(), destinations: m.adding().collect() };
-    moves.into_iter().map(|m| (at(m), route(m))).filter(|(_, route)| !route.destinations.is_empty()).collect()
+    let route = |m: &Move| Route { sources: m.from.iter().copied().to_set(), destinations: m.adding().to_set() };
+    moves.into_iter().map(|m| (at(m), route(m))).filter(|(_, route)| !route.destinations.is_empty()).to_map()
 }
 
 /// Returns the throttles that the moves will replace.
@@ -85,7 +86,8 @@ impl Throttles {
         lists.retain(|topic, _| !self.prior.limits_all_of(topic));
         for (topic, wanted) in &lists {
             if self.lists.get(topic) != Some(wanted) {
-                match throttle::limit_topics(cluster, &[(topic.clone(), wanted.clone())].into()).await {
+                match throttle::limit_topics(cluster, &std::iter::once((topic.clone(), wanted.clone())).to_map()).await
+                {
                     Err(error) if error.kind() != ErrorKind::Absent => return Err(error),
                     _ => drop(self.lists.insert(topic.clone(), wanted.clone())),
                 }
@@ -103,7 +105,7 @@ impl Throttles {
         }
         // One list always stays, because it marks the rates as not yet restored.
         if !lists.is_empty() {
-            let ended = BTreeSet::from_iter(self.lists.keys().filter(|topic| !lists.contains_key(*topic)).cloned());
+            let ended = self.lists.keys().filter(|topic| !lists.contains_key(*topic)).cloned().to_set();
             throttle::clear_topics(cluster, &ended).await?;
             self.lists = lists;
         }
@@ -119,8 +121,7 @@ fn rates(
     allowance: u64,
 ) -> BTreeMap<i32, [u64; 2]> {
     let is_live = |id: &i32| snapshot.broker(*id).is_some_and(|broker| broker.status != logbus_planner::Status::Down);
-    let mut rates =
-        BTreeMap::from_iter(throttle::brokers(routes).into_iter().filter(is_live).map(|id| (id, [allowance; 2])));
+    let mut rates = throttle::brokers(routes).into_iter().filter(is_live).map(|id| (id, [allowance; 2])).to_map();
     for (at, Route { sources, destinations }) in routes {
         let traffic = live.get(at).map_or(0, |rate| *rate as u64);
         let leader = snapshot.partition(&at.0, at.1).and_then(|partition| partition.leader);

@@ -13,7 +13,6 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 pub use self::cursor::{Cursor, Start};
@@ -28,6 +27,7 @@ use crate::bounded::{Extent, Outage};
 use logbus_client::{BoxFuture, ClientError, Cluster, StartAt, Topic};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::{OpsError, Result};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::fetch::FetchResponse;
 
 /// Maximum number of partitions that are merged. It keeps the longest possible cursor below 64 KiB, the limit of a URL.
@@ -102,7 +102,7 @@ fn page_boxed<'f>(
         };
         // Searching takes CPU time, and the decoder blocks while it fetches a schema.
         let (cluster, view, runtime) = (cluster.clone(), view.clone(), tokio::runtime::Handle::current());
-        let page = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &topic, cursor, limits, view)));
+        let page = logbus_tasks::spawn_blocking(move || runtime.block_on(read(&cluster, &topic, cursor, limits, view)));
         let mut page = page.await.map_err(|error| OpsError::Invalid(format!("cannot read records: {error}")))??;
         if let Some(cursor) = page.cursor.as_mut().filter(|cursor| cursor.start == Start::At(StartAt::Latest)) {
             // A partition that is unreachable now must not skip the records that arrive before it is next read.

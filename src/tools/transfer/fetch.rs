@@ -9,8 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinSet;
-
 pub use self::batches::Batch;
 pub(crate) use self::batches::append_record;
 use crate::transfer::Position;
@@ -19,6 +17,7 @@ use logbus_client::{
 };
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::{OpsError, Result};
+use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BatchError, BatchHeader, Record};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 
@@ -314,7 +313,7 @@ pub(crate) async fn found_offsets(
         let wanted: Vec<_> = partitions.iter().map(|at| (at.clone(), kind)).collect();
         let found = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
         let Some((at, code)) = found.iter().find_map(|(at, result)| Some((at, result.err()?))) else {
-            return Ok(found.into_iter().filter_map(|(at, result)| Some((at, result.ok()?))).collect());
+            return Ok(found.into_iter().filter_map(|(at, result)| Some((at, result.ok()?))).to_map());
         };
         if !Cluster::is_leadership_error(code) || !backoff.pause().await {
             return Err(lookup_error(&format!("{}-{}", at.0, at.1), code).into());

@@ -14,6 +14,7 @@ use logbus_connect::{ConnectClient, Connector, ConnectorRef, State};
 use logbus_findings::Finding;
 use logbus_findings::connectors::health::{self, Outage};
 use logbus_grants::{Grants, Resource};
+use logbus_model::CollectRows;
 use logbus_ops::health::Check;
 
 /// Minimum time between polls, because each response has every connector's config.
@@ -167,7 +168,8 @@ impl ConnectState {
     /// Keeps the Connect clusters and the connectors that the grants show. `cluster` is the name of this state.
     pub(crate) fn retain_visible(&mut self, cluster: Option<&str>, grants: &Grants) {
         self.connectors.retain(|connector| grants.show(Resource::Connector(cluster, &connector.name)));
-        self.clusters.retain(|name, _| grants.show_connect_cluster(Some(name)));
+        let clusters = std::mem::take(&mut self.clusters).into_iter();
+        self.clusters = clusters.filter(|(name, _)| grants.show_connect_cluster(Some(name))).to_map();
         self.clusters.iter_mut().for_each(|(name, state)| state.retain_visible(Some(name), grants));
     }
 

@@ -129,7 +129,7 @@ pub(super) async fn fetch(
         DetailsRequest::Records(reading) => {
             // The consumer must stay on one thread.
             let (cluster, runtime) = (cluster.clone(), tokio::runtime::Handle::current());
-            let read = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &decoder, &reading)));
+            let read = logbus_tasks::spawn_blocking(move || runtime.block_on(read(&cluster, &decoder, &reading)));
             let read = read.await.map_err(|e| e.to_string())?;
             read.map(DetailsResponse::Records).map_err(|e| e.to_string())
         }

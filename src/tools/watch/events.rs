@@ -11,7 +11,7 @@ mod partitions;
 mod storage;
 mod topics;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +57,7 @@ pub(super) fn append(log: &mut VecDeque<Incident>, incident: Incident) {
 pub(super) struct EventTracker {
     cluster: nodes::Reachability,
     /// By the name of the Connect cluster, if there are several.
-    connect: BTreeMap<Option<String>, nodes::Reachability>,
+    connect: HashMap<Option<String>, nodes::Reachability>,
     nodes: nodes::Nodes,
     topics: topics::Topics,
     groups: groups::Groups,

@@ -19,7 +19,7 @@ use logbus_connect::mask_inline;
 use logbus_findings::forecasts::FillingDisk;
 use logbus_findings::notices::Notices;
 use logbus_forecast::RetentionPolicy;
-use logbus_model::Uuid;
+use logbus_model::{CollectRows, Uuid};
 use logbus_ops::acls::Acl;
 use logbus_ops::configs::{self, ConfigEntry, Resource, ResourceType};
 use logbus_ops::tiering::Tiers;
@@ -89,7 +89,7 @@ pub(crate) fn configs_of(resource: &Resource, entries: Vec<ConfigEntry>) -> Conf
         };
         Some((entry.name.into(), Value { text, origin }))
     };
-    entries.into_iter().filter_map(config).collect()
+    entries.into_iter().filter_map(config).to_map()
 }
 
 impl Inventory {

@@ -1,12 +1,11 @@
 //! Finds open transactions: lists them on every coordinator, then describes each one.
 
-use tokio::task::JoinSet;
-
 use super::parts::{Gap, Transactions};
 use logbus_client::Cluster;
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::Result;
 use logbus_ops::transactions::{self, ListFilter};
+use logbus_tasks::JoinSet;
 
 /// The transaction states that block `read_committed` consumers.
 const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];

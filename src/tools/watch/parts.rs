@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::caveat::Caveat;
 use super::redaction;
 use super::samples::{BrokerStatus, GroupSample, Since, TopicSample, Waiting};
+use logbus_model::CollectRows;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::transactions::Described;
@@ -247,8 +248,7 @@ struct PartStatus {
 impl PollStatus {
     /// Returns the status for a caller from whom a part of the cluster is hidden.
     pub(crate) fn redacted(&self) -> PollStatus {
-        let mut parts = self.0.clone();
-        parts.remove(&Part::Transactions);
+        let mut parts = self.0.clone().into_iter().filter(|(part, _)| *part != Part::Transactions).to_map();
         for (part, status) in &mut parts {
             status.failing.iter_mut().for_each(|since| since.why = redaction::failure(*part, &since.why));
         }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 use super::details::{DetailsRequest, DetailsResponse};
 use super::inventory::Inventory;
@@ -16,6 +15,7 @@ use logbus_connect::ConnectClient;
 use logbus_findings::notices::Notices;
 use logbus_load::LoadSource;
 use logbus_model::SortRows as _;
+use logbus_tasks::JoinSet;
 
 pub use crate::compat::poller::*;
 

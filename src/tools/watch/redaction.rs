@@ -13,6 +13,7 @@ use super::parts::{Groups, Part, PartData, PollResult, Sizes};
 use super::samples::{GroupSample, Snapshot, TopicSample, Waiting};
 use super::snapshot::ClusterSnapshot;
 use logbus_grants::{Grants, Resource};
+use logbus_model::CollectRows;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::tiering::Tiers;
 
@@ -183,6 +184,6 @@ pub struct SavedRhythms(pub BTreeMap<String, logbus_lag::SavedRhythm>);
 impl Redact for SavedRhythms {
     fn visible_to(&self, grants: &Grants) -> SavedRhythms {
         let visible = self.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
-        SavedRhythms(visible.map(|(id, saved)| (id.clone(), saved.clone())).collect())
+        SavedRhythms(visible.map(|(id, saved)| (id.clone(), saved.clone())).to_map())
     }
 }

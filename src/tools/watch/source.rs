@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 use super::caveat::Caveat;
 use super::details::{self, DetailsRequest, DetailsResponse};
@@ -36,6 +35,7 @@ use logbus_ops::in_sync::{self, AddingReplicas};
 use logbus_ops::reassign::progress;
 use logbus_ops::{Result, log_dirs, quorum};
 use logbus_records::Decoder;
+use logbus_tasks::JoinSet;
 
 /// Refresh interval of `min.insync.replicas`, which rarely changes.
 const MIN_ISR_REFRESH: Duration = Duration::from_secs(60);

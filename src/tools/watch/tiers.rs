@@ -9,6 +9,7 @@ use super::parts::Part;
 use super::snapshot::ClusterSnapshot;
 use logbus_client::Cluster;
 use logbus_findings::{CheckId, Finding, remote_metadata, uploads};
+use logbus_model::CollectRows;
 use logbus_ops::health::Check;
 use logbus_ops::tiering::{self, Discovery, METADATA_TOPIC, PartitionTiers, TierSize, TieredTopic, Tiers};
 
@@ -59,8 +60,9 @@ impl TierPoller {
             Ok(Ok(tiers)) => tiers,
             // The parts report the error. Every topic has a partition 0, which stands for all.
             _ => {
-                let unknown = |topic: TieredTopic| (topic.name, [(0, PartitionTiers::default())].into());
-                Tiers { topics: found.topics.into_iter().map(unknown).collect(), is_incomplete: true }
+                let unknown =
+                    |topic: TieredTopic| (topic.name, std::iter::once((0, PartitionTiers::default())).to_map());
+                Tiers { topics: found.topics.into_iter().map(unknown).to_map(), is_incomplete: true }
             }
         };
         Arc::clone(&self.last.insert((Instant::now(), Arc::new(tiers))).1)

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinSet;
-
 use super::{Cluster, GROUP, MetadataCache, TRANSACTION, Target};
 use crate::metadata::{Broker, Topics};
 use crate::unresponsive::{DEFAULT_RESPONSE_TIMEOUT, NO_FALLBACK_FACTOR};
 use crate::{BoxFuture, Capability, ClientConfig, ClientError, Connection, Result};
 use logbus_model::ErrorCode;
+use logbus_tasks::JoinSet;
 
 impl Cluster {
     /// Returns the connection for requests to `target`.

@@ -5,12 +5,11 @@
 
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinSet;
-
 use super::Cluster;
 use crate::error::{FROM_HERE, unreachable_from_here};
 use crate::unresponsive::DEFAULT_RESPONSE_TIMEOUT;
 use crate::{At, ClientError, Connection, Result, Target, Topics};
+use logbus_tasks::JoinSet;
 
 /// Time for which a failed search is not repeated.
 const RECHECK_DELAY: Duration = Duration::from_secs(5);

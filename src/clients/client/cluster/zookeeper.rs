@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Cluster, Target};
 use crate::{Capability, ClientError, Connection, Permission, Result, api_versions_request};
+use logbus_tasks::JoinHandle;
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
 /// Time after which ZooKeeper counts as unavailable.
@@ -95,7 +95,7 @@ impl Cluster {
         let resources = vec![DescribeConfigsResource { resource_type: TOPIC, resource_name, configuration_keys }];
         let request = DescribeConfigsRequest { resources, ..Default::default() };
         let turn = Arc::clone(TURNS.lock().entry(address.to_owned()).or_default());
-        let response = tokio::spawn(async move {
+        let response = logbus_tasks::spawn(async move {
             let _turn = turn.lock().await;
             connection.send_within(&request, PROBE_TIMEOUT).await.map(drop)
         });

@@ -8,7 +8,7 @@ use crate::offsets::At;
 use crate::read_error::start_offset_error;
 use crate::routing::is_leader_error;
 use crate::{ClientError, FoundOffset, OffsetAt, Result, committed};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
 
 type FoundOffsets = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
@@ -67,7 +67,7 @@ impl Consumer {
             Ok(offset) => Ok((at, Position::at(offset))),
             Err(code) => Err(start_offset_error(&at, code)),
         };
-        self.resolve_offsets(wanted).await?.into_iter().map(position).collect()
+        self.resolve_offsets(wanted).await?.into_iter().map(position).try_to_map()
     }
 
     /// Initializes the positions of newly assigned partitions from their committed offsets, or by `auto.offset.reset`.
@@ -120,7 +120,7 @@ impl Consumer {
         }
         let has_leader = |((topic, partition), _): &(At, StartAt)| self.cluster.leader(topic, *partition).is_some();
         let topics: BTreeSet<String> =
-            unknown.iter().filter(|at| !has_leader(at)).map(|((t, _), _)| t.clone()).collect();
+            unknown.iter().filter(|at| !has_leader(at)).map(|((t, _), _)| t.clone()).to_set();
         self.cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await?;
         let (with_leader, leaderless): (Vec<_>, Vec<_>) = unknown.into_iter().partition(has_leader);
         let leaderless = leaderless.into_iter().map(|(at, _)| (at, Err(ErrorCode::LeaderNotAvailable)));
@@ -168,7 +168,7 @@ impl Consumer {
             };
             (at, offset)
         };
-        Ok(wanted.into_iter().map(offset).collect())
+        Ok(wanted.into_iter().map(offset).to_map())
     }
 
     async fn list_offsets(&self, specs: Vec<(At, OffsetAt)>) -> Result<FoundOffsets> {

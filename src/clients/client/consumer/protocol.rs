@@ -3,7 +3,7 @@
 //! The coordinator computes the assignment. The member joins, stays and leaves through heartbeats, whose responses
 //! carry its assignment. During a rebalance it keeps consuming the partitions that it retains.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use super::{Consumer, Member, Rebalance};
@@ -123,7 +123,7 @@ impl ConsumerMember {
     fn owned_by_topic_id(&self) -> Vec<ConsumerGroupHeartbeatRequestTopicPartitions> {
         // A recreated topic has two ids. The one in the latest assignment wins.
         let given = self.assigned.iter().filter_map(|(id, _)| Some((self.names.get(id)?, *id)));
-        let ids: BTreeMap<&String, Uuid> = self.names.iter().map(|(id, name)| (name, *id)).chain(given).to_map();
+        let ids: HashMap<&String, Uuid> = self.names.iter().map(|(id, name)| (name, *id)).chain(given).collect();
         let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in &self.owned {
             if let Some(id) = ids.get(topic) {
@@ -174,7 +174,7 @@ impl ConsumerMember {
         self.next_heartbeat = Instant::now() + Duration::from_millis(interval);
         if let Some(assignment) = response.assignment {
             let topics = assignment.topic_partitions.into_iter();
-            let assigned = topics.flat_map(|t| t.partitions.into_iter().map(move |p| (t.topic_id, p))).collect();
+            let assigned = topics.flat_map(|t| t.partitions.into_iter().map(move |p| (t.topic_id, p))).to_set();
             if is_joining || assigned != self.assigned {
                 self.assigned = assigned;
                 self.is_reconciled = false;
@@ -202,7 +202,7 @@ impl ConsumerMember {
             return None;
         }
         let named = self.assigned.iter().filter_map(|(id, partition)| Some((self.names.get(id)?.clone(), *partition)));
-        let wanted: BTreeSet<At> = named.collect();
+        let wanted: BTreeSet<At> = named.to_set();
         let revoked: Vec<At> = self.owned.difference(&wanted).cloned().collect();
         if revoked.is_empty() {
             Some(Change::Assign(wanted.difference(&self.owned).cloned().collect()))

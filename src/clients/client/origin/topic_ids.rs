@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::{Connection, Result};
-use logbus_model::Uuid;
+use logbus_model::{CollectRows, Uuid};
 use logbus_wire::messages::metadata::MetadataRequest;
 
 /// A broker may not know the first topic of its cluster yet.
@@ -28,5 +28,5 @@ pub(super) async fn are_same_cluster(first: &Connection, second: &Connection) ->
 async fn topic_ids(connection: &Connection) -> Result<BTreeSet<Uuid>> {
     let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
     let topics = connection.send(&request).await?.topics;
-    Ok(topics.into_iter().map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO).collect())
+    Ok(topics.into_iter().map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO).to_set())
 }

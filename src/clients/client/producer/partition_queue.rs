@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use crate::{ClientError, Result};
-use logbus_model::{ErrorCode, ProducerEpoch, Sequence};
+use logbus_model::{ErrorCode, ProducerEpoch, Sequence, SortRows};
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, HEADER_LEN, RecordToWrite, compute_crc};
 
 /// An encoded batch, kept until it needs no more retries.
@@ -133,7 +133,7 @@ impl PartitionQueue {
         if !self.outstanding.is_empty() {
             return;
         }
-        self.failed.sort_by_key(|batch| std::cmp::Reverse(batch.id));
+        self.failed.sort_rows_by_key(|batch| std::cmp::Reverse(batch.id));
         for batch in self.failed.drain(..) {
             self.ready.push_front(batch);
         }

@@ -79,7 +79,7 @@ impl<T: Clone + Send + 'static> Cache<T> {
             Some(Ok(lease)) if now < lease.usable_until => {
                 if now >= lease.renew {
                     lease.renew = now + COOLDOWN.as_millis() as i64;
-                    tokio::spawn(Arc::clone(self).refresh());
+                    logbus_tasks::spawn(Arc::clone(self).refresh());
                 }
                 return Ok(lease.value.clone());
             }

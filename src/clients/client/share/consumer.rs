@@ -2,10 +2,8 @@
 
 mod config;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, Instant};
-
-use tokio::task::JoinSet;
 
 pub use self::config::ShareConfig;
 use super::member::ShareMember;
@@ -14,7 +12,8 @@ use super::session::{Acknowledge, Acknowledgements, Session, SessionUpdate, Topi
 use crate::outage::Outage;
 use crate::routing::is_leader_error;
 use crate::{At, BoxFuture, ClientError, Cluster, Result, Target, Topics};
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{CollectRows, ErrorCode, Uuid};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch as AcknowledgeBatch, ShareAcknowledgeRequest,
 };
@@ -53,7 +52,7 @@ pub struct ShareConsumer {
     member: ShareMember,
     outage: Outage,
     topics: Vec<String>,
-    names: BTreeMap<Uuid, String>,
+    names: HashMap<Uuid, String>,
     assigned: BTreeSet<TopicIdPartition>,
     sessions: BTreeMap<i32, Session>,
     fetches: JoinSet<Fetched>,
@@ -75,7 +74,7 @@ impl ShareConsumer {
             config,
             member,
             topics,
-            names: BTreeMap::new(),
+            names: HashMap::new(),
             assigned: BTreeSet::new(),
             sessions: BTreeMap::new(),
             fetches: JoinSet::new(),
@@ -146,7 +145,7 @@ impl ShareConsumer {
         let held = std::mem::take(&mut self.unacknowledged);
         if !self.config.implicit {
             // Unacknowledged records stay with this member until its session or the acquisition lock expires.
-            self.unacknowledged = held.into_iter().filter(|(_, held)| !held.offsets.is_empty()).collect();
+            self.unacknowledged = held.into_iter().filter(|(_, held)| !held.offsets.is_empty()).to_map();
             return;
         }
         for (key, held) in held {
@@ -221,7 +220,7 @@ impl ShareConsumer {
         if self.member.next_heartbeat <= Instant::now()
             && let Some(assigned) = self.member.heartbeat().await?
         {
-            self.assigned = assigned.into_iter().collect();
+            self.assigned = assigned.into_iter().to_set();
             self.stale |= self.assigned.iter().any(|(id, _)| !self.names.contains_key(id));
         }
         if self.stale && self.pause_until.is_none_or(|at| at <= Instant::now()) {
@@ -347,7 +346,7 @@ impl ShareConsumer {
             }
         }
         let mut sent: BTreeMap<TopicIdPartition, Acknowledgements> =
-            sent.into_iter().filter(|(_, verdicts)| !verdicts.is_empty()).collect();
+            sent.into_iter().filter(|(_, verdicts)| !verdicts.is_empty()).to_map();
         for topic in response.responses {
             for p in topic.partitions {
                 let key = (topic.topic_id, p.partition_index);

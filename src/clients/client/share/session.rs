@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use logbus_model::Uuid;
+use logbus_model::{CollectRows, Uuid};
 
 /// The acknowledgement type of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl Session {
     pub(super) fn fetch(&mut self, wanted: &BTreeSet<TopicIdPartition>) -> SessionUpdate {
         let epoch = self.next_epoch();
         let mut topics: BTreeMap<TopicIdPartition, Acknowledgements> =
-            wanted.difference(&self.partitions).map(|key| (*key, Acknowledgements::new())).collect();
+            wanted.difference(&self.partitions).map(|key| (*key, Acknowledgements::new())).to_map();
         // A new session has no acquired records to acknowledge.
         if epoch > 0 {
             topics.extend(std::mem::take(&mut self.pending_acks));

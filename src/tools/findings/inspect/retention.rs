@@ -6,6 +6,7 @@ use crate::forecasts::{ExpiringBacklog, is_stalled};
 use logbus_client::{At, Cluster, ErrorKind, Permission, Topics};
 use logbus_forecast::RetentionPolicy;
 use logbus_forecast::retention::Backlog;
+use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Resource, ResourceConfigs};
@@ -42,15 +43,15 @@ pub async fn expiring_backlogs(cluster: &Cluster, lags: &Measurement) -> Vec<Exp
 }
 
 async fn policies(cluster: &Cluster, rows: &[&AssessedLag]) -> Result<BTreeMap<String, RetentionPolicy>> {
-    let mut topics: BTreeSet<&str> = rows.iter().map(|row| row.topic.as_str()).collect();
-    topics.retain(|topic| !cluster.was_denied(&Permission::DescribeTopicConfigs((*topic).to_owned())));
-    let resources: Vec<Resource> = topics.into_iter().map(Resource::topic).collect();
+    let topics: BTreeSet<&str> = rows.iter().map(|row| row.topic.as_str()).to_set();
+    let is_allowed = |topic: &&str| !cluster.was_denied(&Permission::DescribeTopicConfigs((*topic).to_owned()));
+    let resources: Vec<Resource> = topics.into_iter().filter(is_allowed).map(Resource::topic).collect();
     let policy = |ResourceConfigs { resource, result }| {
         let entries = result.ok()?;
         let policy = RetentionPolicy::read(|key| entries.iter().find(|entry| entry.name == key)?.value.as_deref())?;
         Some((resource.name, policy))
     };
-    Ok(configs::describe(cluster, &resources, false).await?.into_iter().filter_map(policy).collect())
+    Ok(configs::describe(cluster, &resources, false).await?.into_iter().filter_map(policy).to_map())
 }
 
 /// Returns the size, in both tiers, of each partition of the topics that have `retention.bytes`.
@@ -63,7 +64,7 @@ async fn leader_sizes(cluster: &Cluster, policies: &BTreeMap<String, RetentionPo
     for topic in cluster.metadata(Topics::Named(&names)).await?.topics.values() {
         leaders.extend(topic.partitions.iter().map(|p| ((topic.name.clone(), p.index), p.leader)));
     }
-    let brokers: BTreeSet<i32> = leaders.values().copied().filter(|id| *id >= 0).collect();
+    let brokers: BTreeSet<i32> = leaders.values().copied().filter(|id| *id >= 0).to_set();
     let logs = log_size::measure(cluster, &Vec::from_iter(leaders.into_keys()), &Vec::from_iter(brokers)).await?;
     Ok(logs.partitions.into_iter().filter_map(|(at, log)| Some((at, log.size.bytes()?))).collect())
 }

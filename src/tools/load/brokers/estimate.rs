@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::BrokerLoads;
@@ -11,6 +10,7 @@ use crate::{LoadSource, Missing};
 use logbus_client::{At, ClientError, ErrorKind, Metadata, Topics};
 use logbus_model::ErrorCode;
 use logbus_ops::log_dirs;
+use logbus_tasks::JoinSet;
 
 /// The size of each of a broker's logs.
 type Sizes = HashMap<At, i64>;

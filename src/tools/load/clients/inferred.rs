@@ -1,6 +1,6 @@
 //! The clients that Kafka's own APIs reveal: the members of groups, and idempotent producers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tokio::time::Instant;
 
@@ -175,7 +175,7 @@ fn active_producers(
     let mut rows: BTreeMap<i64, Client> = BTreeMap::new();
     for (at, producers) in after {
         let (Some(Ok(earlier)), Ok(producers)) = (before.get(at), producers) else { continue };
-        let earlier: BTreeMap<i64, &Producer> = earlier.iter().map(|each| (each.producer_id, each)).collect();
+        let earlier: HashMap<i64, &Producer> = earlier.iter().map(|each| (each.producer_id, each)).collect();
         for producer in producers {
             let records = records_since(earlier.get(&producer.producer_id).copied(), producer);
             let is_recent = now_ms.saturating_sub(producer.last_timestamp_ms) < ACTIVE_MS;

@@ -1,6 +1,6 @@
 //! Finds the reasons why consumers would miss records if they moved to the destination after a finished copy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use logbus_client::{At, Isolation, Topics};
 use logbus_model::{CollectRows as _, format, plural};
@@ -45,7 +45,7 @@ async fn uncopied(plan: &Plan, copies: &[Copied]) -> Result<Vec<String>> {
         partitions.filter(|at| job.partitions.as_ref().is_none_or(|p| p.contains(&at.1))).collect();
     let extents = Extents::take(Leaders::All(&job.source), &partitions, Isolation::ReadUncommitted, Default::default());
     let extents = extents.await?.require_all()?;
-    let copied: BTreeMap<&String, _> = copies.iter().map(|each| (&each.job.from, &each.next)).to_map();
+    let copied: HashMap<&String, _> = copies.iter().map(|each| (&each.job.from, &each.next)).collect();
     let mut offsets: BTreeMap<&String, i64> = BTreeMap::new();
     for ((topic, index), extent) in extents.known() {
         let next = copied.get(topic).and_then(|next| next.get(index)).copied().unwrap_or(extent.start);

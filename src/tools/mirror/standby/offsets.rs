@@ -6,14 +6,13 @@ use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use tokio::task::{JoinHandle, JoinSet};
-
 use super::synced::{Synced, SyncedOffsets};
 use super::{GroupCounts, Health, Notice, Standby};
 use crate::{Result, with_hint};
 use logbus_client::{At, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
+use logbus_tasks::{JoinHandle, JoinSet};
 use logbus_transfer::copy::{Copied, rewind_truncated};
 use logbus_transfer::transfer::Translated;
 
@@ -308,7 +307,7 @@ impl Syncer<'_> {
         }
         self.searched_at.extend(unmapped.keys().map(|at| (at.clone(), Instant::now())));
         let standby = Rc::clone(self.standby);
-        self.search = Some(tokio::task::spawn_local(async move {
+        self.search = Some(logbus_tasks::spawn_local(async move {
             for ((name, index), offsets) in unmapped {
                 let Some(copied): Option<Copied> = standby.topic(&name, |topic| topic.copied.clone()) else { continue };
                 // The groups stay reported as not synced if this fails.

@@ -1,6 +1,6 @@
 //! Polls the end offsets of all partitions, and wakes the topics that have new records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -87,7 +87,7 @@ async fn poll(standby: &Standby, partitions: &[At]) -> Result<(), ClientError> {
             }
         });
     }
-    let mut high_watermarks: BTreeMap<&String, Option<BTreeMap<i32, i64>>> = BTreeMap::new();
+    let mut high_watermarks: HashMap<&String, Option<BTreeMap<i32, i64>>> = HashMap::new();
     for ((name, index), end) in &found {
         let ends = high_watermarks.entry(name).or_insert(Some(BTreeMap::new()));
         match (end, ends) {

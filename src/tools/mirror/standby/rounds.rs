@@ -9,6 +9,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::polls::{after_silence, publish_lag};
 use super::{Health, Notice, Standby};
 use crate::{Result, with_hint};
+use logbus_model::CollectRows;
 use logbus_transfer::copy::{Copier, Flow, Job, Outcome};
 use logbus_transfer::transfer::TransferError;
 
@@ -109,7 +110,7 @@ impl Task<'_> {
             let extents = self.copier.open(Duration::ZERO).await?;
             self.is_open = true;
             standby.topic(&self.name, |topic| {
-                topic.ends = extents.known().map(|(at, extent)| (at.1, extent.end)).collect()
+                topic.ends = extents.known().map(|(at, extent)| (at.1, extent.end)).to_map()
             });
             self.copier.checkpoint().await?;
         } else if must_revalidate {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::{Notice, Standby};
 use crate::{Result, with_hint};
+use logbus_model::CollectRows;
 
 /// The least time between two syncs, as a multiple of the last one's. Each sends several requests for every subject.
 const PAUSE_FACTOR: u32 = 10;
@@ -26,7 +27,7 @@ pub(super) async fn run(standby: &Standby) -> Infallible {
             Err(error) if error.is_retriable() && standby.status.lock().outage().is_some() => continue,
             Err(error) => {
                 let warning = format!("cannot follow the subjects: {}", with_hint(&error));
-                before.clone().into_iter().chain([(String::new(), warning)]).collect()
+                before.clone().into_iter().chain([(String::new(), warning)]).to_map()
             }
         };
         let new = failed.iter().filter(|(name, message)| before.get(*name) != Some(message));

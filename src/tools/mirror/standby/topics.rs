@@ -1,6 +1,6 @@
 //! Follows new and deleted topics, partitions and configs, and notes the topics' origins in the destination.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,15 +27,15 @@ struct Follower<'a> {
     standby: &'a Rc<Standby>,
     /// The topics as they were last prepared.
     pairs: BTreeMap<String, TopicPair>,
-    shapes: BTreeMap<String, [Shape; 2]>,
+    shapes: HashMap<String, [Shape; 2]>,
     /// The warnings that were shown.
     warned: BTreeSet<String>,
 }
 
 pub(super) async fn run(standby: &Rc<Standby>, preflight: &Preflight) -> Infallible {
-    let pairs = preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.clone())).collect();
+    let pairs = preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.clone())).to_map();
     let mut follower =
-        Follower { standby, pairs, shapes: BTreeMap::new(), warned: preflight.warnings.iter().cloned().to_set() };
+        Follower { standby, pairs, shapes: HashMap::new(), warned: preflight.warnings.iter().cloned().to_set() };
     let mut pause = START_INTERVAL;
     loop {
         match follower.sync().await {

@@ -6,7 +6,6 @@ mod one_topic;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 
 pub(crate) use self::one_topic::{reaches_retention_of, shortens_retention_of};
 use super::layers::{Edits, Layers, MIN_ISR, RETENTION_KEYS, ReplicaConfigs, broker_value, source_of};
@@ -16,7 +15,8 @@ use super::{Change, ConfigEntry, Resource, ResourceType, Source, describe, no_ef
 use crate::Result;
 use crate::log_size::{self, PartitionLog};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topic, Topics};
-use logbus_model::{TimestampMs, format};
+use logbus_model::{CollectRows, TimestampMs, format};
+use logbus_tasks::JoinSet;
 
 /// Records that expire this soon count as expired: they do so before the broker's next retention check.
 const LOOKAHEAD_MS: i64 = 60_000;
@@ -310,7 +310,7 @@ async fn inspect_topics(
             .partitions
             .iter()
             .flat_map(|p| &p.replicas)
-            .collect::<BTreeSet<_>>()
+            .to_set()
             .into_iter()
             .any(|id| expires_keys(&on_broker(*id), edits))
         {
@@ -352,7 +352,7 @@ fn exposed_partitions<'a>(
     on_broker: &impl Fn(i32) -> ReplicaConfigs<'a>,
     edits: &Edits<'_>,
 ) -> Result<Vec<(At, Cause)>, &'static str> {
-    let brokers: BTreeSet<i32> = topic.partitions.iter().flat_map(|p| p.replicas.iter().copied()).collect();
+    let brokers: BTreeSet<i32> = topic.partitions.iter().flat_map(|p| p.replicas.iter().copied()).to_set();
     let (mut causes, mut unknown) = (BTreeMap::new(), None);
     for id in brokers {
         let replica = on_broker(id);
@@ -370,7 +370,7 @@ fn exposed_partitions<'a>(
     for partition in &topic.partitions {
         // Causes are sorted, so the first of each kind has the lowest limit.
         let all: BTreeSet<Cause> =
-            partition.replicas.iter().filter_map(|id| causes.get(id)).flatten().copied().collect();
+            partition.replicas.iter().filter_map(|id| causes.get(id)).flatten().copied().to_set();
         let mut strictest = Vec::from_iter(all);
         strictest.dedup_by_key(|cause| std::mem::discriminant(cause));
         exposed.extend(strictest.into_iter().map(|cause| ((topic.name.clone(), partition.index), cause)));

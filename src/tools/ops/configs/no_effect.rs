@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-
 use super::impact::Proposal;
 use super::software::{Software, broker_software};
 use super::{Change, ResourceType};
 use logbus_client::{Cluster, Topics};
 use logbus_config::{Scope, effect, table, validate_broker_config};
+use logbus_tasks::JoinSet;
 
 /// Bounds how long a broker that hangs can delay the change.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);

@@ -47,7 +47,7 @@ pub async fn delete_offsets(cluster: &Cluster, group: &str, partitions: &[At]) -
     let partitions = response.topics.into_iter().flat_map(|t| {
         t.partitions.into_iter().map(move |p| ((t.name.clone(), p.partition_index), ErrorCode::from_code(p.error_code)))
     });
-    Ok(partitions.collect())
+    Ok(partitions.to_map())
 }
 
 /// Predicts the coordinator's response to [`delete`] from the group's current state.
@@ -78,7 +78,7 @@ pub fn may_delete_offsets(group: &DescribedGroup, partitions: &[At]) -> Result<B
     let consumed_topics: BTreeSet<&String> = assigned.map(|(topic, _)| topic).chain(subscribed).to_set();
     let code =
         |at: &At| if consumed_topics.contains(&at.0) { ErrorCode::GroupSubscribedToTopic } else { ErrorCode::None };
-    Ok(partitions.iter().map(|at| (at.clone(), code(at))).collect())
+    Ok(partitions.iter().map(|at| (at.clone(), code(at))).to_map())
 }
 
 #[cfg(test)]

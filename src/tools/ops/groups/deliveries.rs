@@ -8,9 +8,9 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinSet;
 
 use logbus_client::{At, Cluster, Target, Topics};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_share_deliveries::DescribeShareDeliveriesRequest;
 
 /// The counts are extra detail, so a slow broker must not delay the lag.

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 
 use super::ListedGroup;
 use super::coordinator::find_coordinator;
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, ErrorKind, Permission, Target, Topics, assignor};
 use logbus_model::{ErrorCode, SortRows as _};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::consumer_group_describe::{self, Assignment, ConsumerGroupDescribeRequest};
 use logbus_wire::messages::describe_groups::{self, DescribeGroupsRequest};
 

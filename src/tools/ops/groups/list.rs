@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 
 use crate::{Refusal, Result};
 use logbus_client::{Capability, ClientError, Cluster, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
 const CLASSIC: &str = "Classic";

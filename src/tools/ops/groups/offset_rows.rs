@@ -1,6 +1,6 @@
 //! Collects the rows of an offsets file, and detects rows that contradict each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use logbus_client::At;
 
@@ -11,7 +11,7 @@ pub struct OffsetRows {
     pub offsets: BTreeMap<At, i64>,
     /// One message for each row that contradicts an earlier one.
     pub conflicts: Vec<String>,
-    lines: BTreeMap<At, usize>,
+    lines: HashMap<At, usize>,
 }
 
 impl OffsetRows {

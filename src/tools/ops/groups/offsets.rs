@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::Serialize;
-use tokio::task::JoinSet;
 
 use super::position::GroupPosition;
 use super::{DescribedGroup, share};
@@ -11,6 +10,7 @@ use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_lag::{Offsets, Outage};
 use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_tasks::JoinSet;
 
 /// Maximum number of groups per OffsetFetch request.
 const MAX_GROUPS_PER_REQUEST: usize = 500;
@@ -202,11 +202,11 @@ async fn share_rows(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<Par
             (at(row), Ok(CommittedOffset { offset, leader_epoch, metadata: String::new() }))
         }
     });
-    let committed: Committed = known.collect();
-    let all: BTreeSet<At> = partitions(group, &committed).collect();
+    let committed: Committed = known.to_map();
+    let all: BTreeSet<At> = partitions(group, &committed).to_set();
     let ends = LogBounds::fetch(cluster, &all).await?;
     let mut rows = rows(group, &committed, &ends, all);
-    let reported_lags: BTreeMap<At, i64> = starts.iter().filter_map(|row| Some((at(row), row.lag?))).collect();
+    let reported_lags: BTreeMap<At, i64> = starts.iter().filter_map(|row| Some((at(row), row.lag?))).to_map();
     for row in &mut rows {
         // If the group has not started to consume the partition, the lag depends on its reset config and is unknown
         // here.
@@ -235,7 +235,7 @@ impl LogBounds {
         };
         let (starts, ends) = tokio::join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest));
         let (starts, ends) = (starts?, ends?);
-        let failed: BTreeSet<&At> = all.iter().filter(|at| !matches!(ends.get(at), Some(Ok(_)))).collect();
+        let failed: BTreeSet<&At> = all.iter().filter(|at| !matches!(ends.get(at), Some(Ok(_)))).to_set();
         let reasons = diagnose_failures(cluster, &failed).await;
         Ok(LogBounds { starts, ends, reasons })
     }
@@ -247,7 +247,7 @@ fn partitions<'a>(group: &'a DescribedGroup, committed: &'a Committed) -> impl I
 }
 
 fn rows(group: &DescribedGroup, committed: &Committed, ends: &LogBounds, all: BTreeSet<At>) -> Vec<PartitionLag> {
-    let mut owners: BTreeMap<&At, usize> = BTreeMap::new();
+    let mut owners: HashMap<&At, usize> = HashMap::new();
     for (index, member) in group.members.iter().enumerate() {
         owners.extend(member.assignment.iter().map(|at| (at, index)));
     }
@@ -297,7 +297,7 @@ async fn diagnose_failures(cluster: &Cluster, failed: &BTreeSet<&At>) -> BTreeMa
             Some(_) => None,
         }
     };
-    failed.iter().filter_map(|at| Some(((*at).clone(), reason(at)?))).collect()
+    failed.iter().filter_map(|at| Some(((*at).clone(), reason(at)?))).to_map()
 }
 
 fn serialize_error_name<S: serde::Serializer>(

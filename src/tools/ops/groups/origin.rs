@@ -9,6 +9,7 @@ use rustix::fs::{XattrFlags, fsetxattr, getxattr};
 
 use crate::{Result, csv};
 use logbus_client::{Cluster, Topics};
+use logbus_model::CollectRows;
 
 /// The start of the lines that hold the IDs.
 const PREFIX: &str = "# logbus ";
@@ -38,7 +39,7 @@ impl Origin {
     pub async fn of(cluster: &Cluster, topics: &[String]) -> Result<Origin> {
         let metadata = cluster.metadata(if topics.is_empty() { Topics::None } else { Topics::Named(topics) }).await?;
         let known = metadata.topics.into_values().filter(|topic| !topic.id.is_zero());
-        let topic_ids = known.map(|topic| (topic.name, topic.id.to_string())).collect();
+        let topic_ids = known.map(|topic| (topic.name, topic.id.to_string())).to_map();
         Ok(Origin { cluster_id: metadata.cluster_id, topic_ids })
     }
 

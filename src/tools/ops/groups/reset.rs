@@ -10,7 +10,7 @@ use crate::{OpsError, Result, csv};
 use logbus_client::{
     At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, Topics, is_leader_missing, lookup_error,
 };
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows, ErrorCode, TimestampMs};
 
 pub use crate::compat::groups_reset::*;
 
@@ -150,7 +150,7 @@ pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -
         Err(e) => return Err(e.into()),
     };
     let committed: BTreeMap<At, i64> = match cluster.committed(group, None).await {
-        Ok(all) => all.into_iter().filter_map(|(at, c)| Some((at, c.ok()?.offset))).filter(|(_, o)| *o >= 0).collect(),
+        Ok(all) => all.into_iter().filter_map(|(at, c)| Some((at, c.ok()?.offset))).filter(|(_, o)| *o >= 0).to_map(),
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
         Err(e) => return Err(e.into()),
     };

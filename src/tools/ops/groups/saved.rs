@@ -1,7 +1,7 @@
 //! Snapshots of a group's committed offsets, stored outside the cluster. They are used to undo a reset or to copy
 //! offsets to another group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::{Deserialize, Serialize};
 
@@ -82,7 +82,7 @@ impl SavedOffsets {
         if saved.kind != KIND {
             return Err(OpsError::Invalid(format!("not a group offsets file: its kind is `{}`", saved.kind)));
         }
-        let mut seen = BTreeMap::new();
+        let mut seen = HashMap::new();
         for SavedOffset { topic, partition, offset, .. } in &saved.offsets {
             if seen.insert((topic, partition), offset).is_some_and(|earlier| earlier != offset) {
                 return Err(OpsError::Invalid(format!(

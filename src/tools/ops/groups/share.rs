@@ -8,7 +8,7 @@ use super::reset::{self, ResetPlan, ResetTo, Scope};
 use super::{DescribedGroup, Member};
 use crate::{OpsError, Outcome, Refusal, Result};
 use logbus_client::{At, ClientError, Cluster, Target};
-use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand};
+use logbus_model::{CollectRows, ErrorCode, SortRows as _, SuggestedCommand};
 use logbus_wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -158,7 +158,7 @@ pub async fn alter(cluster: &Cluster, group: &str, offsets: &[(At, i64)]) -> Res
             .into_iter()
             .map(move |p| ((t.topic_name.clone(), p.partition_index), Refusal::check(p.error_code, p.error_message)))
     });
-    Ok(partitions.collect())
+    Ok(partitions.to_map())
 }
 
 /// Deletes an empty share group's offsets for `topics`.

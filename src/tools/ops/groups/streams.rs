@@ -302,7 +302,7 @@ pub async fn committed(cluster: &Cluster, group: &StreamsGroup, input_only: bool
     let all = cluster.committed(&group.group, None).await?;
     let read = all.into_iter().filter(|(at, _)| topics.contains(at.0.as_str()));
     let known = read.filter_map(|(at, found)| Some((at, found.ok().filter(|found| found.offset >= 0)?)));
-    Ok(known.map(|(at, found)| (at, (found.offset, found.leader_epoch))).collect())
+    Ok(known.map(|(at, found)| (at, (found.offset, found.leader_epoch))).to_map())
 }
 
 /// Returns the lag of the partitions that the active tasks read.

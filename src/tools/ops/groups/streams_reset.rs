@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::DescribedGroup;
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Target, lookup_error};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{CollectRows, ErrorCode, TimestampMs};
 use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
 /// Log start and end offsets, by partition.
@@ -49,13 +49,13 @@ async fn list_offsets(cluster: &Cluster, partitions: &[At], at: OffsetAt) -> Res
 pub async fn ends(cluster: &Cluster, partitions: &[At]) -> Result<Ends> {
     let starts = list_offsets(cluster, partitions, OffsetAt::Earliest).await?;
     let mut ends = list_offsets(cluster, partitions, OffsetAt::Latest).await?;
-    Ok(starts.into_iter().filter_map(|(at, start)| ends.remove(&at).map(|end| (at, (start, end)))).collect())
+    Ok(starts.into_iter().filter_map(|(at, start)| ends.remove(&at).map(|end| (at, (start, end)))).to_map())
 }
 
 /// Returns each partition's first offset at or after `time`, or `None` if there is none.
 pub async fn at_time(cluster: &Cluster, partitions: &[At], time: TimestampMs) -> Result<BTreeMap<At, Option<i64>>> {
     let found = list_offsets(cluster, partitions, OffsetAt::Time(time)).await?;
-    Ok(found.into_iter().map(|(at, offset)| (at, Some(offset).filter(|&offset| offset >= 0))).collect())
+    Ok(found.into_iter().map(|(at, offset)| (at, Some(offset).filter(|&offset| offset >= 0))).to_map())
 }
 
 /// Returns the group's committed offset for each partition, or `None` if there is none.
@@ -65,7 +65,7 @@ pub async fn positions(cluster: &Cluster, group: &str, partitions: &[At]) -> Res
         other => other?,
     };
     let position = |at: &At| committed.get(at)?.as_ref().ok().map(|found| found.offset).filter(|&offset| offset >= 0);
-    Ok(partitions.iter().map(|at| (at.clone(), position(at))).collect())
+    Ok(partitions.iter().map(|at| (at.clone(), position(at))).to_map())
 }
 
 /// Commits the new offsets.

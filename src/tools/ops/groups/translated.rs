@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::{describe_one, list, saved, share, undoable};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Committed, CommittedOffset};
-use logbus_model::{ErrorCode, plural};
+use logbus_model::{CollectRows, ErrorCode, plural};
 
 /// Maximum number of groups per OffsetFetch request.
 const MAX_GROUPS_PER_REQUEST: usize = 500;
@@ -134,7 +134,7 @@ async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Committed> {
         let start = CommittedOffset { offset: row.start.unwrap_or(-1), leader_epoch: -1, metadata: String::new() };
         ((row.topic, row.partition), row.error.map_or(Ok(start), Err))
     };
-    Ok(share::start_offsets(cluster, group).await?.into_iter().map(committed).collect())
+    Ok(share::start_offsets(cluster, group).await?.into_iter().map(committed).to_map())
 }
 
 /// A group's offset in one destination partition.

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-
 use super::Level;
 use logbus_client::security::{Certificate, CertificateProblem, TlsFailure, format_time};
 use logbus_client::{Broker, Cluster};
 use logbus_model::plural;
 use logbus_model::{SortRows as _, TimestampMs};
+use logbus_tasks::JoinSet;
 
 /// Default time before expiry at which a certificate causes a warning.
 pub const SOON: Duration = Duration::from_secs(14 * DAY as u64);

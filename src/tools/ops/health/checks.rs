@@ -326,7 +326,7 @@ fn isr_changes(facts: &Facts, limits: &Limits) -> Check {
         return unknown(NAME, limit, Unit::PerMinute, "requires --sample");
     };
     let seconds = facts.watched.as_secs_f64().max(1.0);
-    let seen = BTreeSet::from_iter(changed);
+    let seen = changed.iter().to_set();
     let detail = match changed.len() {
         0 => String::new(),
         n => format!(

@@ -1,11 +1,10 @@
 //! The check that the coordinators of each broker are available.
 
-use tokio::task::JoinSet;
-
 use super::{Check, CheckId, Level, Unit};
 use crate::coordinators::{Unready, unready};
 use logbus_client::Cluster;
 use logbus_model::{ErrorCode, SortRows as _};
+use logbus_tasks::JoinSet;
 
 /// Returns a failed health check if a coordinator of these brokers is not available. Other checks report the brokers
 /// that do not respond.

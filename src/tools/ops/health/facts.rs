@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 
 use super::consumers::LagGaps;
 use super::lags::lags;
@@ -21,6 +20,7 @@ use crate::reassign::requests::{Moving, moving};
 use crate::transactions;
 use logbus_client::{At, Cluster, Metadata, Target, Topics, api_versions_request};
 use logbus_model::{CollectRows as _, SortRows as _, TimestampMs};
+use logbus_tasks::JoinSet;
 
 /// Minimum number of requests for a latency percentile.
 const MIN_PROBE_REQUESTS: usize = 20;

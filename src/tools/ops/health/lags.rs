@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tokio::task::JoinSet;
-
 use super::GroupLag;
 use super::consumers::LagGaps;
 use crate::Result;
@@ -12,6 +10,7 @@ use crate::groups::{self, ListedGroup, PartitionLag};
 use crate::lag::{self, GroupPosition};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::{ErrorCode, SortRows as _};
+use logbus_tasks::JoinSet;
 
 /// Maximum number of groups per OffsetFetch request.
 const GROUPS_PER_REQUEST: usize = 500;

@@ -1,10 +1,11 @@
 //! Compacted partitions whose tombstones and transaction markers wait for a replica.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use super::{Check, CheckId, Facts, Level, Limits, Unit};
 use crate::configs;
 use logbus_client::{At, Cluster};
+use logbus_model::CollectRows;
 
 const CHECK: &str = CheckId::Tombstones.title();
 const POLICY: &str = "cleanup.policy";
@@ -13,10 +14,10 @@ const MAX_NAMED: usize = 5;
 /// Returns a check if an under-replicated partition is compacted, or may be.
 pub(super) async fn waiting(cluster: &Cluster, facts: &Facts, limits: &Limits) -> Option<Check> {
     // An offline partition is not written to, so its replicas miss nothing.
-    let offline: BTreeSet<&At> = facts.offline.iter().collect();
+    let offline: HashSet<&At> = facts.offline.iter().collect();
     let partitions: Vec<&At> =
         facts.under_replicated.iter().map(|(at, _)| at).filter(|at| !offline.contains(at)).collect();
-    let topics: BTreeSet<&str> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
+    let topics: BTreeSet<&str> = partitions.iter().map(|(topic, _)| topic.as_str()).to_set();
     let compacted = compacted(cluster, &Vec::from_iter(topics)).await;
     evaluate(&partitions, compacted.as_ref(), limits.under_replicated)
 }

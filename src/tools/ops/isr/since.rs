@@ -1,7 +1,7 @@
 //! Finds when replicas left the ISR. Only the metadata log records the time of each ISR change, and the active
 //! controller serves it to any client that reaches its listener.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use super::OutOfSync;
@@ -116,12 +116,12 @@ type Replica = (Uuid, i32, i32);
 struct Search {
     /// The unresolved replicas, each with the time of the oldest record so far that shows it out of sync.
     pending: BTreeMap<Replica, Option<i64>>,
-    found: BTreeMap<Replica, i64>,
+    found: HashMap<Replica, i64>,
 }
 
 impl Search {
     fn for_replicas(replicas: impl Iterator<Item = Replica>) -> Search {
-        Search { pending: replicas.map(|replica| (replica, None)).to_map(), found: BTreeMap::new() }
+        Search { pending: replicas.map(|replica| (replica, None)).to_map(), found: HashMap::new() }
     }
 
     fn is_done(&self) -> bool {

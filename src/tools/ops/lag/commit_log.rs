@@ -14,7 +14,7 @@ use logbus_client::{
     At, Cluster, Consumer, ConsumerConfig, ErrorKind, Isolation, OffsetAt, Permission, StartAt, Topics, assignor,
 };
 use logbus_lag::GroupHistory;
-use logbus_model::{OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
+use logbus_model::{CollectRows, OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
 use logbus_wire::codec::Reader;
 use logbus_wire::records::consumer_group::{ConsumerGroupMemberMetadataValue, MemberKey};
 use logbus_wire::records::offsets::{GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
@@ -158,7 +158,7 @@ async fn plan(cluster: &Cluster, partitions: Vec<i32>) -> Option<BTreeMap<i32, S
         let from = first.max(end - limit);
         Some((*index, Scan { from, end, covered_from_ms: (from == first).then_some(since.0) }))
     };
-    Some(partitions.iter().filter_map(scan).collect())
+    Some(partitions.iter().filter_map(scan).to_map())
 }
 
 /// Adds a record to the history of its group. Returns `None` if the record cannot be decoded.

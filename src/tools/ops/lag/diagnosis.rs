@@ -8,6 +8,7 @@ use super::rebalances::{Departure, LeaveReason, StoredMember, Timeline};
 use super::{PartitionVerdict, TopicDeliveries, TopicLag, Verdict};
 use crate::groups::{Deliveries, DescribedGroup, Member};
 use logbus_lag::Condition;
+use logbus_model::SortRows;
 use logbus_model::format::millis;
 use logbus_model::plural;
 
@@ -115,7 +116,7 @@ fn waiting(group: &DescribedGroup, timeline: Option<&Timeline>, now_ms: i64) -> 
 fn waiting_for_joins(group: &DescribedGroup, timeline: Option<&Timeline>, now_ms: i64) -> String {
     let stored = |member: &Member| timeline?.members.get(&member.id);
     let mut old: Vec<(&Member, &StoredMember)> = group.members.iter().filter_map(|m| Some((m, stored(m)?))).collect();
-    old.sort_by_key(|(_, stored)| stored.last_active_ms);
+    old.sort_rows_by_key(|(_, stored)| stored.last_active_ms);
     let Some(timeout) = old.iter().filter_map(|(_, stored)| stored.rebalance_timeout_ms).max() else {
         return "The group is waiting for all members to join, which each does when it next calls poll().".into();
     };
@@ -168,7 +169,7 @@ fn departures(timeline: &Timeline) -> Vec<String> {
         by_cause.entry((label(client_id, id, host), departure.reason)).or_default().push(departure);
     }
     let mut by_cause: Vec<_> = by_cause.into_iter().collect();
-    by_cause.sort_by_key(|((_, reason), all)| (*reason >= LeaveReason::Closed, std::cmp::Reverse(all.len())));
+    by_cause.sort_rows_by_key(|((_, reason), all)| (*reason >= LeaveReason::Closed, std::cmp::Reverse(all.len())));
     let describe = |((client, reason), all): ((String, LeaveReason), Vec<&Departure>)| {
         let last = all.last()?;
         let times = if all.len() == 1 { "once".to_owned() } else { format!("{} times", all.len()) };
@@ -201,7 +202,7 @@ pub fn stuck_partitions(lags: &[TopicLag]) -> Vec<&PartitionVerdict> {
     let is_stuck =
         |p: &&PartitionVerdict| matches!(p.verdict, Verdict::Stalled | Verdict::Rebalancing { .. }) && p.lag > Some(0);
     let mut stuck: Vec<_> = lags.iter().flat_map(|lag| &lag.partitions).filter(is_stuck).collect();
-    stuck.sort_by_key(|partition| std::cmp::Reverse(partition.lag));
+    stuck.sort_rows_by_key(|partition| std::cmp::Reverse(partition.lag));
     stuck
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::groups::PartitionLag;
 use crate::transactions::{self, HeldBack};
 use logbus_client::{At, Cluster};
+use logbus_model::CollectRows;
 
 /// Returns the partitions in which some group has a lag and a transaction is open. Best effort.
 pub async fn held_back<'a>(cluster: &Cluster, rows: impl Iterator<Item = &'a PartitionLag>) -> BTreeMap<At, HeldBack> {
@@ -18,7 +19,7 @@ pub async fn held_back<'a>(cluster: &Cluster, rows: impl Iterator<Item = &'a Par
         return BTreeMap::new();
     }
     let found = transactions::held_back(cluster, &behind).await.unwrap_or_default();
-    found.held_back.into_iter().map(|held| ((held.topic.clone(), held.partition), held)).collect()
+    found.held_back.into_iter().map(|held| ((held.topic.clone(), held.partition), held)).to_map()
 }
 
 impl HeldBack {

@@ -9,7 +9,7 @@ use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag,
 use crate::{OpsError, Result};
 use logbus_client::{At, BoxFuture, Cluster};
 use logbus_lag::GroupHistory;
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows, TimestampMs};
 
 /// Maximum sample duration while some brokers do not respond.
 const MAX_DEGRADED_SAMPLE: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ impl Measurement {
             let parts = row.partitions.iter().map(|p| reported.get(&row.group, &row.topic, p.partition));
             ((row.group.clone(), row.topic.clone()), Deliveries::total(parts))
         };
-        rows.map(total).collect()
+        rows.map(total).to_map()
     }
 }
 

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::waiting::{LogPosition, rounds};
 use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Permission, Target};
 use logbus_model::{CollectRows as _, ErrorCode};
+use logbus_tasks::JoinSet;
 use logbus_wire::batch::BatchHeader;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
@@ -51,7 +51,7 @@ pub(super) async fn first_offsets<'a>(
 ) -> BTreeMap<LogPosition, i64> {
     let deadline = Instant::now() + TIMEOUT;
     let lagging: BTreeMap<LogPosition, i64> = rows.filter_map(|row| Some((resume_position(row)?, row.end?))).to_map();
-    let last: BTreeMap<At, i64> = lagging.iter().map(|((at, _), end)| (at.clone(), end - 1)).collect();
+    let last: BTreeMap<At, i64> = lagging.iter().map(|((at, _), end)| (at.clone(), end - 1)).to_map();
     let tails = fetch(cluster, last.into_iter().collect(), FETCH_BYTES[0], deadline).await;
     let is_transactional = |(at, _): &&LogPosition| {
         tails.get(at).is_some_and(|tail| {
@@ -60,7 +60,7 @@ pub(super) async fn first_offsets<'a>(
     };
     let mut found = BTreeMap::new();
     for round in rounds(lagging.keys().filter(is_transactional)) {
-        let mut cursors: BTreeMap<At, (i64, i64)> = round.into_iter().map(|(at, from)| (at, (from, from))).collect();
+        let mut cursors: BTreeMap<At, (i64, i64)> = round.into_iter().map(|(at, from)| (at, (from, from))).to_map();
         for attempt in 0..MAX_FETCHES {
             let wanted = cursors.iter().map(|(at, (_, cursor))| (at.clone(), *cursor)).collect();
             let fetched = fetch(cluster, wanted, FETCH_BYTES[attempt.min(FETCH_BYTES.len() - 1)], deadline).await;

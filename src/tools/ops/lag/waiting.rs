@@ -1,6 +1,6 @@
 //! Finds the timestamp of a group's first unread record.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
 use super::unread;
@@ -72,8 +72,8 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
     let mut missing: Vec<(LogPosition, i64)> = behind.into_iter().collect();
     let topics = groups.iter().filter(|_| missing.len() > MAX_FETCHED_PARTITIONS);
     let topics = topics.flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));
-    let largest: BTreeSet<LogPosition> =
-        topics.filter_map(|rows| Some(resumes_at(rows.iter().max_by_key(|row| row.lag)?)?.0)).to_set();
+    let largest: HashSet<LogPosition> =
+        topics.filter_map(|rows| Some(resumes_at(rows.iter().max_by_key(|row| row.lag)?)?.0)).collect();
     missing.sort_rows_by_key(|(_, lag)| std::cmp::Reverse(*lag));
     let (first, rest): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(place, _)| largest.contains(place));
     let missing: BTreeSet<LogPosition> =

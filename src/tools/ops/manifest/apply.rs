@@ -1,6 +1,6 @@
 //! Applies changes: creations first, then updates, then deletions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::diff::{Change, Step};
 use super::{quotas, users};
@@ -11,7 +11,6 @@ use crate::configs::{self, ResourceType};
 use crate::topics::{self, NewPartitions};
 use crate::{OpsError, Outcome, Refusal, Result};
 use logbus_client::{ClientError, Cluster, ErrorKind};
-use logbus_model::CollectRows as _;
 
 /// ACLs per request; a controller rejects more than 10,000.
 const ACLS_PER_REQUEST: usize = 2_000;
@@ -43,7 +42,7 @@ impl<'a> Results<'a> {
 
     /// Matches the outcomes of a request to the changes with the same names.
     pub fn add_outcomes<T>(&mut self, changes: &[&'a Change], outcomes: Vec<Outcome<T>>) {
-        let by_name: BTreeMap<&str, &'a Change> = changes.iter().map(|change| (change.name.as_str(), *change)).to_map();
+        let by_name: HashMap<&str, &'a Change> = changes.iter().map(|change| (change.name.as_str(), *change)).collect();
         for outcome in outcomes {
             if let Some(change) = by_name.get(outcome.name.as_str()) {
                 self.0.push((change, outcome.result.map(drop).map_err(Failure::from)));
@@ -94,7 +93,7 @@ pub async fn apply<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<Vec<C
 
 /// Returns the changes that are missing from the responses. They cannot be assumed to have succeeded.
 fn without_result<'a>(changes: &'a [Change], done: &[ChangeResult<'a>]) -> Vec<&'a Change> {
-    let attempted: BTreeSet<*const Change> = done.iter().map(|(change, _)| std::ptr::from_ref(*change)).to_set();
+    let attempted: HashSet<*const Change> = done.iter().map(|(change, _)| std::ptr::from_ref(*change)).collect();
     changes.iter().filter(|change| !attempted.contains(&std::ptr::from_ref(*change))).collect()
 }
 

@@ -1,6 +1,7 @@
 //! Computes the changes that make a cluster match a manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 
 use serde::Serialize;
 
@@ -166,11 +167,17 @@ impl Declared {
         let all = topics.chain(brokers.map(|(id, configs)| (Resource::broker(id.parse().ok()), configs)));
         let remove = |(resource, configs): (Resource, &mut BTreeMap<String, Scalar>)| {
             let before = configs.len();
-            configs.retain(|key, value| !belongs_to_reassignment(&resource, key, value));
+            *configs = take(configs)
+                .into_iter()
+                .filter(|(key, value)| !belongs_to_reassignment(&resource, key, value))
+                .to_map();
             before - configs.len()
         };
         let removed = all.map(remove).sum();
-        self.configs.iter_mut().for_each(|configs| configs.brokers.retain(|_, configs| !configs.is_empty()));
+        if let Some(configs) = &mut self.configs {
+            configs.brokers =
+                take(&mut configs.brokers).into_iter().filter(|(_, configs)| !configs.is_empty()).to_map();
+        }
         removed
     }
 

@@ -3,6 +3,7 @@
 use super::spec::{DeclaredQuota, Quota};
 use crate::Result;
 use logbus_client::{ClientError, Cluster, Target};
+use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
 use logbus_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasRequestEntityData, AlterClientQuotasRequestEntryData, OpData,
@@ -15,8 +16,8 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Vec<DeclaredQuota>> {
     let response = connection.send(&DescribeClientQuotasRequest { components: Vec::new(), strict: false }).await?;
     ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot read the quotas".into())?;
     let quota = |entry: logbus_wire::messages::describe_client_quotas::EntryData| DeclaredQuota {
-        entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect(),
-        limits: entry.values.into_iter().map(|value| (value.key, value.value)).collect(),
+        entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).to_map(),
+        limits: entry.values.into_iter().map(|value| (value.key, value.value)).to_map(),
     };
     let mut found: Vec<DeclaredQuota> = response.entries.unwrap_or_default().into_iter().map(quota).collect();
     found.sort_rows_by(|a, b| a.entity.cmp(&b.entity));

@@ -1,6 +1,6 @@
 //! The manifest schema. The same types hold a cluster's current state for comparison.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -183,7 +183,7 @@ impl Declared {
                 return bad(format!("configs.brokers: `{id}` is not a broker ID"));
             }
         }
-        let mut limited = BTreeSet::new();
+        let mut limited = HashSet::new();
         for quota in self.quotas.iter().flatten() {
             if let Some(name) = quota.limits.keys().find(|name| !limited.insert((&quota.entity, *name))) {
                 return bad(format!("quotas: {name} is given twice for {:?}", quota.entity));

@@ -11,7 +11,7 @@ use crate::configs::{self, ConfigEntry, Resource, ResourceType, Source};
 use crate::reassign::requests::moving;
 use crate::{Result, groups, topics};
 use logbus_client::{Capability, Cluster, ErrorKind, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
@@ -185,7 +185,7 @@ async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Resu
         let declared = DeclaredTopic {
             partitions: i32::try_from(topic.partitions.len()).ok(),
             replication_factor: i16::try_from(factor.unwrap_or(0)).ok(),
-            configs: topic.overrides().filter_map(value).collect(),
+            configs: topic.overrides().filter_map(value).to_map(),
         };
         found.insert(name, declared);
     }

@@ -6,7 +6,7 @@ use super::spec::DeclaredUser;
 use crate::scram::{self, Change};
 use crate::{OpsError, Result};
 use logbus_client::Cluster;
-use logbus_model::ScramMechanism;
+use logbus_model::{CollectRows, ScramMechanism};
 
 /// Users by name, and their credentials by mechanism.
 pub(super) type Users = BTreeMap<String, BTreeMap<String, DeclaredUser>>;
@@ -20,7 +20,7 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Users> {
         let known = credentials.into_iter().filter(|credential| credential.mechanism != scram::UNKNOWN_MECHANISM);
         let declared =
             known.map(|c| (c.mechanism.to_owned(), DeclaredUser { iterations: c.iterations, password_env: None }));
-        users.insert(user.name, declared.collect());
+        users.insert(user.name, declared.to_map());
     }
     Ok(users)
 }

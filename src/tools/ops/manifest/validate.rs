@@ -1,6 +1,6 @@
 //! Checks a manifest's changes before any of them is made.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use super::apply::{Failure, Results, add_partitions, config_proposals, set_configs, set_quotas};
 use super::diff::{Change, Step};
@@ -131,7 +131,7 @@ fn check_locally(cluster: &Cluster, change: &Change) -> Result<(), Failure> {
 
 /// Finds new topics whose names differ only in `.` and `_`. The controller cannot, if they are in different requests.
 fn collisions<'a>(new: &[&'a Change]) -> Vec<(&'a Change, Failure)> {
-    let mut seen: BTreeMap<String, &str> = BTreeMap::new();
+    let mut seen: HashMap<String, &str> = HashMap::new();
     let mut found = Vec::new();
     for change in new {
         if let Some(other) = seen.insert(change.name.replace('.', "_"), &change.name) {

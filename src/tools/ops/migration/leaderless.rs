@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-
 use super::status::{controller_software, software_at};
 use super::{Node, Software, Status};
 use crate::Result;
@@ -14,6 +12,7 @@ use crate::quorum::Quorum;
 use logbus_client::{ClientConfig, Cluster, Connection};
 use logbus_model::CollectRows as _;
 use logbus_model::plural;
+use logbus_tasks::JoinSet;
 
 /// The minimum time that a node gets to respond.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -1,5 +1,6 @@
 //! The order in which nodes are switched.
 
+use logbus_model::SortRows;
 use serde::Serialize;
 
 use super::{Node, Software, Status};
@@ -42,7 +43,7 @@ pub enum QuorumEffect {
 /// quorum. A migration to Kafka has the opposite order.
 pub fn plan(status: &Status, to: Software) -> Plan {
     let mut pending: Vec<&Node> = status.nodes.iter().filter(|node| node.software != Some(to)).collect();
-    pending.sort_by_key(|node| (node.controller, node.id));
+    pending.sort_rows_by_key(|node| (node.controller, node.id));
     if to == Software::Kafka {
         pending.reverse();
     }

@@ -133,7 +133,7 @@ fn common_location(
     if locations.len() > 1 {
         let detail = format!("the brokers' files name different locations: {}", names(locations.keys().copied()));
         findings.push(Finding::new(CHECK, Health::Failed, detail).with_hint("give all brokers the same bucket"));
-    } else if let Some((location, nodes)) = locations.pop_first().filter(|_| findings.is_empty()) {
+    } else if let Some((location, nodes)) = locations.into_iter().next().filter(|_| findings.is_empty()) {
         findings.push(Finding { nodes, ..Finding::new(CHECK, Health::Warning, detail(location)).with_hint(hint) });
     }
     findings

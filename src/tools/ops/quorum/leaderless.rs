@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Quorum, Replica, describe};
@@ -11,6 +10,7 @@ use crate::cluster::{self, Node, Side};
 use crate::{OpsError, Result};
 use logbus_client::{ClientConfig, Cluster, Target, describe_quorum_request};
 use logbus_model::{ErrorCode, Uuid};
+use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 
 /// Time to wait for a leader, which is long enough for an election.

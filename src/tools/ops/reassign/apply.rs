@@ -115,7 +115,7 @@ pub async fn start(cluster: &Cluster, plan: &Plan, options: StartOptions<'_>) ->
             }
         },
     )?;
-    let wanted = plan.target().into_iter().map(|(at, replicas)| (at, Some(replicas))).collect();
+    let wanted = plan.target().into_iter().map(|(at, replicas)| (at, Some(replicas))).to_map();
     let refused = async {
         if let Some(throttle) = &throttle {
             throttle::limit_topics(cluster, &throttle.lists).await?;
@@ -178,12 +178,12 @@ impl Throttle {
         // If this fails, the leftovers only affect a later `status`.
         let _ = settle(cluster, None).await;
         let routes = throttle::routes(&BTreeMap::new(), &plan.target(), &plan.undo());
-        let mut lists = throttle::replica_lists(&routes);
+        let lists = throttle::replica_lists(&routes);
         // A broker that is down, often the reason for the reassignment, sends nothing and cannot be configured.
         let live = cluster.metadata(Topics::None).await?.brokers;
         let brokers = throttle::brokers(&routes).into_iter().filter(|id| live.contains_key(id)).collect();
         let prior = PriorThrottles::read(cluster, &brokers, lists.keys().collect()).await?;
-        lists.retain(|topic, _| !prior.limits_all_of(topic));
+        let lists = lists.into_iter().filter(|(topic, _)| !prior.limits_all_of(topic)).to_map();
         Ok(Throttle { ceiling, brokers: prior.slowed_by(ceiling), lists, prior })
     }
 
@@ -315,7 +315,7 @@ pub async fn cancel(
     prior: Option<&PriorThrottles>,
 ) -> Result<(Vec<At>, throttle::Limits)> {
     let moving = requests::moving(cluster, only).await?;
-    let wanted: BTreeMap<At, Option<Vec<i32>>> = moving.into_keys().map(|at| (at, None)).collect();
+    let wanted: BTreeMap<At, Option<Vec<i32>>> = moving.into_keys().map(|at| (at, None)).to_map();
     if !wanted.is_empty() {
         let refused = requests::alter(cluster, &wanted, true).await?;
         if !refused.is_empty() {

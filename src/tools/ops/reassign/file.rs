@@ -10,6 +10,7 @@ use serde::Deserialize;
 use super::prior_throttles::PriorThrottles;
 pub use super::requests::LogDirs;
 use logbus_client::At;
+use logbus_model::CollectRows;
 
 pub use crate::compat::reassign_file::*;
 
@@ -174,7 +175,7 @@ pub fn log_dirs(entries: &[Entry]) -> LogDirs {
 
 /// Returns the replica assignment that a plan specifies.
 pub fn replicas(entries: &[Entry]) -> BTreeMap<At, Vec<i32>> {
-    entries.iter().map(|entry| (entry.at(), entry.replicas.clone())).collect()
+    entries.iter().map(|entry| (entry.at(), entry.replicas.clone())).to_map()
 }
 
 /// Formats an assignment as a one-line plan, byte for byte as Kafka's tool does.

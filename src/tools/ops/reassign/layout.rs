@@ -1,6 +1,6 @@
 //! The input for planning: brokers with their racks, and partitions with their replicas and sizes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use crate::cluster::listed_brokers;
 use crate::{Result, log_dirs};
@@ -106,7 +106,7 @@ pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layo
     if replicas.into_iter().any(|id| !layout.brokers.contains_key(id))
         && let Ok(all) = listed_brokers(cluster).await
     {
-        layout.down = all.nodes.into_iter().filter(|node| node.fenced).map(|node| (node.id, node.rack)).collect();
+        layout.down = all.nodes.into_iter().filter(|node| node.fenced).map(|node| (node.id, node.rack)).to_map();
     }
     for topic in metadata.topics.into_values() {
         if topic.error == ErrorCode::UnknownTopicOrPartition && topics.is_some() {
@@ -121,7 +121,7 @@ pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layo
             layout.partitions.insert((topic.name.clone(), p.index), placed);
         }
     }
-    let mut sizes: BTreeMap<(At, i32), u64> = BTreeMap::new();
+    let mut sizes: HashMap<(At, i32), u64> = HashMap::new();
     for (id, directories) in log_dirs::describe(cluster, &Vec::from_iter(layout.brokers.keys().copied())).await {
         // Another replica stands in for one on a broker that does not respond, or that may not report its size.
         for replica in directories.into_iter().flatten().flat_map(|dir| dir.replicas).filter(|r| !r.is_future) {

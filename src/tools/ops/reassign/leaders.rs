@@ -37,7 +37,7 @@ pub fn elections_after(layout: &Layout, plan: &Plan) -> BTreeMap<At, i32> {
         let preferred = *target.get(at).unwrap_or(&placed.replicas).first()?;
         (placed.leader != Some(preferred) && can_lead(layout, Some(placed), preferred)).then(|| (at.clone(), preferred))
     });
-    needed.collect()
+    needed.to_map()
 }
 
 /// Counts the partitions that each live broker leads after `elections`.

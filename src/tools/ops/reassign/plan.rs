@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::layout::Layout;
 use crate::OpsError;
 use logbus_client::At;
+use logbus_model::CollectRows;
 use logbus_planner::{Goal, Limits};
 
 /// A change to one partition's replicas or their order.
@@ -66,7 +67,7 @@ impl Plan {
         match logbus_planner::plan(&layout.snapshot(), goal, &Limits::default()) {
             Ok(plan) => {
                 let wanted = plan.moves.into_iter().map(|(m, _)| ((m.topic, m.partition), m.to));
-                Ok(Plan::between(layout, &wanted.collect()))
+                Ok(Plan::between(layout, &wanted.to_map()))
             }
             Err(logbus_planner::PlanError::NoSuchBroker(id)) => Err(PlanError::NoSuchBroker(id)),
             Err(logbus_planner::PlanError::TooFewBrokers { partition, wanted, usable }) => {
@@ -88,12 +89,12 @@ impl Plan {
 
     /// Returns the target assignment.
     pub fn target(&self) -> BTreeMap<At, Vec<i32>> {
-        self.moves.iter().map(|m| (m.at(), m.to.clone())).collect()
+        self.moves.iter().map(|m| (m.at(), m.to.clone())).to_map()
     }
 
     /// Returns the original assignment, for the undo file.
     pub fn undo(&self) -> BTreeMap<At, Vec<i32>> {
-        self.moves.iter().map(|m| (m.at(), m.from.clone())).collect()
+        self.moves.iter().map(|m| (m.at(), m.from.clone())).to_map()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reassignment progress in bytes: the size of the new replicas compared with the leader's.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ impl Progress {
 
     /// Keeps the earlier sizes of partitions whose brokers did not report this time.
     pub fn remember(&mut self, earlier: &Progress) {
-        let known: BTreeMap<(&str, i32), &PartitionProgress> =
+        let known: HashMap<(&str, i32), &PartitionProgress> =
             earlier.partitions.iter().map(|p| ((p.topic.as_str(), p.partition), p)).collect();
         for now in &mut self.partitions {
             let before = known.get(&(now.topic.as_str(), now.partition));
@@ -65,7 +65,7 @@ impl Progress {
     /// Returns the bytes per second since an earlier snapshot. Partitions that completed in between count with their
     /// remaining bytes.
     pub fn rate_since(&self, earlier: &Progress, elapsed: Duration) -> f64 {
-        let now: BTreeMap<(&str, i32), u64> =
+        let now: HashMap<(&str, i32), u64> =
             self.partitions.iter().map(|p| ((p.topic.as_str(), p.partition), p.done_bytes)).collect();
         let copied = earlier.partitions.iter().map(|p| {
             let has = now.get(&(p.topic.as_str(), p.partition)).copied().unwrap_or(p.total_bytes);
@@ -106,11 +106,11 @@ pub async fn poll(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Prog
         .iter()
         .flat_map(|(at, m)| m.adding.iter().copied().chain(leader(at)).map(|id| (at.clone(), id)))
         .filter(|(_, id)| metadata.brokers.contains_key(id))
-        .collect();
+        .to_set();
     let brokers: BTreeSet<i32> = wanted.iter().map(|(_, id)| *id).to_set();
     let mut found = BTreeMap::new();
     for broker in brokers {
-        let here = wanted.iter().filter(|(_, id)| *id == broker).cloned().collect();
+        let here = wanted.iter().filter(|(_, id)| *id == broker).cloned().to_set();
         match requests::on_disk(cluster, &here).await {
             Ok(sizes) => found.extend(sizes),
             // A reassignment continues while a broker is down, so polling does too.

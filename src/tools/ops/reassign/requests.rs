@@ -99,7 +99,7 @@ pub struct OnDisk {
 /// # Errors
 /// [`crate::OpsError`] if a broker is unreachable or rejects the request.
 pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Result<BTreeMap<(At, i32), OnDisk>> {
-    let mut found: BTreeMap<(At, i32), OnDisk> = replicas.iter().map(|r| (r.clone(), OnDisk::default())).collect();
+    let mut found: BTreeMap<(At, i32), OnDisk> = replicas.iter().map(|r| (r.clone(), OnDisk::default())).to_map();
     let brokers: BTreeSet<i32> = replicas.iter().map(|(_, id)| *id).to_set();
     for id in brokers {
         let here = by_topic(replicas.iter().filter(|(_, on)| *on == id).map(|(at, _)| at));

@@ -41,14 +41,14 @@ pub fn routes(
     current: &BTreeMap<At, Vec<i32>>,
 ) -> BTreeMap<At, Route> {
     let under_way = moving.iter().map(|(at, m)| {
-        let sources = m.replicas.iter().copied().filter(|id| !m.adding.contains(id)).collect();
+        let sources = m.replicas.iter().copied().filter(|id| !m.adding.contains(id)).to_set();
         (at.clone(), Route { sources, destinations: m.adding.iter().copied().to_set() })
     });
-    let mut routes: BTreeMap<At, Route> = under_way.collect();
+    let mut routes: BTreeMap<At, Route> = under_way.to_map();
     for (at, replicas) in wanted {
         let known = routes.get(at).map(|route| route.sources.clone());
-        let sources = known.unwrap_or_else(|| current.get(at).into_iter().flatten().copied().collect());
-        let destinations = replicas.iter().copied().filter(|id| !sources.contains(id)).collect();
+        let sources = known.unwrap_or_else(|| current.get(at).into_iter().flatten().copied().to_set());
+        let destinations = replicas.iter().copied().filter(|id| !sources.contains(id)).to_set();
         routes.insert(at.clone(), Route { sources, destinations });
     }
     routes
@@ -301,11 +301,11 @@ pub async fn remove_throttle(
     topics: &[String],
     dry_run: bool,
 ) -> Result<(Limits, Silent)> {
-    let (mut found, mut failed) = available_limits(cluster).await?;
+    let (mut found, failed) = available_limits(cluster).await?;
     // Naming only brokers leaves topics unchanged, and vice versa.
     let everything = brokers.is_empty() && topics.is_empty();
     found.brokers.retain(|id, _| everything || brokers.contains(id));
-    failed.retain(|id, _| everything || brokers.contains(id));
+    let mut failed = failed.into_iter().filter(|(id, _)| everything || brokers.contains(id)).to_map();
     // Metadata omits a broker that is down, but its throttle still applies when it returns.
     for id in brokers.iter().copied().filter(|id| !found.brokers.contains_key(id)) {
         if let Err(error) = configs::describe(cluster, &[Resource::broker(Some(id))], false).await {
@@ -323,12 +323,10 @@ pub async fn remove_throttle(
             failed.insert(id, error);
         }
     }
-    if found == Limits::default()
-        && let Some((_, error)) = failed.pop_first()
-    {
-        return Err(error);
+    if found != Limits::default() {
+        return Ok((found, failed));
     }
-    Ok((found, failed))
+    failed.into_values().next().map_or(Ok((found, Silent::new())), Err)
 }
 
 /// Lowest adapted rate in bytes per second. A partition that is written faster than the throttle never catches up.

@@ -1,6 +1,6 @@
 //! Replays the events of remote segments, and counts the uploads that did not finish.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use logbus_model::{PartitionId, Uuid};
 use logbus_tiering::{Catalog, Event, RemoteLog, RemotePartition, RemoteSegment, SegmentState};
@@ -38,7 +38,7 @@ struct UploadHistory {
 pub(crate) struct Replay {
     catalog: Catalog,
     segments: usize,
-    uploads: BTreeMap<Key, UploadHistory>,
+    uploads: HashMap<Key, UploadHistory>,
     /// When each broker last finished a copy.
     finished_by: BTreeMap<i32, i64>,
 }

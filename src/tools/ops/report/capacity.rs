@@ -1,7 +1,7 @@
 //! Estimates the capacity that topics need, from measured or given rates. Disk is rate × record size × retention ×
 //! replication factor. Network is the sum of produce, replication and consume traffic.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -255,7 +255,7 @@ fn tiering(topic: &DescribedTopic, load: &Load, logs: &Logs) -> Option<Tiering> 
 /// Returns the total and the free disk space, or `None` if a broker does not report them.
 fn disk_space(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) {
     // A broker's directories may share a disk, so those with the same size and free space count once.
-    let mut seen = BTreeSet::new();
+    let mut seen = HashSet::new();
     let mut sums = (Some(0), Some(0));
     for (id, dirs) in disks {
         let Ok(dirs) = dirs else { return (None, None) };

@@ -1,7 +1,7 @@
 //! Finds topics and groups that appear unused, from what the protocol reports: the last record's timestamp, group
 //! members and their subscriptions, committed offsets, and the last hour of the offsets topic.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -202,7 +202,7 @@ fn doubts(stale: &[Stale], readers: &[Reader], emptied: &BTreeSet<String>) -> Do
     const EMPTIED: &str = "records were deleted, so the time of the last one is unknown";
     const READ: &str = "a consumer has used it within that time";
     let read: BTreeSet<&str> = readers.iter().filter(|reader| reader.was_in_use).flat_map(Reader::topics).to_set();
-    let readers: BTreeMap<&str, &Reader> = readers.iter().map(|reader| (reader.name.as_str(), reader)).to_map();
+    let readers: HashMap<&str, &Reader> = readers.iter().map(|reader| (reader.name.as_str(), reader)).collect();
     let doubt = |one: &Stale| match (one.kind, readers.get(one.name.as_str())) {
         (Kind::Topic, _) if emptied.contains(&one.name) => Some(EMPTIED),
         (Kind::Topic, _) => read.contains(one.name.as_str()).then_some(READ),
@@ -211,7 +211,7 @@ fn doubts(stale: &[Stale], readers: &[Reader], emptied: &BTreeSet<String>) -> Do
             reader.filter(|reader| reader.was_in_use && one.why != StaleReason::TopicsGone).map(|_| READ)
         }
     };
-    stale.iter().filter_map(|one| Some(((one.kind, one.name.clone()), doubt(one)?))).collect()
+    stale.iter().filter_map(|one| Some(((one.kind, one.name.clone()), doubt(one)?))).to_map()
 }
 
 /// Finds the last timestamp of the topics that have no record since `before_ms`, on a cluster that cannot look it up.
@@ -224,7 +224,7 @@ async fn find_last_records(cluster: &Cluster, topics: &mut [ListedTopic], before
     let all = topics.iter().flat_map(|t| (0..).take(t.partitions).map(|p| ((t.name.clone(), p), before_ms)));
     let recent = first_since(all.collect()).await?;
     let mut in_use: BTreeSet<String> =
-        recent.iter().filter(|(_, first)| !first.is_ok_and(|f| f.offset < 0)).map(|(at, _)| at.0.clone()).collect();
+        recent.iter().filter(|(_, first)| !first.is_ok_and(|f| f.offset < 0)).map(|(at, _)| at.0.clone()).to_set();
     // The newest known timestamp of each partition, or -1, and the time since which it has no record.
     let mut ranges: BTreeMap<At, (i64, i64)> =
         recent.into_keys().filter(|(topic, _)| !in_use.contains(topic)).map(|at| (at, (-1, before_ms))).collect();
@@ -362,7 +362,7 @@ fn has_known_subscriptions(group: &DescribedGroup) -> bool {
 }
 
 fn classify(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<Stale> {
-    let known: BTreeMap<&str, &ListedTopic> = topics.iter().map(|t| (t.name.as_str(), t)).to_map();
+    let known: HashMap<&str, &ListedTopic> = topics.iter().map(|t| (t.name.as_str(), t)).collect();
     // A non-empty topic whose last timestamp is unknown may be in use.
     let is_quiet = |topic: &&str| match known.get(topic).map(|topic| &topic.detail) {
         Some(detail) => detail.last_record_ms.map_or(detail.records == Some(0), |ms| ms < before_ms),

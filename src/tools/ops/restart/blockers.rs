@@ -72,7 +72,7 @@ pub(super) fn group(reasons: &[Reason], topics: &[DescribedTopic], voters: usize
 }
 
 fn out_of_sync(mut brokers: Vec<i32>) -> String {
-    brokers.sort_unstable();
+    brokers.sort_rows();
     let ids: Vec<String> = brokers.iter().map(ToString::to_string).collect();
     match ids.as_slice() {
         [] => "there is no spare replica".to_owned(),

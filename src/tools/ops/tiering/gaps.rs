@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinSet;
 
 use super::poller::offsets;
 use crate::Result;
 use crate::log_size::fetch_at;
 use crate::remote_metadata::coverage::ANY_HISTORY;
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
-use logbus_model::{ErrorCode, Offset};
+use logbus_model::{CollectRows, ErrorCode, Offset};
+use logbus_tasks::JoinSet;
 use logbus_tiering::RemoteLog;
 
 /// The most partitions that one poll reads from. Each read may be a request to the bucket.
@@ -64,7 +64,7 @@ pub(super) async fn recheck(cluster: &Cluster, suspected: &BTreeMap<At, Gap>) ->
     let rechecked = |(at, gap): (&At, &Gap)| {
         Some((at.clone(), gap.within(*starts.get(at)?, *local_starts.get(at)?, unreadable.contains(at))))
     };
-    Ok(suspected.iter().filter_map(rechecked).collect())
+    Ok(suspected.iter().filter_map(rechecked).to_map())
 }
 
 /// Returns the partitions with an unconfirmed gap whose leader fails to read it.

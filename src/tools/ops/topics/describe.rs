@@ -249,7 +249,7 @@ async fn by_metadata(cluster: &Cluster, names: &[String]) -> Result<Found> {
         };
         (name, Ok(topic))
     });
-    Ok(topics.collect())
+    Ok(topics.to_map())
 }
 
 /// Returns the partitions of `topics` that have any of the `wanted` problems.

@@ -82,7 +82,7 @@ pub async fn list_with_tiers(cluster: &Cluster, include_internal: bool, detail: 
     let adding = in_sync::adding_replicas(cluster, &metadata).await;
     let shown = metadata.topics.into_values().filter(|t| include_internal || !t.internal);
     let listed = shown.map(|t| {
-        let (detail, remote) = details.remove(&t.name).unwrap_or_default();
+        let (detail, remote) = details.get_mut(&t.name).map(std::mem::take).unwrap_or_default();
         let counts = || t.partitions.iter().map(|p| p.replicas.len());
         let is_moving = t.partitions.iter().any(|p| adding.contains_key(&(t.name.clone(), p.index)));
         let replica_counts = counts().min().zip(counts().max()).filter(|(min, max)| min < max && !is_moving);

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::{Written, rates};
 use crate::Result;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics};
-use logbus_model::{ErrorCode, SortRows as _, TimestampMs};
+use logbus_model::{CollectRows, ErrorCode, SortRows as _, TimestampMs};
 
 /// Maximum time for reading the sample.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -160,7 +160,7 @@ async fn hot_keys(
         .map(|s| ((topic.to_owned(), s.partition), StartAt::BeforeEnd(part(s))))
         .collect();
     let mut remaining: BTreeMap<i32, i64> =
-        shares.iter().map(|s| (s.partition, part(s))).filter(|(_, n)| *n > 0).collect();
+        shares.iter().map(|s| (s.partition, part(s))).filter(|(_, n)| *n > 0).to_map();
     let config = ConsumerConfig { reset: Some(StartAt::Earliest), ..ConsumerConfig::default() };
     let mut consumer = Consumer::assign(cluster.clone(), config, start).await?;
     let mut counts: HashMap<Option<Vec<u8>>, BTreeMap<i32, u64>> = HashMap::new();

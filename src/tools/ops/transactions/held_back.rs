@@ -1,6 +1,6 @@
 //! Finds what blocks `read_committed` consumers: the oldest open transaction of each partition, and its producer.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::Serialize;
 
@@ -64,7 +64,7 @@ pub struct HeldBackReport {
 pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackReport> {
     let mut report = held_back_by_anyone(cluster, partitions).await?;
     // Without a transaction, an entry would look like a hanging one.
-    let unknown: BTreeSet<(&str, i32)> = report.untold.iter().map(|((topic, p), _)| (topic.as_str(), *p)).collect();
+    let unknown: HashSet<(&str, i32)> = report.untold.iter().map(|((topic, p), _)| (topic.as_str(), *p)).collect();
     report.held_back.retain(|held| !unknown.contains(&(held.topic.as_str(), held.partition)));
     Ok(report)
 }
@@ -109,7 +109,7 @@ pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result
     let open = |held: &HeldBack| Some(((held.topic.clone(), held.partition), held.producer.clone()?));
     let open: Vec<(At, Producer)> = report.held_back.iter().filter_map(open).collect();
     let owners = owners(cluster, &open, None, MAX_TIMEOUT_MS).await?;
-    let mut owners: BTreeMap<At, Owner> = open.into_iter().map(|(at, _)| at).zip(owners).collect();
+    let mut owners: HashMap<At, Owner> = open.into_iter().map(|(at, _)| at).zip(owners).collect();
     for held in &mut report.held_back {
         match owners.remove_entry(&(held.topic.clone(), held.partition)) {
             Some((_, Owner::Coordinator(described))) => held.transaction = Some(described),

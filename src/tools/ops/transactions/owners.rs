@@ -3,7 +3,7 @@
 //! A transaction that no coordinator lists is not necessarily hanging. It may have ended between two requests, its
 //! coordinator may be offline, or ACLs may hide its transactional id. Aborting it would then lose data.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::{Described, ListFilter, Producer, describe, describe_producers, list};
 use crate::{Refusal, Result};
@@ -64,7 +64,7 @@ pub(super) async fn owners(
         return Ok(open.iter().map(|(_, producer)| unknown(producer, ErrorCode::UnsupportedVersion, &why)).collect());
     }
     let producer_ids = open.iter().map(|(_, producer)| producer.producer_id).collect();
-    let mut known: BTreeMap<i64, Described> = BTreeMap::new();
+    let mut known: HashMap<i64, Described> = HashMap::new();
     for listed in list(cluster, &ListFilter { producer_ids, ..ListFilter::default() }).await?.whole()? {
         match describe(cluster, &listed.transactional_id).await {
             Ok(described) => drop(known.insert(listed.producer_id, described)),

@@ -1,12 +1,13 @@
 //! Describes the producer state of partitions.
 
 use std::collections::BTreeMap;
+use std::iter::once;
 
 use serde::Serialize;
 
 use crate::{Refusal, Result};
 use logbus_client::{At, Cluster, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
 use logbus_wire::messages::describe_producers::{DescribeProducersRequest, DescribeProducersResponse, TopicRequest};
 
 /// A producer in a partition's producer state.
@@ -41,7 +42,7 @@ pub async fn describe_producers(
 ) -> Result<BTreeMap<At, ProducersOf>> {
     let mut found = BTreeMap::new();
     let by_broker: BTreeMap<i32, Vec<At>> = match broker {
-        Some(id) => BTreeMap::from([(id, partitions.to_vec())]),
+        Some(id) => once((id, partitions.to_vec())).to_map(),
         None => {
             let mut topics: Vec<String> = partitions.iter().map(|(topic, _)| topic.clone()).collect();
             topics.dedup();

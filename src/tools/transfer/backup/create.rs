@@ -187,7 +187,7 @@ async fn run(
         checkpoint_interval,
         manifest,
         snapshot,
-        topics: names.into_iter().map(|name| (name, TopicReport::default())).collect(),
+        topics: names.into_iter().map(|name| (name, TopicReport::default())).to_map(),
         remaining,
         checkpoint_due: None,
     };

@@ -6,7 +6,7 @@
 
 mod retention;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Serialize;
@@ -204,7 +204,7 @@ fn check_not_stopped(stop: &AtomicBool) -> Result<()> {
 }
 
 fn report(manifest: &Manifest, cutoffs: BTreeMap<String, Cutoff>, steps: &[Step], executed: bool) -> PruneReport {
-    let mut totals: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
+    let mut totals: HashMap<&str, (i64, i64)> = HashMap::new();
     for ((topic, _), expired) in steps.iter().flat_map(|step| &step.expired) {
         let (records, bytes) = totals.entry(topic).or_default();
         (*records, *bytes) = (*records + expired.records, *bytes + expired.bytes);

@@ -6,7 +6,7 @@
 //! - Leftovers are listed before the first commit and deleted after it, so they cannot belong to a later writer.
 //! - Where a stopped writer can still create and delete files, no file name is used twice.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -56,7 +56,7 @@ impl Session {
         manifest.writer = Some(self.id.clone());
         let json = manifest.encode().map_err(|e| io_error("write to", &self.place, &e.into()))?;
         self.version = self.place.save_manifest(json, self.version.as_ref())?;
-        let mut listed = BTreeSet::new();
+        let mut listed = HashSet::new();
         for (name, file) in manifest.named_files() {
             if self.existing.insert(name.clone(), 0).is_some_and(|size| size > file.bytes) {
                 self.place.truncate(&name, file.bytes)?;

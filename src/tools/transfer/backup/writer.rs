@@ -5,13 +5,13 @@ use std::io;
 
 use rustix::fs::{FileType, fstat};
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 
 use super::frame::{self, Records};
 use super::io_error;
 use super::manifest::{FileEntry, Manifest};
 use super::session::{OpenFile, Session};
 use logbus_ops::{OpsError, Result};
+use logbus_tasks::JoinHandle;
 
 /// Size at which a new data file starts.
 const MAX_FILE_BYTES: u64 = 1 << 30;
@@ -42,7 +42,7 @@ impl Writer {
     /// Starts the thread, which first saves `manifest`. The data files that it lists are never changed.
     pub(super) fn start(output: Output, manifest: Manifest) -> Writer {
         let (queue, mut messages) = mpsc::channel(QUEUE_LENGTH);
-        let thread = tokio::task::spawn_blocking(move || {
+        let thread = logbus_tasks::spawn_blocking(move || {
             let messages = &mut std::iter::from_fn(|| messages.blocking_recv());
             match output {
                 Output::Stream(out) => write_stream(out, messages).map_err(|e| io_error("write", "the stream", &e)),

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Leaders;
 use logbus_client::{At, ClientError, Isolation, OffsetAt};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
 
 /// Time that a command gives open transactions to end. Kafka Streams commits every 100 ms.
 pub const TRANSACTION_WAIT: Duration = Duration::from_secs(2);
@@ -79,7 +79,7 @@ impl Extents {
                 high_watermark,
             })
         };
-        let mut extents = Extents(partitions.iter().map(|at| (at.clone(), extent(at))).collect());
+        let mut extents = Extents(partitions.iter().map(|at| (at.clone(), extent(at))).to_map());
         extents.wait_for_transactions(leaders, wait).await;
         Ok(extents)
     }
@@ -144,7 +144,7 @@ impl Extents {
 
 impl FromIterator<(At, Extent)> for Extents {
     fn from_iter<I: IntoIterator<Item = (At, Extent)>>(known: I) -> Extents {
-        Extents(known.into_iter().map(|(at, extent)| (at, Ok(extent))).collect())
+        Extents(known.into_iter().map(|(at, extent)| (at, Ok(extent))).to_map())
     }
 }
 

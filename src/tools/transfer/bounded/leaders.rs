@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use logbus_client::{At, ClientError, Cluster, Connection, Isolation, OffsetAt};
-use logbus_model::ErrorCode;
+use logbus_model::{CollectRows, ErrorCode};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 /// The broker's time limit for looking up an offset in tiered storage.
@@ -39,7 +39,7 @@ impl Leaders<'_> {
             Leaders::All(cluster) => {
                 let wanted: Vec<_> = partitions.iter().map(|at| (at.clone(), kind)).collect();
                 let found = cluster.list_offsets(wanted, isolation).await?;
-                found.into_iter().map(|(at, found)| (at, found.map(|found| found.offset))).collect()
+                found.into_iter().map(|(at, found)| (at, found.map(|found| found.offset))).to_map()
             }
             Leaders::One(connection) => {
                 let mut found = BTreeMap::new();

@@ -194,7 +194,7 @@ impl Copier {
         let rewrites_ids = self.options.schemas.as_ref().is_some_and(|schemas| schemas.rewrites_ids());
         let (job, next, foreign) = (Arc::clone(&self.job), self.resume_offsets(), self.state.foreign.clone());
         let source_id = Some(self.state.id.clone()).filter(|id| !id.is_empty());
-        Copied { job, source_id, next, maps: maps.collect(), foreign, rewrites_ids }
+        Copied { job, source_id, next, maps: maps.to_map(), foreign, rewrites_ids }
     }
 
     /// Sets the time at which the source last had no record that the copy lacks, if it is known.
@@ -272,7 +272,7 @@ impl Copier {
             |(index, end): (&i32, &i64)| Some((self.at(*index), self.partitions.get(index)?.tracker.position()..*end));
         let ranges = ends.iter().filter_map(range).collect();
         let id = (!self.state.id.is_empty()).then(|| (self.job.from.clone(), self.state.id.clone()));
-        let positions = self.read_positions().into_iter().map(|(index, position)| (self.at(index), position)).collect();
+        let positions = self.read_positions().into_iter().map(|(index, position)| (self.at(index), position)).to_map();
         let mut reader = SourceReader::new(&self.job.source, ranges, id, positions, CHANGE_HINT).with_whole_batches();
         loop {
             let left =
@@ -367,7 +367,7 @@ impl Copier {
         let partition = self.partition(index);
         let is_expected = partition.new_until.is_some_and(|end| log_start <= end);
         let count = partition.tracker.done().pending_below(log_start);
-        let deleted = Omission::deleted(&BTreeMap::from([(self.at(index), count)]));
+        let deleted = Omission::deleted(&std::iter::once((self.at(index), count)).to_map());
         if is_expected || self.job.keeps_rest {
             self.remarks.deleted.extend(deleted);
             return Ok(());

@@ -354,12 +354,12 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         )));
     }
     let turns = |p: &i32| file.beyond.get(p).map(Vec::as_slice).unwrap_or_default();
-    let done = file.next.iter().map(|(p, next)| (*p, CompletedOffsets::from_run_lengths(*next, turns(p)))).collect();
+    let done = file.next.iter().map(|(p, next)| (*p, CompletedOffsets::from_run_lengths(*next, turns(p)))).to_map();
     Ok(Some(Checkpoint {
         id: file.id,
         done,
         in_flight_limits: file.under_way,
-        ends: by_partition(file.ends).collect(),
+        ends: by_partition(file.ends).to_map(),
         since: file.since,
         source_cluster: file.source_cluster,
         destination: file.destination,
@@ -389,7 +389,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 from: from.to_owned(),
                 id: state.id.clone(),
                 next: state.done.iter().map(|(p, done)| (*p, done.next)).to_map(),
-                beyond: turns.filter(|(_, turns)| !turns.is_empty()).collect(),
+                beyond: turns.filter(|(_, turns)| !turns.is_empty()).to_map(),
                 under_way: state.in_flight_limits.clone(),
                 ends: state.grouped_ends(),
                 since: state.since.clone(),

@@ -227,7 +227,7 @@ async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<St
         }
         unknown.into_iter().for_each(|name| left_out.entry(name).or_default().push(pair.from.clone()));
         pair.destination_partitions = Some(pair.partitions);
-        pair.destination_configs = defaults.clone().into_iter().chain(configs.clone()).collect();
+        pair.destination_configs = defaults.clone().into_iter().chain(configs.clone()).to_map();
         let (partitions, configs) = (i32::try_from(pair.partitions).ok(), configs.into_iter().collect());
         new.push(NewTopic { name: pair.to.clone(), partitions, configs, ..NewTopic::default() });
     }
@@ -279,7 +279,7 @@ impl TopicPair {
         let Some(limit) = limit.filter(|_| preflight::has_policy(&configs, "delete")) else { return Ok(None) };
         let found = self.offsets_from(job, TimestampMs::now().0 - limit).await?;
         Ok(Some(
-            (0..self.partitions as i32).map(|index| (index, found.get(&index).copied().unwrap_or(i64::MAX))).collect(),
+            (0..self.partitions as i32).map(|index| (index, found.get(&index).copied().unwrap_or(i64::MAX))).to_map(),
         ))
     }
 

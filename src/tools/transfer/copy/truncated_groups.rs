@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::offset_metadata::read_position;
 use crate::transfer::{describe_truncations, find_truncations};
 use logbus_client::{At, Cluster};
+use logbus_model::CollectRows;
 use logbus_ops::Result;
 use logbus_ops::groups::translated::SourceOffsets;
 
@@ -18,8 +19,7 @@ pub async fn rewind_truncated(
     let mut reasons = BTreeMap::new();
     for (group, offsets) in &mut offsets.groups {
         let selected = offsets.iter().filter(|(at, _)| is_selected(at));
-        let positions =
-            BTreeMap::from_iter(selected.filter_map(|(at, each)| Some((at.clone(), read_position(&each.metadata)?))));
+        let positions = selected.filter_map(|(at, each)| Some((at.clone(), read_position(&each.metadata)?))).to_map();
         if positions.is_empty() {
             continue;
         }

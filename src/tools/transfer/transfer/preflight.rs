@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use logbus_client::{Cluster, Target};
-use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_model::{CollectRows, ErrorCode, SuggestedCommand};
 use logbus_ops::topics::{DescribedTopic, NewTopic};
 use logbus_ops::{OpsError, Refusal, Result};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -49,13 +49,13 @@ impl SourceConfigs {
         let overrides = topic.portable_overrides();
         let inherited = RECORD_CONFIGS.iter().filter(|name| !overrides.contains_key(**name));
         let inherited =
-            inherited.filter_map(|name| Some(((*name).to_owned(), topic.config(name)?.to_owned()))).collect();
+            inherited.filter_map(|name| Some(((*name).to_owned(), topic.config(name)?.to_owned()))).to_map();
         SourceConfigs { overrides, inherited }
     }
 
     /// Returns the effective values.
     pub fn effective(&self) -> Configs {
-        self.inherited.clone().into_iter().chain(self.overrides.clone()).collect()
+        self.inherited.clone().into_iter().chain(self.overrides.clone()).to_map()
     }
 
     /// Returns the overrides with which a topic keeps the same records on a cluster with these defaults, and the names
@@ -72,7 +72,7 @@ impl SourceConfigs {
 
 /// Returns all effective configs of a described topic.
 pub fn effective(topic: &DescribedTopic) -> Configs {
-    topic.configs.iter().filter_map(|config| Some((config.name.clone(), config.value.clone()?))).collect()
+    topic.configs.iter().filter_map(|config| Some((config.name.clone(), config.value.clone()?))).to_map()
 }
 
 /// Returns whether `cleanup.policy` has this word.
@@ -233,7 +233,7 @@ pub(crate) async fn validate(
         return Ok(Ok(Configs::new()));
     };
     let reported = result.configs.into_iter().flatten().map(|config| (config.name, config.value.unwrap_or_default()));
-    Ok(Refusal::check(result.error_code, result.error_message).map(|()| reported.collect()))
+    Ok(Refusal::check(result.error_code, result.error_message).map(|()| reported.to_map()))
 }
 
 /// Returns the configs that a new topic gets by default, or none if the cluster does not tell.

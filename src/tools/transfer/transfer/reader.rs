@@ -33,7 +33,7 @@ impl SourceReader {
         positions: BTreeMap<At, Position>,
         hint: &'static str,
     ) -> SourceReader {
-        let ids = ids.into_iter().map(|(topic, id)| (topic, (id, None))).collect();
+        let ids = ids.into_iter().map(|(topic, id)| (topic, (id, None))).to_map();
         SourceReader { cluster: cluster.clone(), reader: Reader::new(cluster, ranges), ids, positions, hint }
     }
 

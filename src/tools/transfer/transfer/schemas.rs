@@ -7,7 +7,7 @@ mod register;
 mod subjects;
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -62,7 +62,7 @@ struct State {
     /// The JSON of each subject, as it was last transferred.
     transferred: HashMap<String, String>,
     /// The compatibility level that the source last had for each subject and context, and globally.
-    levels: BTreeMap<Option<String>, Option<String>>,
+    levels: HashMap<Option<String>, Option<String>>,
     /// The versions that the destination lacked, as subject and version.
     missing: BTreeSet<(String, i32)>,
 }

@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::task::JoinSet;
 
 use self::packer::Packer;
 pub(crate) use self::queue::ProducerState;
@@ -19,6 +18,7 @@ use crate::fetch::{Batch, batch_error};
 use logbus_client::{At, ClientError, Cluster, Target};
 use logbus_model::{CollectRows as _, ErrorCode, ProducerEpoch, ProducerId, Sequence, format};
 use logbus_ops::{OpsError, Result};
+use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BatchError, Record};
 use logbus_wire::compression::{Codec, Compression};
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::Batch;
 use super::debounce::{Debounced, Hold};
 use crate::samples::{BrokerStatus, Snapshot};
+use logbus_model::CollectRows;
 
 /// Time for which an unreachable broker must respond again.
 const REACHABLE_HOLD_MS: i64 = 5_000;
@@ -22,7 +23,7 @@ impl Nodes {
     pub(super) fn update(&mut self, now: &Snapshot, batch: &mut Batch) {
         // The first response is not a change.
         if self.brokers.is_empty() {
-            self.brokers = now.brokers.iter().map(|b| (b.id, Debounced::new(Some(b.standing)))).collect();
+            self.brokers = now.brokers.iter().map(|b| (b.id, Debounced::new(Some(b.standing)))).to_map();
             (self.has_controller, self.controller) = (Debounced::new(now.leaderless.is_none()), now.controller);
             return;
         }

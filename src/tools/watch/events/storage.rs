@@ -43,7 +43,8 @@ impl Storage {
                 state.interrupt();
             }
         }
-        self.0.retain(|_, (_, seen_at)| batch.at - *seen_at < FORGET_AFTER_MS);
+        let known = std::mem::take(&mut self.0).into_iter();
+        self.0 = known.filter(|(_, (_, seen_at))| batch.at - *seen_at < FORGET_AFTER_MS).to_map();
         batch.push_many(true, "problems began", started);
         batch.push_many(false, "problems ended", ended);
     }

@@ -3,7 +3,7 @@
 //! A failed request keeps the last response, so a change during an outage is found afterwards. A denied request drops
 //! it, so nothing is compared with what the principal may no longer see.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -29,7 +29,7 @@ pub(crate) struct InventoryPoller {
     pub(crate) known: Inventory,
     /// Topics that left the metadata for an unknown reason.
     pub(crate) vanished: BTreeSet<String>,
-    absent_since: BTreeMap<String, Instant>,
+    absent_since: HashMap<String, Instant>,
     distinct_configs: HashSet<Arc<Configs>>,
     next_topic: usize,
     next_broker: usize,

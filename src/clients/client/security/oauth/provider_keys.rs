@@ -63,7 +63,7 @@ pub(super) async fn create_validator_for_url(
         let pause = checker.wait().unwrap_or_default().unsigned_abs();
         tokio::time::sleep(Duration::from_millis(pause).min(MAX_BACKOFF)).await;
     }
-    tokio::spawn(refresh_keys(http, Arc::downgrade(&checker), woken, log));
+    logbus_tasks::spawn(refresh_keys(http, Arc::downgrade(&checker), woken, log));
     Ok(checker)
 }
 

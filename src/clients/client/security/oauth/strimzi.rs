@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use logbus_config::system_property;
 use logbus_credentials::oauth::request::{self, Form};
+use logbus_model::CollectRows;
 
 use super::endpoint::{Endpoint, TokenFormat, login_configs};
 use super::grant::Grant;
@@ -58,7 +59,7 @@ impl Options {
             let outside = property(&name).or_else(|| variable(&name.to_ascii_uppercase().replace('.', "_")));
             outside.or_else(|| variable(&name)).or_else(|| module.option(&name).map(str::to_owned))
         };
-        Options(OPTIONS.iter().filter_map(|name| Some((*name, value(name).filter(|text| !text.is_empty())?))).collect())
+        Options(OPTIONS.iter().filter_map(|name| Some((*name, value(name).filter(|text| !text.is_empty())?))).to_map())
     }
 
     fn get(&self, name: &str) -> Option<&str> {
@@ -93,7 +94,7 @@ impl Options {
             seconds.map(|seconds| (seconds * 1000).to_string()).or_else(|| settings.get(name).map(str::to_owned))
         };
         let trust = self.0.iter().filter(|(name, _)| name.starts_with("ssl."));
-        let trust = trust.map(|(name, value)| ((*name).to_owned(), value.clone())).collect();
+        let trust = trust.map(|(name, value)| ((*name).to_owned(), value.clone())).to_map();
         let http = Http::new(TOKEN_URI, url, &get, &trust)?;
         let grant = Grant::Strimzi(self.request().map_err(missing)?);
         Endpoint::new(

@@ -14,7 +14,7 @@ use logbus_aws::{Config, Host, Location, Pending, Provider, Request};
 use logbus_config::system_property;
 use logbus_credentials::aws::{AwsKey, CredentialSource, Identity, Profiles, Sources, bearer_token, payload};
 use logbus_credentials::oauth::Renewal;
-use logbus_model::TimestampMs;
+use logbus_model::{CollectRows, TimestampMs};
 
 /// The user agent, sent where Amazon's library sends its own.
 const USER_AGENT: &str = concat!("logbus/", env!("CARGO_PKG_VERSION"));
@@ -131,7 +131,7 @@ impl Host for ThisMachine {
                 [("ssl.truststore.type".to_owned(), "PEM".to_owned()), ("ssl.truststore.location".to_owned(), path)]
             });
             let origin = request.url().origin().ascii_serialization();
-            let http = Http::new("endpoint", &origin, &|_| None, &trust.collect()).map_err(|e| e.to_string())?;
+            let http = Http::new("endpoint", &origin, &|_| None, &trust.to_map()).map_err(|e| e.to_string())?;
             let http = if location == Location::Local { http.local() } else { http };
             let response = http.execute(request).await.map_err(|error| format!("{origin}: {}", error.message))?;
             Ok((response.status, response.body))

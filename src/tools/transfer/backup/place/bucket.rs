@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
 
 use super::super::io_error;
 use super::blocking::{self, wait};
@@ -18,7 +17,9 @@ use super::lease::Lease;
 use super::{Listing, MANIFEST, NewFile, Place};
 use logbus_bucket::{Bucket, BucketError, BucketErrorKind, Upload, Version};
 use logbus_client::ClientError;
+use logbus_model::CollectRows;
 use logbus_ops::{OpsError, Result};
+use logbus_tasks::JoinHandle;
 
 const MAX_MANIFEST_BYTES: u64 = 1 << 30;
 const READ_BYTES: u64 = 4 << 20;
@@ -79,7 +80,7 @@ impl Place for BucketPlace {
 
     fn list(&self) -> Result<Listing> {
         let objects = wait(&self.runtime, self.bucket.list("")).map_err(|e| bucket_error(&e))?;
-        Ok(objects.into_iter().map(|object| (object.key, object.size)).collect())
+        Ok(objects.into_iter().map(|object| (object.key, object.size)).to_map())
     }
 
     fn read_manifest(&self) -> Result<Option<(Bytes, Option<Version>)>> {
@@ -155,7 +156,9 @@ impl Read for Download {
                 let range = self.unrequested.start..self.unrequested.end.min(self.unrequested.start + READ_BYTES);
                 self.unrequested.start = range.end;
                 let (bucket, key) = (self.bucket.clone(), self.key.clone());
-                self.in_flight.push_back(self.runtime.spawn(async move { bucket.get_range(&key, range).await }));
+                self.in_flight.push_back(logbus_tasks::spawn_on(&self.runtime, async move {
+                    bucket.get_range(&key, range).await
+                }));
             }
             let Some(next) = self.in_flight.pop_front() else { return Ok(0) };
             self.current = wait(&self.runtime, next)?.map_err(io::Error::other)?;

@@ -10,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::blocking::wait;
@@ -18,6 +17,7 @@ use super::bucket::{CLEANUP_TIMEOUT, bucket_error};
 use super::{LOCK, in_use};
 use logbus_bucket::{Bucket, BucketError, BucketErrorKind, Version};
 use logbus_ops::{OpsError, Result};
+use logbus_tasks::JoinHandle;
 
 /// Time without a renewal after which the holder counts as dead.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(15);
@@ -42,7 +42,7 @@ impl Lease {
             _ => bucket_error(&error),
         })?;
         let (release, released) = oneshot::channel();
-        let renewals = tokio::spawn(holder.renew(expiry / RENEWALS_PER_TIMEOUT, released));
+        let renewals = logbus_tasks::spawn(holder.renew(expiry / RENEWALS_PER_TIMEOUT, released));
         let lease = Lease { runtime: Handle::current(), release: Some(release), renewals };
         if is_conditional {
             return Ok(lease);

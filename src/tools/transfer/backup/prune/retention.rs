@@ -7,6 +7,7 @@ use super::super::manifest::{FileEntry, Manifest};
 use super::PruneOptions;
 use crate::transfer::preflight::{has_policy, limit};
 use logbus_client::At;
+use logbus_model::CollectRows;
 
 /// The time before which the records of a topic expire.
 #[derive(Debug, PartialEq, Eq)]
@@ -53,7 +54,7 @@ pub(super) struct Expiry {
 impl Expiry {
     pub(super) fn new(cutoffs: &BTreeMap<String, Cutoff>) -> Expiry {
         let before_ms = cutoffs.iter().filter_map(|(topic, cutoff)| Some((topic.clone(), cutoff.before_ms?)));
-        Expiry { before_ms: before_ms.collect(), kept: BTreeSet::new() }
+        Expiry { before_ms: before_ms.to_map(), kept: BTreeSet::new() }
     }
 
     /// Returns whether a file may have an expired batch.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::super::manifest::{Manifest, StoredAcl};
 use super::RestoreOptions;
 use logbus_client::Cluster;
+use logbus_model::CollectRows;
 use logbus_model::plural;
 use logbus_ops::acls::{self, Acl, Filter, Pattern, PatternType, ResourceType};
 use logbus_ops::cluster::Side;
@@ -38,7 +39,7 @@ pub(super) async fn plan(
         return Ok(wanted);
     }
     match acls::list(cluster, Side::Brokers, &Filter::default()).await {
-        Ok(existing) => Ok(missing(&stored, &resources, is_whole_cluster, &existing.into_iter().collect())),
+        Ok(existing) => Ok(missing(&stored, &resources, is_whole_cluster, &existing.into_iter().to_set())),
         Err(OpsError::Client(e)) if !e.is_unreachable() => {
             Err(OpsError::blocked(format!("cannot restore {}: {e}", plural(wanted.len(), "ACL")), SKIP_HINT))
         }

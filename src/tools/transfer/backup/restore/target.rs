@@ -1,6 +1,6 @@
 //! The topics that a restore writes to: whether they exist, and whether their records are from this backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::super::manifest::{Manifest, Topic};
 use super::configs::{self, LOADING_MARKER};
@@ -59,7 +59,7 @@ pub(super) async fn inspect(
 ) -> Result<BTreeMap<String, TargetTopic>> {
     let names: Vec<String> = pairs.iter().map(|(_, name)| name.clone()).collect();
     let described = topics::describe(cluster, Some(&names), PARTITIONS_PER_REQUEST).await?;
-    let mut described: BTreeMap<_, _> = described.into_iter().to_map();
+    let mut described: HashMap<_, _> = described.into_iter().collect();
     let mut targets = BTreeMap::new();
     for (from, name) in pairs {
         let stored = &manifest.topics[from];
@@ -127,7 +127,7 @@ async fn validate_creation(cluster: &Cluster, topic: &NewTopic, configs: &Config
         Ok(reported) => reported,
         Err(refusal) => return Err(creation_error(cluster, topic, configs, hints.error(&topic.name, refusal)).await),
     };
-    Ok(configs.clone().into_iter().chain(reported).collect())
+    Ok(configs.clone().into_iter().chain(reported).to_map())
 }
 
 /// Returns `error`, with a better hint if tiered storage is the only obstacle. The config is not dropped silently,

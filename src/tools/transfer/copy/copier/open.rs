@@ -123,7 +123,7 @@ impl Copier {
             let count = unchanged(&job.destination, &destination, "destination").await?.partitions.len();
             has_grown = count > self.partition_count(&destination.topic);
             let written = self.state.written.iter().map(|(index, end)| ((destination.topic.clone(), *index), *end));
-            refuse_truncations("in the destination, ", &find_truncations(&job.destination, &written.collect()).await?)?;
+            refuse_truncations("in the destination, ", &find_truncations(&job.destination, &written.to_map()).await?)?;
         }
         let added: Vec<i32> = self.chosen(&topic).into_iter().filter(|p| !self.partitions.contains_key(p)).collect();
         if (added.is_empty() && !has_grown) || self.recovery.is_some() {
@@ -221,7 +221,7 @@ impl Copier {
         let source = TopicIdentity { cluster: self.state.source_cluster.clone(), topic: self.job.from.clone(), id };
         let topic = unchanged(&self.job.source, &source, "source").await?;
         let read = self.read_positions().into_iter().map(|(index, position)| (self.at(index), position));
-        refuse_truncations("", &find_truncations(&self.job.source, &read.collect()).await?)?;
+        refuse_truncations("", &find_truncations(&self.job.source, &read.to_map()).await?)?;
         Ok(topic)
     }
 
@@ -233,14 +233,14 @@ impl Copier {
         };
         let is_chosen =
             |(index, _): &(&i32, &CompletedOffsets)| self.job.partitions.as_ref().is_none_or(|p| p.contains(index));
-        let read = state.done.iter().filter(is_chosen).map(position).collect();
+        let read = state.done.iter().filter(is_chosen).map(position).to_map();
         let truncations = find_truncations(&self.job.source, &read).await?;
         if !truncations.is_empty() && !self.job.keeps_rest {
             self.accept_gap(format!("{} after its records were copied", describe_truncations(&truncations)))?;
         }
-        state.truncate_to(&truncations.into_iter().map(|(at, end)| (at.1, end)).collect());
+        state.truncate_to(&truncations.into_iter().map(|(at, end)| (at.1, end)).to_map());
         let Some(topic) = self.mirror_topic() else { return Ok(()) };
-        let written = state.written.iter().map(|(index, end)| ((topic.to_owned(), *index), *end)).collect();
+        let written = state.written.iter().map(|(index, end)| ((topic.to_owned(), *index), *end)).to_map();
         let truncations = find_truncations(&self.job.destination, &written).await?;
         if !truncations.is_empty() {
             self.accept_gap(format!("in the destination, {}", describe_truncations(&truncations)))?;
