@@ -1,14 +1,18 @@
 //! The building blocks of a message: versioned fields, and the encoding of each value type. `macros` declares messages
-//! from them.
+//! from them, and `table` encodes any message through its `view`.
 
 mod macros;
+pub(crate) mod table;
+#[cfg(test)]
+mod tests;
+pub(crate) mod view;
 
 use bytes::Bytes;
 use serde_json::Value;
 
-pub(crate) use self::macros::{api, default, field, message, structs};
+pub(crate) use self::macros::{api, codec, default, field, message, structs};
 pub use super::api::NEVER_FLEXIBLE;
-use super::codec::{DecodeError, Put, Reader, Writer};
+use crate::codec::{DecodeError, Put, Reader, Writer};
 use logbus_model::{Uuid, base64_encode};
 
 /// A range of versions; the upper end is open when it is `i16::MAX`.
@@ -333,29 +337,6 @@ pub(crate) fn read_tagged(
 #[inline(never)]
 fn json_array(len: usize, item: &dyn Fn(usize) -> Value) -> Value {
     Value::Array((0..len).map(item).collect())
-}
-
-/// Adds a field to a JSON object.
-#[inline(never)]
-pub(crate) fn put_json(map: &mut serde_json::Map<String, Value>, name: &str, value: &impl Wire, ctx: Ctx) {
-    map.insert(camel(name), value.json(ctx));
-}
-
-/// Converts a field name to its JSON form: `throttle_time_ms` becomes `throttleTimeMs`.
-pub(crate) fn camel(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
-    let mut upper = false;
-    for c in name.trim_end_matches('_').chars() {
-        if c == '_' {
-            upper = true;
-        } else if upper {
-            text.extend(c.to_uppercase());
-            upper = false;
-        } else {
-            text.push(c);
-        }
-    }
-    text
 }
 
 /// A top-level message: a request, a response, a header or a persisted record.

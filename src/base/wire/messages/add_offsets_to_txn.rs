@@ -1,6 +1,6 @@
 //! AddOffsetsToTxn, API key 25.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     AddOffsetsToTxnRequest versions 0-4 flexible 3;

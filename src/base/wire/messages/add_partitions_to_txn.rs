@@ -1,6 +1,6 @@
 //! AddPartitionsToTxn, API key 24.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     AddPartitionsToTxnRequest versions 0-5 flexible 3;

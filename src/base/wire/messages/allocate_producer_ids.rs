@@ -1,6 +1,6 @@
 //! AllocateProducerIds, API key 67.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     AllocateProducerIdsRequest versions 0-0 flexible 0;

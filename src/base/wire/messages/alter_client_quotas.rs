@@ -1,6 +1,6 @@
 //! AlterClientQuotas, API key 49.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     AlterClientQuotasRequest versions 0-1 flexible 1;

@@ -1,6 +1,6 @@
 //! AlterConfigs, API key 33.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     AlterConfigsRequest versions 0-2 flexible 2;

@@ -1,6 +1,6 @@
 //! AlterPartitionReassignments, API key 45.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     AlterPartitionReassignmentsRequest versions 0-1 flexible 0;

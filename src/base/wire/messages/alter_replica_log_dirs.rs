@@ -1,6 +1,6 @@
 //! AlterReplicaLogDirs, API key 34.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     AlterReplicaLogDirsRequest versions 1-2 flexible 2;

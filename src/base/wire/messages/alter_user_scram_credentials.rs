@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     AlterUserScramCredentialsRequest versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! ApiVersions, API key 18.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     ApiVersionsRequest versions 0-5 flexible 3;

@@ -1,6 +1,6 @@
 //! CreateAcls, API key 30.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     CreateAclsRequest versions 1-3 flexible 2;

@@ -1,6 +1,6 @@
 //! CreatePartitions, API key 37.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     CreatePartitionsRequest versions 0-3 flexible 2;

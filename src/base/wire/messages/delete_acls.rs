@@ -1,6 +1,6 @@
 //! DeleteAcls, API key 31.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DeleteAclsRequest versions 1-3 flexible 2;

@@ -1,6 +1,6 @@
 //! DeleteGroups, API key 42.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DeleteGroupsRequest versions 0-3 flexible 2;

@@ -1,6 +1,6 @@
 //! DeleteRecords, API key 21.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DeleteRecordsRequest versions 0-2 flexible 2;

@@ -1,6 +1,6 @@
 //! DeleteTopics, API key 20.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {

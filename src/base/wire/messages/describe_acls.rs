@@ -1,6 +1,6 @@
 //! DescribeAcls, API key 29.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeAclsRequest versions 1-3 flexible 2;

@@ -1,6 +1,6 @@
 //! DescribeClientQuotas, API key 48.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeClientQuotasRequest versions 0-1 flexible 1;

@@ -1,6 +1,6 @@
 //! DescribeCluster, API key 60.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeClusterRequest versions 0-2 flexible 0;

@@ -1,6 +1,6 @@
 //! DescribeConfigs, API key 32.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeConfigsRequest versions 1-4 flexible 4;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeDelegationTokenRequest versions 1-3 flexible 2;

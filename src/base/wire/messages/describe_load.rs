@@ -4,7 +4,7 @@
 //! Kafka has no API for them. It skips the unknown tag, and its response has none.
 
 use super::describe_cluster::DescribeClusterBroker;
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeLoadRequest versions 0-2 flexible 0;

@@ -1,9 +1,9 @@
 //! DescribeLogDirs, API key 35.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
-    DescribeLogDirsRequest versions 1-5 flexible 2;
+    DescribeLogDirsRequest versions 1-5 flexible 2 hot;
     DescribeLogDirsRequest {
         topics: Option<Vec<DescribableLogDirTopic>> [0+; null 0+] = Some(Vec::new()),
     }
@@ -14,7 +14,7 @@ message! {
 }
 
 message! {
-    DescribeLogDirsResponse versions 1-5 flexible 2;
+    DescribeLogDirsResponse versions 1-5 flexible 2 hot;
     DescribeLogDirsResponse {
         throttle_time_ms: i32,
         error_code: i16 [3+],

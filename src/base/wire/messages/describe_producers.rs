@@ -1,6 +1,6 @@
 //! DescribeProducers, API key 61.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeProducersRequest versions 0-0 flexible 0;

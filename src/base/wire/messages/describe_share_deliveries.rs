@@ -5,7 +5,7 @@
 use super::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponseGroup,
 };
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeShareDeliveriesRequest versions 0-1 flexible 0;

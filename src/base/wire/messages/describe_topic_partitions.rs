@@ -1,10 +1,10 @@
 //! DescribeTopicPartitions, API key 75.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {
-    DescribeTopicPartitionsRequest versions 0-0 flexible 0;
+    DescribeTopicPartitionsRequest versions 0-0 flexible 0 hot;
     DescribeTopicPartitionsRequest {
         topics: Vec<TopicRequest>,
         response_partition_limit: i32 = 2000,
@@ -20,7 +20,7 @@ message! {
 }
 
 message! {
-    DescribeTopicPartitionsResponse versions 0-0 flexible 0;
+    DescribeTopicPartitionsResponse versions 0-0 flexible 0 hot;
     DescribeTopicPartitionsResponse {
         throttle_time_ms: i32,
         topics: Vec<DescribeTopicPartitionsResponseTopic>,

@@ -1,6 +1,6 @@
 //! DescribeTransactions, API key 65.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeTransactionsRequest versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! DescribeUserScramCredentials, API key 50.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     DescribeUserScramCredentialsRequest versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! ElectLeaders, API key 43.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     ElectLeadersRequest versions 0-2 flexible 2;

@@ -1,6 +1,6 @@
 //! EndTxn, API key 26.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     EndTxnRequest versions 0-5 flexible 3;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     ExpireDelegationTokenRequest versions 1-2 flexible 2;

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {
-    FetchRequest versions 4-18 flexible 12;
+    FetchRequest versions 4-18 flexible 12 hot;
     FetchRequest {
         cluster_id: Option<String> [12+; null 12+; tag 0 12+],
         replica_id: i32 [0-14] = -1,
@@ -48,7 +48,7 @@ message! {
 }
 
 message! {
-    FetchResponse versions 4-18 flexible 12;
+    FetchResponse versions 4-18 flexible 12 hot;
     FetchResponse {
         throttle_time_ms: i32 [1+],
         error_code: i16 [7+],

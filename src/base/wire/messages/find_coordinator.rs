@@ -1,6 +1,6 @@
 //! FindCoordinator, API key 10.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     FindCoordinatorRequest versions 0-6 flexible 3;

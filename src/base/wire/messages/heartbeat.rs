@@ -1,9 +1,9 @@
 //! Heartbeat, API key 12.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
-    HeartbeatRequest versions 0-4 flexible 4;
+    HeartbeatRequest versions 0-4 flexible 4 hot;
     HeartbeatRequest {
         group_id: String,
         generation_id: i32,
@@ -13,7 +13,7 @@ message! {
 }
 
 message! {
-    HeartbeatResponse versions 0-4 flexible 4;
+    HeartbeatResponse versions 0-4 flexible 4 hot;
     HeartbeatResponse {
         throttle_time_ms: i32 [1+],
         error_code: i16,

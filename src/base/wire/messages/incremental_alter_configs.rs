@@ -1,6 +1,6 @@
 //! IncrementalAlterConfigs, API key 44.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     IncrementalAlterConfigsRequest versions 0-1 flexible 1;

@@ -1,6 +1,6 @@
 //! InitProducerId, API key 22.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     InitProducerIdRequest versions 0-6 flexible 2;

@@ -1,6 +1,6 @@
 //! LeaveGroup, API key 13.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     LeaveGroupRequest versions 0-5 flexible 4;

@@ -1,6 +1,6 @@
 //! ListConfigResources, API key 74.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     ListConfigResourcesRequest versions 0-1 flexible 0;

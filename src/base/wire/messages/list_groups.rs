@@ -1,6 +1,6 @@
 //! ListGroups, API key 16.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     ListGroupsRequest versions 0-5 flexible 3;

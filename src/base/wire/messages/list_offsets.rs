@@ -1,9 +1,9 @@
 //! ListOffsets, API key 2.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
-    ListOffsetsRequest versions 1-11 flexible 6;
+    ListOffsetsRequest versions 1-11 flexible 6 hot;
     ListOffsetsRequest {
         replica_id: i32,
         isolation_level: i8 [2+],
@@ -22,7 +22,7 @@ message! {
 }
 
 message! {
-    ListOffsetsResponse versions 1-11 flexible 6;
+    ListOffsetsResponse versions 1-11 flexible 6 hot;
     ListOffsetsResponse {
         throttle_time_ms: i32 [2+],
         topics: Vec<ListOffsetsTopicResponse>,

@@ -1,6 +1,6 @@
 //! ListPartitionReassignments, API key 46.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     ListPartitionReassignmentsRequest versions 0-0 flexible 0;

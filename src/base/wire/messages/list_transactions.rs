@@ -1,6 +1,6 @@
 //! ListTransactions, API key 66.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     ListTransactionsRequest versions 0-2 flexible 0;

@@ -1,10 +1,10 @@
 //! Metadata, API key 3.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {
-    MetadataRequest versions 0-13 flexible 9;
+    MetadataRequest versions 0-13 flexible 9 hot;
     MetadataRequest {
         topics: Option<Vec<MetadataRequestTopic>> [0+; null 1+] = Some(Vec::new()),
         allow_auto_topic_creation: bool [4+] = true,
@@ -18,7 +18,7 @@ message! {
 }
 
 message! {
-    MetadataResponse versions 0-13 flexible 9;
+    MetadataResponse versions 0-13 flexible 9 hot;
     MetadataResponse {
         throttle_time_ms: i32 [3+],
         brokers: Vec<MetadataResponseBroker>,

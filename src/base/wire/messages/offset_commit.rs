@@ -1,10 +1,10 @@
 //! OffsetCommit, API key 8.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {
-    OffsetCommitRequest versions 2-10 flexible 8;
+    OffsetCommitRequest versions 2-10 flexible 8 hot;
     OffsetCommitRequest {
         group_id: String,
         generation_id_or_member_epoch: i32 [1+] = -1,
@@ -27,7 +27,7 @@ message! {
 }
 
 message! {
-    OffsetCommitResponse versions 2-10 flexible 8;
+    OffsetCommitResponse versions 2-10 flexible 8 hot;
     OffsetCommitResponse {
         throttle_time_ms: i32 [3+],
         topics: Vec<OffsetCommitResponseTopic>,

@@ -1,6 +1,6 @@
 //! OffsetDelete, API key 47.
 
-use crate::schema::{NEVER_FLEXIBLE, api, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, api, message};
 
 message! {
     OffsetDeleteRequest versions 0-0 flexible NEVER_FLEXIBLE;

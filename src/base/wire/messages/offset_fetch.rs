@@ -1,10 +1,10 @@
 //! OffsetFetch, API key 9.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {
-    OffsetFetchRequest versions 1-10 flexible 6;
+    OffsetFetchRequest versions 1-10 flexible 6 hot;
     OffsetFetchRequest {
         group_id: String [0-7],
         topics: Option<Vec<OffsetFetchRequestTopic>> [0-7; null 2-7] = Some(Vec::new()),
@@ -29,7 +29,7 @@ message! {
 }
 
 message! {
-    OffsetFetchResponse versions 1-10 flexible 6;
+    OffsetFetchResponse versions 1-10 flexible 6 hot;
     OffsetFetchResponse {
         throttle_time_ms: i32 [3+],
         topics: Vec<OffsetFetchResponseTopic> [0-7],

@@ -1,6 +1,6 @@
 //! OffsetForLeaderEpoch, API key 23.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     OffsetForLeaderEpochRequest versions 2-4 flexible 4;

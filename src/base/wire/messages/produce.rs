@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {
-    ProduceRequest versions 3-13 flexible 9;
+    ProduceRequest versions 3-13 flexible 9 hot;
     ProduceRequest {
         transactional_id: Option<String> [3+; null 3+],
         acks: i16,
@@ -25,7 +25,7 @@ message! {
 }
 
 message! {
-    ProduceResponse versions 3-13 flexible 9;
+    ProduceResponse versions 3-13 flexible 9 hot;
     ProduceResponse {
         responses: Vec<TopicProduceResponse>,
         throttle_time_ms: i32 [1+],

@@ -1,6 +1,6 @@
 //! ReadShareGroupState, API key 84.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     SaslAuthenticateRequest versions 0-2 flexible 2;

@@ -1,6 +1,6 @@
 //! SaslHandshake, API key 17.
 
-use crate::schema::{NEVER_FLEXIBLE, api, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, api, message};
 
 message! {
     SaslHandshakeRequest versions 0-1 flexible NEVER_FLEXIBLE;

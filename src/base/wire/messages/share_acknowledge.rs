@@ -1,10 +1,10 @@
 //! ShareAcknowledge, API key 79.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {
-    ShareAcknowledgeRequest versions 1-2 flexible 0;
+    ShareAcknowledgeRequest versions 1-2 flexible 0 hot;
     ShareAcknowledgeRequest {
         group_id: Option<String> [0+; null 0+],
         member_id: Option<String> [0+; null 0+] = Some(String::new()),
@@ -28,7 +28,7 @@ message! {
 }
 
 message! {
-    ShareAcknowledgeResponse versions 1-2 flexible 0;
+    ShareAcknowledgeResponse versions 1-2 flexible 0 hot;
     ShareAcknowledgeResponse {
         throttle_time_ms: i32,
         error_code: i16,

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 use logbus_model::Uuid;
 
 message! {
-    ShareFetchRequest versions 1-2 flexible 0;
+    ShareFetchRequest versions 1-2 flexible 0 hot;
     ShareFetchRequest {
         group_id: Option<String> [0+; null 0+],
         member_id: Option<String> [0+; null 0+] = Some(String::new()),
@@ -41,7 +41,7 @@ message! {
 }
 
 message! {
-    ShareFetchResponse versions 1-2 flexible 0;
+    ShareFetchResponse versions 1-2 flexible 0 hot;
     ShareFetchResponse {
         throttle_time_ms: i32,
         error_code: i16,

@@ -1,6 +1,6 @@
 //! StreamsGroupDescribe, API key 89.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     StreamsGroupDescribeRequest versions 0-1 flexible 0;

@@ -1,6 +1,6 @@
 //! StreamsGroupHeartbeat, API key 88.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     StreamsGroupHeartbeatRequest versions 0-1 flexible 0;

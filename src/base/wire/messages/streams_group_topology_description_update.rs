@@ -1,6 +1,6 @@
 //! StreamsGroupTopologyDescriptionUpdate, API key 93.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     StreamsGroupTopologyDescriptionUpdateRequest versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! UnregisterBroker, API key 64.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     UnregisterBrokerRequest versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! UnregisterController, API key 94.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     UnregisterControllerRequest versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! UpdateFeatures, API key 57.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     UpdateFeaturesRequest versions 0-2 flexible 0;

@@ -1,6 +1,6 @@
 //! WriteTxnMarkers, API key 27.
 
-use crate::schema::{api, default, field, message, structs};
+use crate::schema::{api, message};
 
 message! {
     WriteTxnMarkersRequest versions 1-2 flexible 1;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::schema::{NEVER_FLEXIBLE, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, message};
 
 message! {
     ConsumerProtocolAssignment versions 0-3 flexible NEVER_FLEXIBLE;

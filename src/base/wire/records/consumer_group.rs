@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::schema::{NEVER_FLEXIBLE, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, message};
 use logbus_model::Uuid;
 
 message! {

@@ -1,6 +1,6 @@
 //! Values of control records.
 
-use crate::schema::{NEVER_FLEXIBLE, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, message};
 use logbus_model::Uuid;
 
 message! {

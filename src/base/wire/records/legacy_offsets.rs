@@ -1,6 +1,6 @@
 //! The offset commit value of clients that set an explicit retention.
 
-use crate::schema::{NEVER_FLEXIBLE, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, message};
 
 message! {
     LegacyOffsetCommitValue versions 0-0 flexible NEVER_FLEXIBLE;

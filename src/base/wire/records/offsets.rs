@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use crate::schema::{NEVER_FLEXIBLE, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, message};
 use logbus_model::Uuid;
 
 message! {
-    OffsetCommitKey versions 0-0 flexible NEVER_FLEXIBLE;
+    OffsetCommitKey versions 0-0 flexible NEVER_FLEXIBLE hot;
     OffsetCommitKey {
         group: String,
         topic: String,
@@ -15,7 +15,7 @@ message! {
 }
 
 message! {
-    OffsetCommitValue versions 0-4 flexible 4;
+    OffsetCommitValue versions 0-4 flexible 4 hot;
     OffsetCommitValue {
         offset: i64,
         leader_epoch: i32 [3+] = -1,

@@ -1,6 +1,6 @@
 //! The `quorum-state` file.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

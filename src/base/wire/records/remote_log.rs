@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

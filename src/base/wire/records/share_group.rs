@@ -1,6 +1,6 @@
 //! Records of `__consumer_offsets` that share groups write, and those of `__share_group_state` (KIP-932).
 
-use crate::schema::{NEVER_FLEXIBLE, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, message};
 use logbus_model::Uuid;
 
 message! {

@@ -1,6 +1,6 @@
 //! Records of `__consumer_offsets` that streams groups write (KIP-1071).
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     StreamsGroupMetadataValue versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! Records of `__transaction_state`.
 
-use crate::schema::{NEVER_FLEXIBLE, default, field, message, structs};
+use crate::schema::{NEVER_FLEXIBLE, message};
 
 message! {
     TransactionLogKey versions 0-0 flexible NEVER_FLEXIBLE;

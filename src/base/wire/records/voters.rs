@@ -1,6 +1,6 @@
 //! The voter set as a control record (KIP-853).
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

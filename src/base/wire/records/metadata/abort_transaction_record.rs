@@ -1,6 +1,6 @@
 //! AbortTransactionRecord, metadata record type 25.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     AbortTransactionRecord versions 0-0 flexible 0;

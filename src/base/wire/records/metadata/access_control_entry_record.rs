@@ -1,6 +1,6 @@
 //! AccessControlEntryRecord, metadata record type 18.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

@@ -1,6 +1,6 @@
 //! BeginTransactionRecord, metadata record type 23.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     BeginTransactionRecord versions 0-0 flexible 0;

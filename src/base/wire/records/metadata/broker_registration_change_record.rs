@@ -1,6 +1,6 @@
 //! BrokerRegistrationChangeRecord, metadata record type 17.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

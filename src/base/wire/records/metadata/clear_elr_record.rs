@@ -1,6 +1,6 @@
 //! ClearElrRecord, metadata record type 28.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     ClearElrRecord versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! ClientQuotaRecord, metadata record type 14.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     ClientQuotaRecord versions 0-0 flexible 0;

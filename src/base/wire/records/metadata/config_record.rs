@@ -1,6 +1,6 @@
 //! ConfigRecord, metadata record type 4.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     ConfigRecord versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! DelegationTokenRecord, metadata record type 10.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     DelegationTokenRecord versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! FeatureLevelRecord, metadata record type 12.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     FeatureLevelRecord versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! FenceBrokerRecord, metadata record type 7.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     FenceBrokerRecord versions 0-0 flexible 0;

@@ -1,10 +1,10 @@
 //! PartitionChangeRecord, metadata record type 5.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {
-    PartitionChangeRecord versions 0-2 flexible 0;
+    PartitionChangeRecord versions 0-2 flexible 0 hot;
     PartitionChangeRecord {
         partition_id: i32 = -1,
         topic_id: Uuid,

@@ -1,10 +1,10 @@
 //! PartitionRecord, metadata record type 3.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {
-    PartitionRecord versions 0-2 flexible 0;
+    PartitionRecord versions 0-2 flexible 0 hot;
     PartitionRecord {
         partition_id: i32 = -1,
         topic_id: Uuid,

@@ -1,6 +1,6 @@
 //! ProducerIdsRecord, metadata record type 15.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     ProducerIdsRecord versions 0-0 flexible 0;

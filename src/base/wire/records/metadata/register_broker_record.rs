@@ -1,6 +1,6 @@
 //! RegisterBrokerRecord, metadata record type 0.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

@@ -1,6 +1,6 @@
 //! RegisterControllerRecord, metadata record type 27.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

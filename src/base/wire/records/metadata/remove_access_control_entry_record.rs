@@ -1,6 +1,6 @@
 //! RemoveAccessControlEntryRecord, metadata record type 19.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

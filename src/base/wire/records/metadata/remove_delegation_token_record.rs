@@ -1,6 +1,6 @@
 //! RemoveDelegationTokenRecord, metadata record type 26.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     RemoveDelegationTokenRecord versions 0-0 flexible 0;

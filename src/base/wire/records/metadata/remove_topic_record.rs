@@ -1,6 +1,6 @@
 //! RemoveTopicRecord, metadata record type 9.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

@@ -1,6 +1,6 @@
 //! RemoveUserScramCredentialRecord, metadata record type 22.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     RemoveUserScramCredentialRecord versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! TopicRecord, metadata record type 2.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 use logbus_model::Uuid;
 
 message! {

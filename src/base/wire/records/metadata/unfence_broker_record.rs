@@ -1,6 +1,6 @@
 //! UnfenceBrokerRecord, metadata record type 8.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     UnfenceBrokerRecord versions 0-0 flexible 0;

@@ -1,6 +1,6 @@
 //! UnregisterBrokerRecord, metadata record type 1.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     UnregisterBrokerRecord versions 0-0 flexible 0;

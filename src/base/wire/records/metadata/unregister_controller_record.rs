@@ -1,6 +1,6 @@
 //! UnregisterControllerRecord, metadata record type 29.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     UnregisterControllerRecord versions 0-0 flexible 0;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     UserScramCredentialRecord versions 0-0 flexible 0;

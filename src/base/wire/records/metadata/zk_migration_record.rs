@@ -1,6 +1,6 @@
 //! ZkMigrationRecord, metadata record type 21.
 
-use crate::schema::{default, field, message, structs};
+use crate::schema::message;
 
 message! {
     ZkMigrationStateRecord versions 0-0 flexible 0;
