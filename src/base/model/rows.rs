@@ -57,6 +57,37 @@ pub trait CollectRows: Iterator + Sized {
         }
         set
     }
+
+    /// Collects pairs into a map, and stops at the first error.
+    ///
+    /// # Errors
+    /// Returns that error.
+    fn try_to_map<K: Ord, V, E>(self) -> Result<BTreeMap<K, V>, E>
+    where
+        Self: Iterator<Item = Result<(K, V), E>>,
+    {
+        let mut map = BTreeMap::new();
+        for pair in self {
+            let (key, value) = pair?;
+            map.insert(key, value);
+        }
+        Ok(map)
+    }
+
+    /// Collects items into a set, and stops at the first error.
+    ///
+    /// # Errors
+    /// Returns that error.
+    fn try_to_set<T: Ord, E>(self) -> Result<BTreeSet<T>, E>
+    where
+        Self: Iterator<Item = Result<T, E>>,
+    {
+        let mut set = BTreeSet::new();
+        for item in self {
+            set.insert(item?);
+        }
+        Ok(set)
+    }
 }
 
 impl<I: Iterator> CollectRows for I {}
@@ -92,6 +123,13 @@ mod tests {
         let pairs = [(2, 'a'), (1, 'b'), (2, 'c'), (1, 'd'), (3, 'e')];
         assert_eq!(pairs.into_iter().to_map(), BTreeMap::from_iter(pairs));
         assert_eq!(pairs.iter().map(|pair| pair.0).to_set(), BTreeSet::from([1, 2, 3]));
+    }
+
+    #[test]
+    fn collecting_stops_at_the_first_error() {
+        let pairs = [Ok((1, 'a')), Err("first"), Err("second")];
+        assert_eq!(pairs.into_iter().try_to_map(), Err("first"));
+        assert_eq!(pairs.into_iter().take(1).try_to_set(), Ok(BTreeSet::from([(1, 'a')])));
     }
 
     #[test]

@@ -8,6 +8,8 @@
 //! it, as if there were no group. The `monitor` thread spreads the group if the process is busy or the members' polls
 //! are slow, by the rules of `policy`.
 
+#![allow(clippy::disallowed_methods)] // this crate boxes its futures itself, and returns tokio's handles
+
 mod member;
 mod meter;
 mod monitor;

@@ -14,7 +14,7 @@ pub use builder::{BatchBuilder, BuilderOptions, RecordToWrite};
 pub use control::{ControlRecordType, EndTxnMarker, end_txn_batch};
 pub use header::{
     Attributes, BatchError, BatchHeader, HEADER_LEN, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET, TimestampType, batches,
-    compute_crc, validate_crc,
+    compute_crc, crc32c, validate_crc,
 };
 pub use records::{Header, Headers, Record, RecordsIter, max_timestamp};
 pub use rewrite::{BatchRewriter, decompressed};

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use logbus_tasks::JoinHandle;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 use self::cluster::Cluster;
 use super::net::{ConnectionLimits, Listener, NetContext};
@@ -214,7 +214,7 @@ fn log_of(partition: &Partition) -> Vec<(i64, Vec<u8>)> {
 async fn acknowledged_records_survive_elections_and_isolated_brokers() {
     let cluster = Cluster::start_with(2, Duration::from_millis(700), MAX_LAG_MS).await;
     let until = Instant::now() + Duration::from_secs(6);
-    let writers: Vec<_> = (1..=2).map(|n| tokio::spawn(write_until(Arc::clone(&cluster), n, until))).collect();
+    let writers: Vec<_> = (1..=2).map(|n| logbus_tasks::spawn(write_until(Arc::clone(&cluster), n, until))).collect();
     let mut random = 42;
     while Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(100 + random_below(&mut random, 250) as u64)).await;

@@ -8,7 +8,7 @@ use crate::{Format, SchemaInfo};
 
 /// Returns the CRC-32C of a key, a value or its JSON.
 pub fn checksum(bytes: &[u8]) -> u32 {
-    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
+    logbus_wire::batch::crc32c(bytes)
 }
 
 /// The bytes of a key or value whose JSON does not determine them.

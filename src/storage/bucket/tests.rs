@@ -248,6 +248,6 @@ async fn a_failed_part_aborts_the_upload() {
     upload.write(vec![0; PART_BYTES + 1].into()).await.unwrap();
     assert_fails(upload.finish().await, Denied, "cannot write s3://b/dir/a: ");
     let until_abort = move || requests.iter().take_while(|(line, _)| !line.starts_with("DELETE")).collect::<Vec<_>>();
-    let seen = tokio::task::spawn_blocking(until_abort).await.unwrap();
+    let seen = logbus_tasks::spawn_blocking(until_abort).await.unwrap();
     assert_eq!(seen.iter().filter(|(line, _)| line.starts_with("POST")).count(), 1, "it was not completed: {seen:?}");
 }

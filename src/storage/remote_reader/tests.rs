@@ -140,7 +140,7 @@ async fn more_consumers_than_windows_all_finish_within_the_memory_limit() {
     let (reader, remote) = (Arc::new(remote.reader()), Arc::new(remote));
     let consumers = (0..400).step_by(50).map(|from| {
         let (reader, remote) = (Arc::clone(&reader), Arc::clone(&remote));
-        tokio::spawn(async move {
+        logbus_tasks::spawn(async move {
             assert_eq!(remote.offsets(&reader, from).await.0, range(from, 400));
             assert!(reader.cached_bytes() <= MEMORY);
         })

@@ -57,7 +57,7 @@ impl Indexes {
 }
 
 pub(crate) fn checksum(index: &[u8]) -> [u8; CHECKSUM_BYTES as usize] {
-    crc_fast::crc32_iscsi(index).to_be_bytes()
+    logbus_wire::batch::crc32c(index).to_be_bytes()
 }
 
 /// One of a segment's [`Indexes`].

@@ -61,5 +61,5 @@ impl Snapshot {
 }
 
 fn checksum(bytes: &[u8]) -> [u8; 4] {
-    (crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32).to_be_bytes()
+    logbus_wire::batch::crc32c(bytes).to_be_bytes()
 }

@@ -135,7 +135,7 @@ fn send_all(mut stream: TcpStream, bytes: u64) -> io::Result<()> {
 
 fn receive_and_write(stream: &TcpStream, file: &File, bytes: u64, progress: &Progress) -> io::Result<()> {
     let mut buffer = Vec::with_capacity(READ_BYTES);
-    let (mut position, mut sums) = (0, 0u64);
+    let (mut position, mut sums) = (0, 0u32);
     while position < bytes {
         // Write whole blocks, as a broker writes whole batches. A write for each short read would measure the sender's
         // timing.
@@ -144,7 +144,7 @@ fn receive_and_write(stream: &TcpStream, file: &File, bytes: u64, progress: &Pro
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        sums ^= crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &buffer);
+        sums ^= logbus_wire::batch::crc32c(&buffer);
         file.write_all_at(&buffer, position)?;
         position += buffer.len() as u64;
         progress.add(buffer.len() as u64);

@@ -37,7 +37,7 @@ impl TlsProxy {
         runtime.spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
                 let (acceptor, target) = (acceptor.clone(), target.clone());
-                tokio::spawn(async move {
+                logbus_tasks::spawn(async move {
                     // Some tests expect the client to reject the certificate and disconnect.
                     let Ok(mut inside) = acceptor.accept(socket).await else { return };
                     let Ok(mut outside) = TcpStream::connect(target).await else { return };

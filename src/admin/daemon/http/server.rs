@@ -253,7 +253,7 @@ mod tests {
             .route("/healthz", get(async || "healthy"))
             .route("/echo", post(async |body: String| body))
             .route("/events", get(async || Body::from_stream(stream::pending::<io::Result<String>>())));
-        tokio::spawn(run(listener, router, keys, limits, std::future::pending()));
+        logbus_tasks::spawn(run(listener, router, keys, limits, std::future::pending()));
         address
     }
 

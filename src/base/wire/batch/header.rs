@@ -310,7 +310,14 @@ fn batch_bytes<'a>(header: &BatchHeader, bytes: &'a [u8]) -> Result<&'a [u8], Ba
 /// # Panics
 /// If `batch` is shorter than a header.
 pub fn compute_crc(batch: &[u8]) -> u32 {
-    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &batch[ATTRIBUTES_OFFSET..]) as u32
+    crc32c(&batch[ATTRIBUTES_OFFSET..])
+}
+
+/// Computes a CRC-32C. Each call of `crc_fast` compiles its own copy of the SIMD code, so other crates call this.
+#[doc(hidden)]
+#[inline(never)]
+pub fn crc32c(bytes: &[u8]) -> u32 {
+    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
 }
 
 /// Parses the batch at the start of `bytes` and verifies its CRC.
@@ -350,7 +357,7 @@ mod tests {
 
     #[test]
     fn crc_is_crc32c() {
-        assert_eq!(crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, b"123456789"), 0xe306_9283);
+        assert_eq!(crc32c(b"123456789"), 0xe306_9283);
     }
 
     proptest! {

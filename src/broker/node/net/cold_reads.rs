@@ -119,7 +119,7 @@ mod tests {
         let readers: Vec<_> = (0..QUEUE_SLOTS as u64 * 3)
             .map(|n| {
                 let (cold, slice) = (Arc::clone(&cold), slice(&file, n * 1000, 300_000));
-                tokio::spawn(async move { cold.warm(slice, 0).await })
+                logbus_tasks::spawn(async move { cold.warm(slice, 0).await })
             })
             .collect();
         for reader in readers {

@@ -156,7 +156,7 @@ async fn start_node(id: i32, controller: ControllerLink, max_lag_ms: u64) -> (No
     };
     let context = Arc::new(NetContext::new(limits, Arc::clone(&broker.metrics), None));
     let listener = Listener::new("PLAINTEXT".to_owned(), socket).run(Arc::clone(&broker), context, stopped);
-    let tasks = vec![tokio::spawn(listener)];
+    let tasks = vec![logbus_tasks::spawn(listener)];
     (Node { broker, _dir: dir, stop, tasks }, port)
 }
 
@@ -200,7 +200,7 @@ impl Cluster {
         cluster.each(|node| {
             node.broker.replication.start();
             let controller: Arc<dyn AlterPartitions> = Arc::new(FakeController(Arc::clone(&cluster)));
-            node.tasks.push(tokio::spawn(isr::run(node.broker.isr_context(), controller)));
+            node.tasks.push(logbus_tasks::spawn(isr::run(node.broker.isr_context(), controller)));
         });
         cluster.publish(&[
             MetadataRecord::TopicRecord(TopicRecord { name: "t".into(), topic_id: TOPIC }),

@@ -137,6 +137,6 @@ mod tests {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(cluster.has_lost_zookeeper(&["t"])).ok()
         };
-        assert_eq!(tokio::task::spawn_blocking(move || [probe(), probe()]).await.unwrap(), [Some(false); 2]);
+        assert_eq!(logbus_tasks::spawn_blocking(move || [probe(), probe()]).await.unwrap(), [Some(false); 2]);
     }
 }

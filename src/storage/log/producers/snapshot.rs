@@ -140,5 +140,5 @@ pub fn parse_snapshot(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, SnapshotError>
 }
 
 fn crc_of(file: &[u8]) -> u32 {
-    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &file[ENTRIES_OFFSET..]) as u32
+    logbus_wire::batch::crc32c(&file[ENTRIES_OFFSET..])
 }

@@ -3,8 +3,6 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crc_fast::CrcAlgorithm;
-
 use super::MAX_PARTITIONS;
 use super::requests::LogOffsets;
 use crate::bounded::Gap;
@@ -90,7 +88,7 @@ pub struct Cursor {
 }
 
 fn checksum(topic: &Topic) -> i64 {
-    crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, format!("{} {}", topic.name, topic.id).as_bytes()).cast_signed()
+    i64::from(logbus_wire::batch::crc32c(format!("{} {}", topic.name, topic.id).as_bytes()))
 }
 
 impl Cursor {

@@ -94,7 +94,7 @@ impl Node {
         let (image, mut updates) = metadata.subscribe();
         let served = Arc::clone(&metadata);
         served.served_up_to(image.offset());
-        tokio::spawn(async move {
+        logbus_tasks::spawn(async move {
             while let Some(update) = updates.recv().await {
                 served.served_up_to(update.new.offset());
             }
@@ -188,7 +188,7 @@ async fn concurrent_commands_are_processed_sequentially() {
     let tasks: Vec<_> = (0..20)
         .map(|n| {
             let node = Arc::clone(&node);
-            tokio::spawn(async move { node.create(&format!("t{}", n % 10), 1).await })
+            logbus_tasks::spawn(async move { node.create(&format!("t{}", n % 10), 1).await })
         })
         .collect();
     let mut codes = Vec::new();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinHandle;
+use logbus_tasks::JoinHandle;
 
 use super::{CoordinatorSettings, GroupCoordinator};
 use crate::runtime::coordinator::MemoryLog;
@@ -40,7 +40,7 @@ async fn join(coordinator: &GroupCoordinator, member_id: &str) -> JoinHandle<Res
     };
     let client = Client { id: "app".into(), host: "/127.0.0.1".into(), may_describe: Box::new(|_| true) };
     let engine = coordinator.engine().clone();
-    let task = tokio::spawn(async move {
+    let task = logbus_tasks::spawn(async move {
         engine.execute("g", |shard, now| shard.consumer_heartbeat(request, client, now).unwrap().member_epoch).await
     });
     idle().await;

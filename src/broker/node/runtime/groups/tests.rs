@@ -125,7 +125,7 @@ async fn commits_that_arrive_together_share_an_append() {
     let mut commits = Vec::new();
     for n in 0..100 {
         let coordinator = coordinator.clone();
-        commits.push(tokio::spawn(async move { coordinator.commit(commit("g", &format!("t{n}"), n)).await }));
+        commits.push(logbus_tasks::spawn(async move { coordinator.commit(commit("g", &format!("t{n}"), n)).await }));
         tokio::task::yield_now().await;
     }
     while log.appends() == 0 {
@@ -143,7 +143,7 @@ async fn commits_that_arrive_together_share_an_append() {
 async fn only_a_stable_fetch_waits_for_in_flight_commits() {
     let log = MemoryLog::with_manual_commit();
     let coordinator = start_coordinator(&log, settings()).await;
-    let committing = tokio::spawn({
+    let committing = logbus_tasks::spawn({
         let coordinator = coordinator.clone();
         async move { coordinator.commit(commit("g", "t", 7)).await }
     });
@@ -151,7 +151,7 @@ async fn only_a_stable_fetch_waits_for_in_flight_commits() {
         tokio::task::yield_now().await;
     }
     assert_eq!(committed(&coordinator, "g", "t").await, None);
-    let stable = tokio::spawn({
+    let stable = logbus_tasks::spawn({
         let coordinator = coordinator.clone();
         async move { coordinator.offsets("g", &[(Arc::from("t"), 0)], true).await }
     });
@@ -217,7 +217,7 @@ async fn a_sync_group_request_times_out_when_its_assignment_is_not_committed() {
 async fn deleting_a_topic_removes_an_in_flight_commit() {
     let log = MemoryLog::with_manual_commit();
     let coordinator = start_coordinator(&log, settings()).await;
-    let committing = tokio::spawn({
+    let committing = logbus_tasks::spawn({
         let coordinator = coordinator.clone();
         async move { coordinator.commit(commit("g", "t", 7)).await }
     });
@@ -243,7 +243,7 @@ async fn rejects_commits_when_the_write_queue_is_full() {
     let commits: Vec<_> = (0..20_000)
         .map(|offset| {
             let coordinator = coordinator.clone();
-            tokio::spawn(async move { coordinator.commit(commit("g", "t", offset)).await })
+            logbus_tasks::spawn(async move { coordinator.commit(commit("g", "t", offset)).await })
         })
         .collect();
     tokio::task::yield_now().await;
@@ -279,7 +279,7 @@ async fn returns_not_coordinator_without_leadership() {
 
     let coordinator = start_coordinator(&log, settings()).await;
     let member = joined(&coordinator, "g").await.member_id.to_string();
-    let follower = tokio::spawn({
+    let follower = logbus_tasks::spawn({
         let coordinator = coordinator.clone();
         // A second member keeps the first one's rejoin waiting.
         async move {

@@ -209,7 +209,7 @@ impl Copier {
     }
 
     pub(super) fn filter_checksum(&self) -> u32 {
-        crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, self.options.filter.as_bytes()) as u32
+        logbus_wire::batch::crc32c(self.options.filter.as_bytes())
     }
 
     /// Checks that the source still has what was read.

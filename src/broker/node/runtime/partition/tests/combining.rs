@@ -465,7 +465,7 @@ fn concurrent_appends_reads_and_syncs_lose_nothing() {
             let tasks: Vec<_> = (0..TASKS)
                 .map(|producer| {
                     let t = Arc::clone(&t);
-                    tokio::spawn(async move {
+                    logbus_tasks::spawn(async move {
                         let mut written = Written::new();
                         for sequence in 0..EACH {
                             let batch = idempotent_batch(producer, sequence, &[b'v'; 100]);

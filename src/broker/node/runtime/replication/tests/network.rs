@@ -47,7 +47,7 @@ impl Leader {
     async fn serve(self: Arc<Self>, listener: TcpListener) {
         while let Ok((stream, _)) = listener.accept().await {
             let leader = Arc::clone(&self);
-            tokio::spawn(async move { leader.connection(stream).await });
+            logbus_tasks::spawn(async move { leader.connection(stream).await });
         }
     }
 
@@ -187,7 +187,7 @@ async fn pair_over_a_socket() -> Pair {
         Arc::new(Leader { partition: Arc::clone(&node.partition), behavior: Arc::new(Mutex::new(Behavior::Serves)) });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    tokio::spawn(Arc::clone(&leader).serve(listener));
+    logbus_tasks::spawn(Arc::clone(&leader).serve(listener));
 
     let root = tempfile::tempdir().unwrap();
     let me = BrokerId(2);

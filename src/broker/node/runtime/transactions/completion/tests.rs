@@ -70,7 +70,7 @@ impl Committing {
         shard.submit(Command::End(end)).await.unwrap();
         let leaders = Scripted { script, attempts: Arc::default() };
         // The runtime has one thread, so this starts when the test next waits.
-        tokio::spawn(run(leaders.clone(), Arc::clone(&shard)));
+        logbus_tasks::spawn(run(leaders.clone(), Arc::clone(&shard)));
         Committing { log, shard, leaders }
     }
 
