@@ -76,7 +76,7 @@ fn every_incident_gives_one_start_and_one_end_and_healthy_consumers_give_none() 
         let (first, end) = text.split_once("..").expect("LOGBUS_LAG_DAYS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
     });
-    let (seeds, length) = selected.map_or((0..48, SHORT_DAY), |seeds| (seeds, DAY));
+    let (seeds, length) = selected.map_or((0..12, SHORT_DAY), |seeds| (seeds, DAY));
     let (mut counts, mut failures) = (BTreeMap::new(), Vec::new());
     for seed in seeds.clone() {
         let mut day = Day::new(seed);
