@@ -1,36 +1,22 @@
-// Drives the console's Alerts view. With SCREENSHOTS=DIRECTORY, it also saves a picture of each state.
+// Drives the console's Alerts view. Each test has its own daemon, receivers and connectors.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { join } from "node:path";
 import { json } from "node:stream/consumers";
-import { after, afterEach, before, test } from "node:test";
-import { accessibilityProblems, launch, layoutProblems, newPage, open } from "./support/browser.js";
+import { open } from "./support/browser.js";
 import { startConnect } from "./support/connect.js";
-import { Sandbox, until } from "./support/processes.js";
+import { assertSound, dialog, expectFailedRequests, page, press, see, setUp, test } from "./support/harness.js";
+import { until } from "./support/processes.js";
 
 const HOSTILE = "<img src=x onerror=alert(1)>";
-const sandbox = new Sandbox();
-const received = [];
-let [connect, daemon, page, node, options] = [];
+let nodes;
 
-const press = (name, within = page) => within.getByRole("button", { name, exact: true }).click();
 const rows = (table, text) => page.getByRole("group", { name: table }).locator("tbody tr").filter({ hasText: text });
-const sent = (status, id) => until(`${id} is ${status}`, async () => received.includes(`${status} ${id}`));
 
-async function assertSound(state) {
-  for (const width of [390, 1280]) {
-    await page.setViewportSize({ width, height: 800 });
-    const directory = process.env.SCREENSHOTS;
-    if (directory) await page.screenshot({ path: join(directory, `alerts-${state}-${width}.png`), fullPage: true });
-    assert.deepEqual(await layoutProblems(page), [], `${state} at ${width} px`);
-  }
-  assert.deepEqual(await accessibilityProblems(page), [], state);
-}
-
-before(async () => {
+/** Starts a daemon with two receivers and two connectors, of which those in `failed` have failed, and opens the view. */
+async function start(sandbox, { failed = [], args = [] } = {}) {
+  const received = [];
   const hook = createServer(async (request, response) => {
     const { status, id } = await json(request);
     if (request.url === "/ok") received.push(`${status} ${id}`);
@@ -40,35 +26,44 @@ before(async () => {
   sandbox.defer(() => hook.close().closeAllConnections());
   const url = `http://127.0.0.1:${hook.address().port}`;
   const sink = { type: "sink", tasks: 2, config: {} };
-  connect = await startConnect(sandbox, { "orders-to-warehouse": sink, [HOSTILE]: sink });
-  connect.connectors.get("orders-to-warehouse").tasks[1] = "FAILED";
-  const [nodes, browser] = await Promise.all([sandbox.cluster("production", 1), launch(sandbox)]);
+  const { url: connectUrl, connectors } = await startConnect(sandbox, { "orders-to-warehouse": sink, [HOSTILE]: sink });
+  for (const name of failed) connectors.get(name).tasks[1] = "FAILED";
   const receivers = [
-    { name: "on-call", url: `${url}/ok`, ignore: ["slow-requests", "disk-*"] },
+    // With `names`, a receiver gets no alerts about brokers, such as those that a busy machine or a full disk causes.
+    { name: "on-call", url: `${url}/ok`, names: ["*"], ignore: ["slow-requests", "disk-*"] },
     { name: "orders-team", type: "slack", url: `${url}/revoked`, severity: "warn", names: ["orders-*"] },
   ];
-  writeFileSync(join(sandbox.directory, "admin.yaml"), JSON.stringify({ alerts: { delay: "1s", receivers } }));
-  [node, options] = [nodes[0], ["-C", "production", "--connect-url", connect.url, "--config", "admin.yaml"]];
-  daemon = await sandbox.admin(options);
-  page = await newPage(browser);
-  page.on("dialog", (alert) => page.errors.push(`a script ran: ${alert.message()}`));
+  sandbox.write("admin.yaml", JSON.stringify({ alerts: { delay: "1s", receivers } }));
+  await sandbox.profile("production", nodes, ["--connect-url", connectUrl]);
+  const daemon = await sandbox.admin(["-C", "production", "--config", "admin.yaml", ...args]);
   await open(page, `${daemon.url}/#/c/production/alerts`);
-});
-afterEach(() => {
-  // The browser logs the error responses that these tests provoke.
-  const unexpected = page.errors.splice(0).filter((error) => !/status of (400|502)/.test(error));
-  assert.deepEqual(unexpected, []);
-});
-after(() => sandbox.close());
+  const sent = (status, id) => until(`${id} is ${status}`, async () => received.includes(`${status} ${id}`));
+  return { connectors, received, sent };
+}
 
-test("an alert is listed with its deliveries, and no URL is shown", async () => {
+setUp(async (sandbox) => {
+  nodes = await sandbox.cluster("production", 1);
+});
+
+test("an alert is listed with its deliveries, but no URL, and leaves the list when it is resolved", async (sandbox) => {
+  const { connectors, sent } = await start(sandbox, { failed: ["orders-to-warehouse", HOSTILE] });
   await rows("open alerts", "Connector orders-to-warehouse has failed").getByText("Firing").waitFor();
-  await rows("deliveries", "on-call").getByText("Delivered").waitFor();
-  await rows("deliveries", "orders-team").getByText("HTTP 404").waitFor();
+  await rows("deliveries", "on-call").getByText("Delivered").first().waitFor();
+  await rows("deliveries", "orders-team").getByText("HTTP 404").first().waitFor();
   assert.doesNotMatch(await page.content(), /revoked/);
+  await rows("open alerts", HOSTILE).getByText("Firing").waitFor();
+  await sent("firing", `connector-failed:${HOSTILE}`);
+  await assertSound("alerts-firing");
+
+  for (const connector of connectors.values()) connector.tasks.fill("RUNNING");
+  await see("No open alerts");
+  await rows("deliveries", `Resolved: connector ${HOSTILE}`).getByText("Delivered").waitFor();
+  await assertSound("alerts-resolved");
 });
 
-test("a test reports whether the receiver accepted it", async () => {
+test("a test reports whether the receiver accepted it", async (sandbox) => {
+  const { received } = await start(sandbox);
+  expectFailedRequests(/status of 502/);
   await press("Send a test to orders-team");
   await page.getByText("Cannot send a test to receiver orders-team: HTTP 404").waitFor();
   await press("Send a test to on-call");
@@ -76,41 +71,34 @@ test("a test reports whether the receiver accepted it", async () => {
   assert.ok(received.includes("test null"));
 });
 
-test("a mute holds an alert until it is ended", async () => {
+test("a mute holds an alert until it is ended", async (sandbox) => {
+  const { connectors, received, sent } = await start(sandbox);
+  expectFailedRequests(/status of 400/);
   await press("Mute…");
-  const dialog = page.getByRole("dialog");
-  await dialog.getByLabel("Findings").fill("orders");
-  await dialog.getByLabel("Reason").fill("Upgrade of Connect");
-  await press("Mute", dialog);
-  await dialog.getByText("matches no finding").waitFor();
-  await assertSound("dialog");
-  await dialog.getByLabel("Findings").fill("connector-*");
-  await press("Mute", dialog);
+  await dialog().getByLabel("Findings").fill("orders");
+  await dialog().getByLabel("Reason").fill("Upgrade of Connect");
+  await press("Mute", dialog());
+  await dialog().getByText("matches no finding").waitFor();
+  await assertSound("alerts-dialog");
+  await dialog().getByLabel("Findings").fill("connector-*");
+  await press("Mute", dialog());
   await rows("mutes", "Upgrade of Connect").waitFor();
-  connect.connectors.get(HOSTILE).tasks[0] = "FAILED";
+  connectors.get(HOSTILE).tasks[0] = "FAILED";
   await rows("open alerts", HOSTILE).getByText("Muted").waitFor();
-  await assertSound("muted");
+  await assertSound("alerts-muted");
   assert.ok(!received.includes(`firing connector-failed:${HOSTILE}`));
   await press("End mute 1");
   await sent("firing", `connector-failed:${HOSTILE}`);
 });
 
-test("a resolved alert leaves the list", async () => {
-  for (const connector of connect.connectors.values()) connector.tasks.fill("RUNNING");
-  await page.getByText("No open alerts").waitFor();
-  await rows("deliveries", `Resolved: connector ${HOSTILE}`).getByText("Delivered").waitFor();
-  await assertSound("resolved");
-});
-
-test("a viewer can neither mute nor send a test", async () => {
-  const viewers = await sandbox.admin([...options, "--anonymous-role", "viewer", "--data-dir", "viewers"]);
-  await open(page, `${viewers.url}/#/c/production/alerts`);
+test("a viewer can neither mute nor send a test", async (sandbox) => {
+  await start(sandbox, { args: ["--anonymous-role", "viewer"] });
   await rows("receivers", "on-call").waitFor();
   assert.equal(await page.getByRole("button", { name: /Mute|Send a test/ }).count(), 0);
 });
 
 test("a broker's console explains how to get alerts", async () => {
-  await open(page, `http://${node.admin}/#/c/local/alerts`);
+  await open(page, `http://${nodes[0].admin}/#/c/local/alerts`);
   await page.getByText("none of them sends alerts").waitFor();
-  await assertSound("broker");
+  await assertSound("alerts-broker");
 });

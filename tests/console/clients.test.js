@@ -1,37 +1,24 @@
-// The Clients view, and the load in the broker views. With LOGBUS_SCREENSHOTS=DIRECTORY, it saves pictures of them.
+// Drives the Clients view, and the load in the broker views. The tests share a cluster with steady traffic.
 
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { after, afterEach, before, test } from "node:test";
-import { accessibilityProblems, launch, layoutProblems, newPage, open } from "./support/browser.js";
-import { Sandbox, until } from "./support/processes.js";
+import { open } from "./support/browser.js";
+import { assertSound, page, setUp, test } from "./support/harness.js";
+import { until } from "./support/processes.js";
 
 const HOSTILE = `<img src=x onerror=alert(1)>${"-long".repeat(20)}`;
-const sandbox = new Sandbox();
-let [daemon, page] = [];
+let [nodes, daemon] = [];
 
 const go = (path) => open(page, `${daemon.url}/#/c/shop${path}`);
 const rows = () => page.locator("tbody tr");
 const row = (text) => rows().filter({ hasText: text }).first();
 const loadTable = () => page.getByRole("group", { name: "broker load" });
 
-/** Starts a producer with this client ID, which sends a record of this size ten times per second. */
-function produce(clientId, topic, bytes) {
-  const file = join(sandbox.directory, `${topic}-${bytes}.properties`);
-  writeFileSync(file, `client.id=${clientId}\n`);
+/** Starts a producer with this client ID, which sends a record of this size four times per second. */
+function produce(sandbox, clientId, topic, bytes) {
+  const file = sandbox.write(`${topic}.properties`, `client.id=${clientId}\n`);
   const child = sandbox.start(["produce", topic, "-C", "shop", "--command-config", file]);
-  const timer = setInterval(() => child.stdin.write(`${"x".repeat(bytes)}\n`), 100);
+  const timer = setInterval(() => child.stdin.write(`${"x".repeat(bytes)}\n`), 250);
   sandbox.defer(() => clearInterval(timer));
-}
-
-async function assertSound(name) {
-  for (const width of [390, 1280]) {
-    await page.setViewportSize({ width, height: 900 });
-    assert.deepEqual([...(await layoutProblems(page)), ...(await accessibilityProblems(page))], [], `${name} ${width}`);
-    const directory = process.env.LOGBUS_SCREENSHOTS;
-    if (directory) await page.screenshot({ path: join(directory, `${name}-${width}.png`) });
-  }
 }
 
 /** Serves a fixed response for a route of the console's API while `check` runs. */
@@ -41,20 +28,20 @@ async function withResponse(route, json, check) {
   await page.unroute(`**/api/clusters/shop/${route}`);
 }
 
-before(async () => {
-  await sandbox.cluster("shop", 2);
+setUp(async (sandbox) => {
+  nodes = await sandbox.cluster("shop", 2);
   for (const topic of ["clicks", "orders"]) await sandbox.run(`topics create ${topic} -p 2 -r 2 -C shop`);
-  await sandbox.run("quotas set --client-id reports producer_byte_rate=1000 -C shop");
-  produce("click-loader", "clicks", 50_000);
-  produce("reports", "orders", 2_000);
-  produce(HOSTILE, "orders", 100);
-  daemon = await sandbox.admin(["-C", "shop"]);
-  page = await newPage(await launch(sandbox));
+  produce(sandbox, "click-loader", "clicks", 50_000);
+  produce(sandbox, HOSTILE, "orders", 100);
+  daemon = await sandbox.admin("-C shop");
 });
-after(() => sandbox.close());
-afterEach(() => assert.deepEqual(page.errors.splice(0), []));
 
-test("the busiest client is first, a throttled one is marked, and names stay text", async () => {
+test("the busiest client is first, a throttled one is marked, and names stay text", async (sandbox) => {
+  // A throttled producer falls behind until its records expire, so it runs only during this test.
+  await sandbox.profile("shop", nodes);
+  await sandbox.run("topics create reports -p 1 -C shop");
+  await sandbox.run("quotas set --client-id reports producer_byte_rate=1000 -C shop");
+  produce(sandbox, "reports", "reports", 5_000);
   await go("/clients");
   await until("the loader is first", async () => /click-loader.*clicks.*kB\/s/s.test(await rows().first().innerText()));
   await row("reports").getByText("Throttled").waitFor();
@@ -66,7 +53,9 @@ test("the busiest client is first, a throttled one is marked, and names stay tex
 
 test("clients are filtered by topic, and replication is listed separately", async () => {
   await go("/clients");
+  await row(HOSTILE).waitFor();
   await page.getByRole("searchbox", { name: "Filter clients" }).fill("clicks");
+  await row("click-loader").waitFor();
   await until("one client is left", async () => (await rows().count()) === 1);
   await go("/clients");
   await page.getByRole("button", { name: "Replication" }).click();
@@ -77,7 +66,7 @@ test("clients are filtered by topic, and replication is listed separately", asyn
 test("the broker views show measured traffic and latency, and link to a broker's clients", async () => {
   await go("/brokers");
   await until("the load is shown", async () => /\d kB\/s.*\d ms/s.test(await loadTable().innerText()));
-  assert.doesNotMatch(await page.locator("main").innerText(), /~/);
+  await until("nothing is estimated", async () => !(await page.locator("main").innerText()).includes("~"));
   await assertSound("brokers");
   await go("/brokers/1");
   await page.getByText("to followers").waitFor();

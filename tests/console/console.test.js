@@ -1,138 +1,84 @@
-// Drives every view and action of the web console in a browser. Run with `make test-console`.
+// Drives the console's views, queries and access control. The tests share the shop's clusters, which nothing changes
+// after the setup: a test that changes a cluster belongs in manage.test.js.
 
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { after, afterEach, before, describe, test } from "node:test";
-import { accessibilityProblems, launch, layoutProblems, newPage, open, VIEWS } from "./support/browser.js";
-import { Sandbox, until } from "./support/processes.js";
-import { startShop } from "./support/shop.js";
+import { describe } from "node:test";
+import { accessibilityProblems, layoutProblems, open } from "./support/browser.js";
+import {
+  assertSound,
+  dialog,
+  eventually,
+  expectFailedRequests,
+  exported,
+  followRow,
+  forEachView,
+  LAPTOP,
+  loaded,
+  PHONE,
+  page,
+  press,
+  resize,
+  row,
+  see,
+  setUp,
+  test,
+} from "./support/harness.js";
+import { until } from "./support/processes.js";
+import { HOSTILE, startShop } from "./support/shop.js";
 
-const HOSTILE = `<img src=x onerror=alert(1)>"'&/../?#%`;
-const UNUSED_GROUPS = [HOSTILE, "g".repeat(240)];
-const sandbox = new Sandbox();
-let [shop, daemon, browser, page] = [];
+let [shop, daemon, partialDaemon] = [];
 
-const go = (path) => open(page, `${daemon.url}/#/c/production${path}`);
-const press = (name, within = page) => within.getByRole("button", { name, exact: true }).click();
-const see = (text, within = page) => within.getByText(text).first().waitFor();
-const dialog = () => page.getByRole("dialog");
-const row = (text) => page.locator("tbody tr").filter({ hasText: text });
-const json = async (command) => JSON.parse(await shop.run(`${command} -o json`)).data;
-const resetOffsets = (group, to) =>
-  sandbox.run(["groups", "reset-offsets", group, ...`--topic hostile --to-${to} --execute -C production`.split(" ")]);
-const exported = async (button) =>
-  readFileSync(await (await Promise.all([page.waitForEvent("download"), press(button)]))[0].path(), "utf8");
+const go = (path) => open(page, `${daemon.url}/#/c/production${path}`).then(loaded);
+const texts = (selector) => page.locator(selector).allInnerTexts();
 
-async function assertSound(what, { axe = true } = {}) {
-  assert.deepEqual([...(await layoutProblems(page)), ...(axe ? await accessibilityProblems(page) : [])], [], what);
+/** Starts a daemon for the production cluster that belongs to one test. */
+async function startDaemon(sandbox, args = []) {
+  await sandbox.profile("production", shop.nodes, ["--connect-url", shop.connectUrl]);
+  return sandbox.admin(["-C", "production", ...args]);
 }
 
-/** Opens every view in one window size and theme. */
-async function checkViews(width, colorScheme, options) {
-  await page.setViewportSize({ width, height: 800 });
-  await page.emulateMedia({ colorScheme });
-  for (const [name, hash] of Object.entries(VIEWS)) {
-    await open(page, `${daemon.url}/${hash}`);
-    if (name === "records") await page.locator("button.record").first().click();
-    if (name === "query") await press("Run").then(() => see("20 rows"));
-    await assertSound(`${name} at ${width} px, ${colorScheme}`, options);
+/** Adds topics and groups to the staging cluster, and starts a daemon whose grants cover only some of them. */
+async function startPartialDaemon(sandbox) {
+  for (const topic of ["payments", "salaries"]) {
+    await sandbox.run(`topics create ${topic} -C staging`);
+    await sandbox.run(`produce ${topic} -C staging`, "one\n");
+    await sandbox.run(`groups reset-offsets ${topic}-app --topic ${topic} --to-latest --execute -C staging`);
   }
+  const anonymous = { role: "operator", read_records: true, topics: "pay*", groups: "pay*" };
+  sandbox.write("admin.yaml", JSON.stringify({ access: { anonymous } }));
+  return sandbox.admin("-C staging --config admin.yaml");
 }
 
-/** Fills in the open form, if there is one, and checks that the preview shows the equivalent command. */
-async function preview(fields, command) {
-  for (const [name, value] of Object.entries(fields ?? {})) {
-    const control = dialog().locator(`[name="${name}"]`);
-    await ((await control.evaluate((element) => element.tagName)) === "SELECT"
-      ? control.selectOption(value)
-      : control.fill(value));
-  }
-  if (fields) await press("Preview", dialog());
-  await dialog().locator(".command, [role=alert]").waitFor();
-  assert.match(await dialog().innerText(), command);
-}
-
-/** Confirms the open preview, and waits for the result. */
-async function confirm(name) {
-  if (name) {
-    assert.ok(await dialog().getByRole("button", { name: "Confirm" }).isDisabled());
-    await dialog().getByRole("textbox").fill(name);
-  }
-  await press("Confirm", dialog());
-  await dialog().locator(".notice.ok, [role=alert]").waitFor();
-  assert.equal(await dialog().locator("[role=alert]").count(), 0, await dialog().innerText());
-}
-
-async function act(button, fields, command, name) {
-  await press(button);
-  await preview(fields, command);
-  await confirm(name);
-}
-
-/** Confirms a preview that may ask for a name. */
-async function confirmWithAnyName() {
-  const name = dialog().locator("label code");
-  await confirm((await name.count()) ? await name.innerText() : undefined);
-}
-
-async function undo() {
-  await press("Undo…", dialog());
-  await preview(null, /logbus /);
-  await confirmWithAnyName();
-  await done();
-}
-
-const done = () => press("Done", dialog());
-
-/** Accepts the browser's own log lines about responses that a test provokes. */
-function expectFailedRequests() {
-  page.errors = page.errors.filter((error) => !error.startsWith("Failed to load resource"));
-}
-
-before(async () => {
-  [shop, browser] = await Promise.all([startShop(sandbox, 0.2), launch(sandbox)]);
+setUp(async (sandbox) => {
+  shop = await startShop(sandbox);
+  for (const topic of ["inventory", "inv --prefixed", "*"])
+    await shop.run(`acls add --allow User:stock --operation read --topic ${topic}`);
+  await shop.fill();
+  await shop.joinGroup("click-analytics");
   await shop.openTransaction();
-  await shop.run("topics create hostile -p 1");
-  await sandbox.run(
-    ["produce", "hostile", "--key", "=1+1", "-H", `<b>=${HOSTILE}`, "-C", "production"],
-    `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`,
-  );
-  for (const group of [...UNUSED_GROUPS, "idle"]) await resetOffsets(group, "earliest");
-  daemon = await sandbox.admin(["-C", "production", "-C", "staging"]);
-  page = await newPage(browser);
-  page.on("dialog", (alert) => page.errors.push(`a script ran: ${alert.message()}`));
+  await shop.addHostileNames();
+  partialDaemon = await startPartialDaemon(sandbox);
+  daemon = await sandbox.admin("-C production -C staging");
 });
-afterEach(async () => {
-  await page.evaluate(() => document.querySelector("dialog")?.close());
-  await page.setViewportSize({ width: 1280, height: 800 });
-  // A group's explanation takes seconds, so the response for the deleted group can arrive during a later test.
-  const isLate = (error) => /status of 404 .*\/group\/explanation\?id=idle$/.test(error);
-  assert.deepEqual(
-    page.errors.splice(0).filter((error) => !isLate(error)),
-    [],
-  );
-});
-after(() => sandbox.close());
 
 describe("views", () => {
-  test("every view fits and is accessible on a laptop", () => checkViews(1280, "light"));
+  test("every view fits and is accessible on a laptop", () =>
+    forEachView(daemon, (name) => loaded().then(() => assertSound(name, { widths: [LAPTOP] }))));
 
-  test("the checks notice a squeezed cell and a page that overflows", async () => {
+  test("the checks notice a squeezed cell, a page that overflows and a button without a name", async () => {
     await go("/topics");
-    const problems = await Promise.all([
-      page.evaluate(() => {
-        const sheet = new CSSStyleSheet();
-        sheet.replaceSync(
-          "table { table-layout: fixed; width: 200px } .name { max-width: 4ch } main { min-width: 3000px }",
-        );
-        document.adoptedStyleSheets = [sheet];
-      }),
-      layoutProblems(page),
-    ]);
-    await page.evaluate(() => document.adoptedStyleSheets.pop() && null);
-    for (const expected of [/the page is \d+ px wide/, /breaks "payments"/])
-      assert.match(problems[1].join("\n"), expected);
+    await row("payments").waitFor();
+    await page.evaluate(() => {
+      const sheet = new CSSStyleSheet();
+      sheet.replaceSync(
+        "table { table-layout: fixed; width: 200px } .name { max-width: 4ch } main { min-width: 3000px }",
+      );
+      document.adoptedStyleSheets = [sheet];
+      document.body.append(document.createElement("button"));
+    });
+    const problems = [...(await layoutProblems(page)), ...(await accessibilityProblems(page))].join("\n");
+    for (const expected of [/the page is \d+ px wide/, /breaks "payments"/, /button-name/])
+      assert.match(problems, expected);
   });
 
   test("a table's filter and order are in its URL, and survive a refresh", async () => {
@@ -158,10 +104,8 @@ describe("views", () => {
       end: n,
       bytes: n,
     });
-    await page.route(
-      /partitions\?problems=false/,
-      (route) => route.fulfill({ json: Array.from({ length: 40_000 }, (_, n) => partition(n)) }),
-      { times: 1 },
+    await page.route(/partitions\?problems=false/, (route) =>
+      route.fulfill({ json: Array.from({ length: 40_000 }, (_, n) => partition(n)) }),
     );
     await go("/partitions?show=all&sort=-Size");
     await see("Page 1 of 400");
@@ -176,7 +120,7 @@ describe("views", () => {
     await page.keyboard.press("Control+k");
     await page.keyboard.type("fraud");
     await see("fraud-detection", dialog());
-    await assertSound("search");
+    await assertSound("search", { widths: [LAPTOP] });
     await page.keyboard.press("Enter");
     await page.getByRole("heading", { name: "fraud-detection" }).waitFor();
   });
@@ -199,8 +143,8 @@ describe("views", () => {
 
   test("hostile names and values stay text, on the page and in exports", async () => {
     await go("/groups");
-    await assertSound("long and hostile names");
-    await page.getByRole("link", { name: HOSTILE }).click();
+    await assertSound("long and hostile names", { widths: [LAPTOP] });
+    await followRow(HOSTILE);
     await page.getByRole("heading", { name: HOSTILE }).waitFor();
     await see("hostile-0");
     await go("/topics/hostile/records");
@@ -212,7 +156,7 @@ describe("views", () => {
     assert.equal(JSON.parse(await exported("Export JSON")).key, "=1+1");
   });
 
-  test("the record browser merges partitions, pages, seeks and follows the live end", async () => {
+  test("the record browser merges partitions, pages and seeks", async () => {
     const column = (name) => page.locator(`button .record-${name}`).allInnerTexts();
     await go("/topics/clicks/records?from=earliest");
     await press("Load newer records");
@@ -223,8 +167,6 @@ describe("views", () => {
     await page.getByLabel("Start at an offset or a time").fill("1");
     await press("Go");
     await until("the browser is at offset 1", async () => (await column("offset"))[0] === "1");
-    await go("/topics/clicks/records?from=live");
-    await until("records arrive", async () => (await column("offset")).length > 0);
   });
 
   test("records are decoded and searched, and masked fields are neither shown nor found", async () => {
@@ -266,6 +208,53 @@ describe("views", () => {
     await go("/connectors/orders-to-warehouse");
     await see("connection.password");
     assert.doesNotMatch(await page.content(), /not-for-display/);
+  });
+
+  test("a topic shows its producers, and the ACLs that apply to it", async () => {
+    await go("/topics/inventory/producers");
+    await eventually("one producer is listed", async () => assert.equal(await page.locator("tbody tr").count(), 1));
+    await assertSound("producers");
+    await go("/topics/inventory/acls");
+    assert.match(await page.locator("tbody").innerText(), /\*\s*wildcard.*inv\s*prefix.*inventory/s);
+    assert.equal(await page.locator("tbody tr").count(), 3);
+    await assertSound("topic-acls");
+    await press("Add ACL…");
+    assert.equal(await dialog().getByLabel("Resource name").inputValue(), "inventory");
+  });
+
+  test("a denied or failed request is not shown as an empty list", async () => {
+    expectFailedRequests(/403 .*producers$/);
+    for (const [tab, status, text] of [
+      ["producers", 403, "Not authorized"],
+      ["acls", 503, "Cannot load this"],
+    ]) {
+      await page.route(`**/topics/clicks/${tab}`, (route) => route.fulfill({ status, json: { message: "no" } }));
+      await open(page, `${daemon.url}/#/c/production/topics/clicks/${tab}`);
+      await eventually("the error is shown", async () => assert.deepEqual(await texts(".empty-title"), [text]));
+    }
+  });
+
+  test("on a phone, the current section is in view after a reload, and every tab of a topic fits", async () => {
+    await resize(PHONE);
+    await go("/events");
+    await page.reload();
+    const box = () => page.locator(".sidebar [aria-current]").boundingBox();
+    await until("the section is in view", async () => (await box()).x + (await box()).width <= PHONE);
+    await assertSound("navigation");
+    await resize(PHONE);
+    await go("/topics/orders/acls");
+    const last = await page.locator(".tabs [aria-current]").boundingBox();
+    assert.ok(last.x + last.width <= PHONE - 11, JSON.stringify(last));
+  });
+
+  test("the console stops reporting healthy when it loses the daemon", async (sandbox) => {
+    expectFailedRequests(/net::ERR_/);
+    const own = await startDaemon(sandbox);
+    await open(page, `${own.url}/#/c/production`);
+    await page.locator(".topbar .pill:not(.not_known)").waitFor();
+    await own.stop();
+    await see(/The admin daemon is unreachable: showing the state at/);
+    await see("Status unknown", page.locator(".topbar"));
   });
 });
 
@@ -315,7 +304,7 @@ describe("queries", () => {
     );
     await page.locator("td button").click();
     await see('"big": 12345678901234567890', dialog());
-    await assertSound("a value");
+    await assertSound("a value", { widths: [LAPTOP] });
     assert.equal(await page.locator("main img, dialog img, td b, th i").count(), 0);
   });
 
@@ -331,12 +320,12 @@ describe("queries", () => {
     await see("The query was cancelled");
     await run("SELECT * FROM missing");
     await see(/Hint: SHOW TOPICS/, page.getByRole("alert"));
-    await assertSound("an error");
+    await assertSound("an error", { widths: [LAPTOP] });
     expectFailedRequests();
   });
 
-  test("a daemon without queries has no link to them", async () => {
-    const { url } = await sandbox.admin(["-C", "production", "--no-queries"]);
+  test("a daemon without queries has no link to them", async (sandbox) => {
+    const { url } = await startDaemon(sandbox, ["--no-queries"]);
     await open(page, `${url}/#/c/production/topics/orders`);
     await page.getByRole("link", { name: "Topics" }).first().waitFor();
     assert.equal(await page.getByRole("link", { name: "Query" }).count(), 0);
@@ -345,139 +334,16 @@ describe("queries", () => {
   });
 });
 
-describe("actions", () => {
-  test("a topic is created, grown, configured, written to and deleted", async () => {
-    await go("/topics");
-    await press("Create topic…");
-    await assertSound("a form");
-    await preview({ topic: "not valid!" }, /not valid!/);
-    expectFailedRequests();
-    await preview(
-      { topic: "scratch", partitions: "2", configs: "retention.ms=86400000" },
-      /logbus topics create scratch/,
-    );
-    await assertSound("a preview");
-    assert.doesNotMatch(await shop.run("topics list"), /scratch/, "a preview changes nothing");
-    await confirm();
-    await done();
-    await page.getByRole("link", { name: "scratch" }).click();
-    await page.locator("main summary", { hasText: "More" }).click();
-    await act("Add partitions…", { total: "3" }, /logbus topics alter/, "scratch");
-    await done();
-    await act("Produce…", { key: "k", value: "from the console", headers: "a=b" }, /logbus produce/);
-    await done();
-    assert.equal(await shop.run("consume scratch --from-beginning --until end"), "from the console\n");
-    await go("/topics/scratch/configs");
-    await act("Edit max.message.bytes", { value: "2000000" }, /logbus configs set/);
-    await row("max.message.bytes").getByText("2000000").waitFor();
-    await undo();
-    await act("Remove retention.ms", null, /logbus configs/);
-    await done();
-    await act("Delete…", null, /logbus topics delete scratch/, "scratch");
-    await done();
-    await page.getByRole("heading", { name: "Topics" }).waitFor();
-    assert.doesNotMatch(await shop.run("topics list"), /scratch/);
-    expectFailedRequests();
-  });
-
-  test("offsets are reset and restored, but not while the group is active", async () => {
-    await go("/groups/billing");
-    await press("Reset offsets…");
-    await preview({ to: "earliest" }, /member/);
-    assert.equal(await dialog().getByRole("button", { name: "Confirm" }).count(), 0);
-    await press("Close", dialog().locator(".dialog-footer"));
-    const committed = () => row("hostile-0").locator('[data-label="Committed offset"]');
-    await go("/groups/idle");
-    await act("Reset offsets…", { to: "latest" }, /logbus groups reset-offsets idle/);
-    await committed().getByText("1").waitFor();
-    await undo();
-    await committed().getByText("0").waitFor();
-    await press("Delete…");
-    await preview(null, /logbus groups delete idle/);
-    // Depending on their intervals, the resets look like the commits of a consumer that uses assign().
-    await confirmWithAnyName();
-    await done();
-    await row("idle").waitFor({ state: "detached" });
-    await go("/events");
-    await see(/idle/);
-    expectFailedRequests();
-  });
-
-  test("ACLs and quotas are added and removed", async () => {
-    await go("/security/acls");
-    await act(
-      "Add ACL…",
-      { principal: "User:audit", resource_name: "orders", pattern_type: "PREFIXED" },
-      /logbus acls add/,
-    );
-    await done();
-    await act("Remove the ACL of User:audit on orders", null, /logbus acls remove/);
-    await row("User:audit").waitFor({ state: "detached" });
-    await undo();
-    assert.match(await shop.run("acls list"), /User:audit/);
-    await go("/security/quotas");
-    await act("Set quota…", { client_id: "batch", value: "1000000" }, /logbus quotas set/);
-    await done();
-    await act("Remove producer_byte_rate of Client ID batch", null, /logbus quotas unset/);
-    await done();
-    assert.doesNotMatch(await shop.run("quotas list"), /batch/);
-  });
-
-  test("a connector is paused, resumed, restarted, stopped and deleted", async () => {
-    await go("/connectors/inventory-changes");
-    for (const [button, state] of [
-      ["Pause", "PAUSED"],
-      ["Resume", "RUNNING"],
-      ["Restart", "RUNNING"],
-      ["Stop", "STOPPED"],
-    ]) {
-      await act(`${button}…`, null, new RegExp(`logbus connect ${button.toLowerCase()}`));
-      await done();
-      assert.equal(shop.connect.connectors.get("inventory-changes").state, state);
-    }
-    await act("Delete…", null, /logbus connect delete/, "inventory-changes");
-    await done();
-    assert.ok(!shop.connect.connectors.has("inventory-changes"));
-  });
-
-  test("a drain shows its progress and is cancelled", async () => {
-    await sandbox.cluster("small", 2);
-    const run = (line, input) => sandbox.run(`${line} -C small`, input);
-    await run("topics create big --assignment 2,2");
-    for (const partition of [0, 1]) await run(`produce big -p ${partition}`, `${"x".repeat(100_000)}\n`.repeat(200));
-    const small = await sandbox.admin(["-C", "small"]);
-    await open(page, `${small.url}/#/c/small/brokers`);
-    await press("Rebalance…");
-    await press("Preview", dialog());
-    await see(/logbus brokers rebalance --leaders --replicas/, dialog());
-    await dialog().locator(".impact .meter").first().waitFor();
-    await assertSound("a plan");
-    await press("Cancel", dialog());
-    await open(page, `${small.url}/#/c/small/brokers/2`);
-    await act("Drain…", { throttle: "10kB" }, /logbus brokers drain 2/);
-    await done();
-    await page.getByRole("link", { name: "Reassignments" }).click();
-    await row("big-").first().waitFor();
-    await assertSound("reassignments");
-    await act("Cancel all…", null, /logbus partitions reassign cancel/);
-    await done();
-    await see("No reassignment is in progress");
-    await run("brokers throttle --rate 1MB");
-    await act("Remove throttles…", null, /logbus brokers throttle --clear/);
-    await done();
-    await go("");
-    await small.stop();
-  });
-});
-
 describe("access", () => {
-  test("a viewer signs in under a path prefix, and is offered no change and no record", async () => {
-    const file = join(sandbox.directory, "users.htpasswd");
-    writeFileSync(file, "viewer:$2b$05$mcL.57Ga0qhR33Wiw7K/9eUYQClK3ATcjq1JFKzoRY6XbUbD2AY6W\n");
-    const guarded = await sandbox.admin(["-C", "production", "--password-file", file, "--path-prefix", "/kafka"]);
+  test("a viewer signs in under a path prefix, and is offered no change and no record", async (sandbox) => {
+    const file = sandbox.write(
+      "users.htpasswd",
+      "viewer:$2b$05$mcL.57Ga0qhR33Wiw7K/9eUYQClK3ATcjq1JFKzoRY6XbUbD2AY6W\n",
+    );
+    const guarded = await startDaemon(sandbox, ["--password-file", file, "--path-prefix", "/kafka"]);
     const at = (path) => open(page, `${guarded.url}/#/c/production${path}`);
     await at("/topics");
-    await assertSound("sign-in");
+    await assertSound("sign-in", { widths: [LAPTOP] });
     await page.getByLabel("User name").fill("viewer");
     for (const [password, result] of [
       ["wrong", /authentication failed/i],
@@ -520,67 +386,37 @@ describe("access", () => {
     await page.getByLabel("Account and settings").click();
     await press("Sign out");
     await see("Sign in to logbus");
-    await go("");
-    await guarded.stop();
     expectFailedRequests();
   });
 });
 
-describe("an incident", () => {
-  test("a killed broker, a stalled group and a failed connector come first, in the words of health", async () => {
-    // With a lag, these are stopped after five minutes, and the verdict counts many groups instead of naming them.
-    for (const group of UNUSED_GROUPS) await resetOffsets(group, "latest");
-    shop.stall("click-analytics");
-    shop.failTask("orders-to-warehouse");
-    await shop.killBroker(3);
-    await go("");
-    const verdict = page.locator(".verdict");
-    await Promise.all(
-      [/Broker 3 is fenced/, /click-analytics.*stalled/, /orders-to-warehouse.*ConnectException/].map((text) =>
-        see(text, verdict),
-      ),
-    );
-    const checks = JSON.parse(await shop.run("health --sample 0s -o json").catch((failed) => failed.out)).data;
-    for (const name of ["fenced brokers", "failed connectors"])
-      await see(checks.find((check) => check.check === name).detail, page.locator("main"));
-    await open(page, `${daemon.url}/#/`);
-    await see(/\d problems/, page.getByRole("link", { name: /production/ }));
+describe("grants that name resources", () => {
+  const visit = (path) => open(page, `${partialDaemon.url}/#/c/staging/${path}`).then(loaded);
+  const buttons = () => page.locator("main .page-header").getByRole("button").allInnerTexts();
+
+  test("no view asks for what the grants hide, or shows it", async () => {
+    const details = ["topics/payments", "topics/payments/configs", "groups/payments-app", "brokers/1"];
+    await visit("");
+    const sections = await page
+      .locator("nav.sidebar a")
+      .evaluateAll((links) => links.map((a) => a.hash.split("/")[3] ?? ""));
+    assert.ok(sections.includes("groups") && !sections.includes("security"), sections.join());
+    for (const path of [...sections, ...details]) {
+      await visit(path);
+      assert.doesNotMatch(await page.locator("body").innerText(), /salaries|do not cover/, path);
+      await assertSound(`grants ${path}`, { scanned: [] });
+    }
   });
 
-  test("every view fits and is accessible on a phone in the dark", async () => {
-    await checkViews(390, "dark");
-    expectFailedRequests();
-  });
-
-  test("every view fits a tablet and a large screen", async () => {
-    for (const width of [900, 1920]) await checkViews(width, "light", { axe: false });
-    expectFailedRequests();
-  });
-
-  test("a failed task is restarted, and preferred leaders are elected once the broker is back", async () => {
-    await go("/connectors/orders-to-warehouse");
-    await act("Restart failed…", null, /logbus connect restart/);
-    await done();
-    await row("Task 1").getByText("Running").waitFor();
-    await sandbox.run("cluster start -d production");
-    await until("broker 3 is in sync", () =>
-      shop.run("isr -o json").then(
-        (out) => JSON.parse(out).data.length === 0,
-        () => false,
-      ),
-    );
-    await go("/brokers");
-    await act("Elect preferred leaders…", null, /logbus partitions elect/);
-    await done();
-    assert.ok((await json("brokers list")).brokers.find((broker) => broker.id === 3).leaders > 0);
-  });
-
-  test("the console stops reporting healthy when it loses the daemon", async () => {
-    await open(page, `${daemon.url}/#/c/staging`);
-    await page.locator(".topbar .pill:not(.not_known)").waitFor();
-    await daemon.stop();
-    await see(/The admin daemon is unreachable: showing the state at/);
-    await see("Status unknown", page.locator(".topbar"));
-    expectFailedRequests();
+  test("actions on the whole cluster are not offered", async () => {
+    await visit("brokers/1");
+    assert.deepEqual(await buttons(), []);
+    await visit("topics/payments");
+    assert.ok((await buttons()).includes("Produce…"));
+    assert.deepEqual(await page.locator(".action-menu .menu-item").allTextContents(), [
+      "Add partitions…",
+      "Elect leaders…",
+      "Delete records…",
+    ]);
   });
 });

@@ -55,7 +55,8 @@ async function shootAll(browser, url, state) {
 const sandbox = new Sandbox();
 try {
   const image = (name) => join(ROOT, "docs/images", `console-${name}.png`);
-  const shop = await startShop(sandbox);
+  const shop = await startShop(sandbox, { failover: true });
+  shop.startTraffic();
   const { url } = await sandbox.admin(["-C", "production", "-C", "staging"]);
   const browser = await launch(sandbox);
   const minute = 60_000;

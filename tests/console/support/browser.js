@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, join } from "node:path";
-import { ROOT, WAIT_MS } from "./processes.js";
+import { ROOT, WAIT_MS, withTimeout } from "./processes.js";
 
 const require = createRequire(join(ROOT, ".cache/console/"));
 const { chromium } = require("playwright-core");
@@ -47,11 +47,24 @@ export const VIEWS = {
   ),
 };
 
+const DISABLED_FEATURES = [
+  // Even a headless Chromium starts renderers for its own toolbar, which cost a second of CPU time in every window.
+  ...["InitialWebUI", "PreloadTopChromeWebUI", "WebUIOmniboxAimPopup", "WebUIOmniboxPopup", "WebUIReloadButton"],
+  "SpareRendererForSitePerProcess",
+  // This list replaces Playwright's, so it repeats the entries that concern navigation and background requests.
+  ...["AvoidUnnecessaryBeforeUnloadCheckSync", "DestroyProfileOnBrowserClose", "HttpsUpgrades", "PaintHolding"],
+  ...["AimEnabled", "LensOverlay", "MediaRouter", "NetworkTimeServiceQuerying", "OptimizationHints"],
+  ...["PreconnectToSearch", "Translate"],
+];
+
 export async function launch(sandbox) {
   const onPath = process.env.PATH.split(delimiter).map((directory) => join(directory, "chromium"));
   const executablePath = process.env.CHROMIUM ?? onPath.find(existsSync);
   if (!executablePath) throw new Error("no chromium on PATH: install it, or set CHROMIUM to a browser");
-  const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
+  const args = ["--disable-gpu", "--disable-quic", `--disable-features=${DISABLED_FEATURES}`];
+  // On a signal, Playwright would exit before the sandboxes have stopped their clusters.
+  const signals = { handleSIGINT: false, handleSIGTERM: false };
+  const browser = await chromium.launch({ executablePath, args, timeout: WAIT_MS, ...signals });
   sandbox.defer(() => browser.close());
   return browser;
 }
@@ -61,9 +74,14 @@ export async function launch(sandbox) {
  * come from the source tree, so that a change needs no build.
  */
 export async function newPage(browser, options = {}) {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: "reduce", ...options });
+  const defaults = { viewport: { width: 1280, height: 800 }, reducedMotion: "reduce" };
+  const page = await withTimeout("a tab is open", browser.newPage({ ...defaults, ...options }));
   page.setDefaultTimeout(WAIT_MS);
+  // Playwright has no timeout for this.
+  const evaluate = page.evaluate.bind(page);
+  page.evaluate = (...args) => withTimeout("a script in the page returns", evaluate(...args));
   page.errors = [];
+  page.on("dialog", (alert) => page.errors.push(`a script ran: ${alert.message()}`) && alert.dismiss());
   page.on("pageerror", (error) => page.errors.push(error.stack));
   page.on(
     "console",
@@ -76,11 +94,23 @@ export async function newPage(browser, options = {}) {
   return page;
 }
 
+/** Runs in the page. Resolves when the console has drawn the view of another hash. */
+function changeHash(hash) {
+  return new Promise((resolve) => {
+    const previous = location.href;
+    addEventListener("hashchange", () => resolve(), { once: true });
+    location.hash = hash;
+    if (location.href === previous) resolve();
+  });
+}
+
 /** Goes to a URL, and waits until nothing is loading. */
 export async function open(page, url) {
-  await page.goto(url);
-  await page.evaluate(() => new Promise((resolve) => setTimeout(resolve)));
-  await page.waitForFunction(() => document.querySelector("main") && !document.querySelector(".skeleton"));
+  const [base, hash] = url.split("#");
+  await (page.url().split("#")[0] === base ? page.evaluate(changeHash, hash) : page.goto(url));
+  // By default, Playwright polls in every animation frame, which keeps Chromium rendering.
+  const isLoaded = () => document.querySelector("main") && !document.querySelector(".skeleton");
+  await page.waitForFunction(isLoaded, null, { polling: 25 });
 }
 
 /** Runs in the page. Returns each place where content overflows or is squeezed. */
@@ -116,14 +146,21 @@ export function layoutProblems(page) {
   return page.evaluate(findLayoutProblems);
 }
 
+/** Runs in the page. Rules whose findings would be ignored do not run. */
+async function findAccessibilityProblems() {
+  const isMinor = ({ impact }) => ["minor", "moderate"].includes(impact);
+  const rules = Object.fromEntries(window.axe._audit.rules.filter(isMinor).map(({ id }) => [id, { enabled: false }]));
+  // Rows repeat the same markup, so the first few are enough.
+  const exclude = [["tbody tr:nth-child(n + 8)"], [".records li:nth-child(n + 5)"]];
+  const options = { rules, resultTypes: ["violations"], selectors: false, preload: false };
+  const { violations } = await window.axe.run({ exclude }, options);
+  return violations
+    .filter((violation) => !isMinor(violation))
+    .map(({ id, nodes: [first] }) => `${id}: ${first.html.slice(0, 160)} ${first.failureSummary}`);
+}
+
 /** Returns the serious and critical findings of axe-core. */
 export async function accessibilityProblems(page) {
   if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(AXE);
-  // Rows repeat the same markup, so the first few are enough.
-  const exclude = [["tbody tr:nth-child(n + 8)"], [".records li:nth-child(n + 5)"]];
-  const { violations } = await page.evaluate((context) => window.axe.run(context, { resultTypes: ["violations"] }), {
-    exclude,
-  });
-  const serious = violations.filter((violation) => ["serious", "critical"].includes(violation.impact));
-  return serious.map(({ id, nodes: [first] }) => `${id}: ${first.html.slice(0, 160)} ${first.failureSummary}`);
+  return page.evaluate(findAccessibilityProblems);
 }

@@ -1,18 +1,13 @@
-// The clusters of an imaginary shop: topics with traffic, consumers, connectors, ACLs and quotas.
+// The clusters of an imaginary shop: topics with records, consumers, connectors, ACLs and quotas.
 
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { startConnect } from "./connect.js";
-import { ROOT } from "./processes.js";
+import { AUTHORIZER, ROOT, until, WAIT_MS, withTimeout } from "./processes.js";
 
 const { Kafka, logLevel, Partitioners } = createRequire(join(ROOT, ".cache/clients/"))("kafkajs");
 
-const AUTHORIZER = [
-  "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-  "super.users=User:ANONYMOUS",
-];
-/** By default, the controller elects preferred leaders every five minutes, which can leave a test nothing to elect. */
-const RARE_ELECTIONS = "leader.imbalance.check.interval.seconds=86400";
+export const HOSTILE = `<img src=x onerror=alert(1)>"'&/../?#%`;
 const pick = (list, n) => list[n % list.length];
 
 /** The partitions of each topic, its records per second, and its nth record as a key and a value. */
@@ -73,20 +68,57 @@ const SCHEMAS = {
 };
 const GROUPS = { billing: "orders", fulfilment: "orders", "fraud-detection": "payments", "click-analytics": "clicks" };
 
+function producerArgs(profile, topic) {
+  const subject = profile === "production" && `${topic}-value` in SCHEMAS ? ` --subject ${topic}-value` : "";
+  return `produce ${topic} -C ${profile} -k \t -H source=web-shop${subject}`;
+}
+
+/** Returns the producer's input for the records from `start` up to `end`. */
+function lines(topic, start, end) {
+  const records = Array.from({ length: end - start }, (_, n) => TOPICS[topic][2](start + n));
+  return records.map(([key, value]) => `${key}\t${JSON.stringify(value)}\n`).join("");
+}
+
 /** Produces to a topic at a rate that rises and falls. */
 function produce(sandbox, profile, topic, share) {
-  const [partitions, rate, record] = TOPICS[topic];
-  const subject = profile === "production" && `${topic}-value` in SCHEMAS ? ` --subject ${topic}-value` : "";
-  const producer = sandbox.start(`produce ${topic} -C ${profile} -k \t -H source=web-shop${subject}`);
+  const [partitions, rate] = TOPICS[topic];
+  const producer = sandbox.start(producerArgs(profile, topic));
   let [sent, due] = [0, 0];
   const timer = setInterval(() => {
     const seconds = Date.now() / 1000;
     due += (share * rate * (1 + 0.3 * Math.sin(seconds / 70 + partitions) + 0.15 * Math.sin(seconds / 17))) / 2;
-    let lines = "";
-    for (; sent < due; sent++) lines += `${record(sent)[0]}\t${JSON.stringify(record(sent)[1])}\n`;
-    producer.stdin.write(lines);
+    producer.stdin.write(lines(topic, sent, Math.ceil(due)));
+    sent = Math.ceil(due);
   }, 500);
   sandbox.defer(() => clearInterval(timer));
+}
+
+/** Starts a consumer that commits every second, and that stays in its group if it is frozen. */
+export function consume(sandbox, profile, topic, group) {
+  const config = "-X auto.commit.interval.ms=1000 -X session.timeout.ms=1800000";
+  return sandbox.start(`consume ${topic} -g ${group} --from-beginning ${config} -C ${profile}`);
+}
+
+/** Waits until the daemon has seen a group commit repeatedly. Without that, it needs a minute to detect a stall. */
+export function waitForCommits(daemon, cluster, id) {
+  const seen = new Set();
+  return until(`the daemon has seen ${id} commit`, async () => {
+    const { offsets } = await (await fetch(`${daemon.url}/api/clusters/${cluster}/group?id=${id}`)).json();
+    const sum = offsets.reduce((total, { committed }) => total + committed, 0);
+    return sum > 0 && seen.add(sum).size >= 4;
+  });
+}
+
+/** Adds a record and groups with markup in their text, and a group with a long name. */
+async function addHostileNames(sandbox) {
+  await sandbox.run("topics create hostile -p 1 -C production");
+  await sandbox.run(
+    ["produce", "hostile", "--key", "=1+1", "-H", `<b>=${HOSTILE}`, "-C", "production"],
+    `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`,
+  );
+  // With a lag, these groups would be reported as stopped after five minutes.
+  const options = "--topic hostile --to-latest --execute -C production".split(" ");
+  for (const group of [HOSTILE, "g".repeat(240)]) await sandbox.run(["groups", "reset-offsets", group, ...options]);
 }
 
 /** Opens a transaction that stays open. */
@@ -96,14 +128,16 @@ async function openTransaction(sandbox, brokers) {
     transactionTimeout: 900_000,
     createPartitioner: Partitioners.DefaultPartitioner,
   };
-  const producer = new Kafka({ brokers, logLevel: logLevel.NOTHING }).producer(options);
+  // KafkaJS allows a connection only one second by default.
+  const timeouts = { connectionTimeout: WAIT_MS, requestTimeout: WAIT_MS };
+  const producer = new Kafka({ brokers, logLevel: logLevel.NOTHING, ...timeouts }).producer(options);
   await producer.connect();
   sandbox.defer(() => producer.disconnect());
   await (await producer.transaction()).send({ topic: "orders.dead-letter", messages: [{ value: "refund" }] });
 }
 
-/** Starts the clusters `production` and `staging`. `share` scales the traffic. */
-export async function startShop(sandbox, share = 1) {
+/** Starts the clusters `production` and `staging`. Their topics are empty until `fill` or `startTraffic` is called. */
+export async function startShop(sandbox, { failover = false } = {}) {
   const connect = await startConnect(sandbox, {
     "orders-to-warehouse": {
       type: "sink",
@@ -123,7 +157,8 @@ export async function startShop(sandbox, share = 1) {
   });
   const [nodes] = await Promise.all([
     sandbox.cluster("production", 3, {
-      overrides: [...AUTHORIZER, RARE_ELECTIONS],
+      failover,
+      overrides: AUTHORIZER,
       profile: ["--connect-url", connect.url, "--mask", "method"],
     }),
     sandbox.cluster("staging", 1),
@@ -141,23 +176,36 @@ export async function startShop(sandbox, share = 1) {
     run("users set-scram billing", "secret"),
     run("quotas set --user analytics consumer_byte_rate=20000000"),
   ]);
-  for (const [topic, [, rate]] of Object.entries(TOPICS)) if (rate) produce(sandbox, "production", topic, share);
-  produce(sandbox, "staging", "orders", share / 10);
-  const consumers = Object.fromEntries(
-    Object.entries(GROUPS).map(([group, topic]) => {
-      const args = `consume ${topic} -g ${group} --from-beginning -X auto.commit.interval.ms=1000 -X session.timeout.ms=1800000 -C production`;
-      return [group, sandbox.start(args)];
-    }),
-  );
+  const busyTopics = Object.keys(TOPICS).filter((topic) => TOPICS[topic][1] > 0);
+  const consumers = {};
+  const brokers = nodes.map((node) => node.kafka);
   return {
     nodes,
-    connect,
+    connectUrl: connect.url,
     run,
-    openTransaction: () =>
-      openTransaction(
-        sandbox,
-        nodes.map((node) => node.kafka),
-      ),
+    addHostileNames: () => addHostileNames(sandbox),
+    /** Writes a fixed set of records, which every group has read. */
+    async fill() {
+      await Promise.all(busyTopics.map((topic) => sandbox.run(producerArgs("production", topic), lines(topic, 0, 60))));
+      // Later batches give each partition records with different timestamps.
+      for (const start of [60, 120])
+        await sandbox.run(producerArgs("production", "clicks"), lines("clicks", start, start + 60));
+      for (const [group, topic] of Object.entries(GROUPS))
+        await run(`groups reset-offsets ${group} --topic ${topic} --to-latest --execute`);
+    },
+    /** Gives a group a member. */
+    async joinGroup(group) {
+      consume(sandbox, "production", GROUPS[group], group);
+      await until(`${group} is stable`, async () => /Stable/.test(await run(`groups describe ${group}`)));
+    },
+    /** Starts the producers and the consumers. `share` scales the traffic. */
+    startTraffic(share = 1) {
+      for (const topic of busyTopics) produce(sandbox, "production", topic, share);
+      produce(sandbox, "staging", "orders", share / 10);
+      for (const [group, topic] of Object.entries(GROUPS))
+        consumers[group] = consume(sandbox, "production", topic, group);
+    },
+    openTransaction: () => withTimeout("a transaction is open", openTransaction(sandbox, brokers)),
     /** Freezes a consumer, which stays in its group but commits no more. */
     stall: (group) => consumers[group].kill("SIGSTOP"),
     failTask: (name) => connect.connectors.get(name).tasks.fill("FAILED", -1),

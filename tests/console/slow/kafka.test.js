@@ -3,16 +3,16 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { once } from "node:events";
-import { writeFileSync } from "node:fs";
-import { createServer } from "node:net";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
 import { promisify } from "node:util";
-import { launch, layoutProblems, newPage, open } from "./support/browser.js";
-import { ROOT, Sandbox, until } from "./support/processes.js";
+import { layoutProblems, open } from "../support/browser.js";
+import { expectFailedRequests, page, setUp, test } from "../support/harness.js";
+import { reserveAddress } from "../support/ports.js";
+import { ROOT, until, WAIT_MS } from "../support/processes.js";
 
 const JAVA = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", join(ROOT, ".cache/kafka-libs/*")];
+/** Several JVMs need more than a minute to start on a busy machine. */
+const JVM_START_MS = 5 * WAIT_MS;
 const LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret"';
 const CLIENT = {
   "security.protocol": "SASL_SSL",
@@ -21,28 +21,15 @@ const CLIENT = {
   "ssl.truststore.type": "PEM",
 };
 
-const sandbox = new Sandbox();
+let [sandbox, daemon] = [];
 const path = (name) => join(sandbox.directory, name);
-const exec = (program, args) => promisify(execFile)(program, args, { cwd: sandbox.directory });
+const exec = (program, args) => promisify(execFile)(program, args, { cwd: sandbox.directory, timeout: WAIT_MS });
 const run = (line, input) => sandbox.run(`${line} -C kafka`, input);
-let [brokers, daemon, page] = [];
+const metrics = async () => (await fetch(`${daemon.url}/metrics`)).text();
 
 function writeProperties(name, properties) {
-  writeFileSync(
-    path(name),
-    Object.entries(properties)
-      .map(([key, value]) => `${key}=${value}\n`)
-      .join(""),
-  );
-  return path(name);
-}
-
-async function freeAddresses(count) {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
-  await Promise.all(servers.map((server) => once(server, "listening")));
-  const addresses = servers.map((server) => `127.0.0.1:${server.address().port}`);
-  await Promise.all(servers.map((server) => once(server.close(), "close")));
-  return addresses;
+  const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}\n`);
+  return sandbox.write(name, lines.join(""));
 }
 
 async function startKafka(listeners, controllers) {
@@ -67,6 +54,7 @@ async function startKafka(listeners, controllers) {
       "ssl.keystore.password": "secret",
       "ssl.truststore.type": "PEM",
       "ssl.truststore.location": path("kafka.pem"),
+      "initial.broker.registration.timeout.ms": JVM_START_MS,
       "default.replication.factor": 3,
       "offsets.topic.num.partitions": 3,
       "group.initial.rebalance.delay.ms": 0,
@@ -99,23 +87,20 @@ async function startConnect(listeners, address) {
   sandbox.start([...java, "org.apache.kafka.connect.cli.ConnectDistributed", file], { program: "java" });
 }
 
-before(async () => {
-  const [connect, ...addresses] = await freeAddresses(7);
+async function startClusters() {
+  const [connect, ...addresses] = await Promise.all(Array.from({ length: 7 }, reserveAddress));
   const listeners = addresses.slice(0, 3);
-  [brokers] = await Promise.all([startKafka(listeners, addresses.slice(3)), sandbox.cluster("logbus", 1)]);
+  const [brokers] = await Promise.all([startKafka(listeners, addresses.slice(3)), sandbox.cluster("logbus", 1)]);
   const client = writeProperties("client.properties", CLIENT);
   await sandbox.run(`profiles create kafka -b ${listeners} --command-config ${client} --connect-url http://${connect}`);
   // Kafka is still starting, which must not keep the daemon from starting.
   daemon = await sandbox.admin(["-C", "kafka", "-C", "logbus", "--probe"]);
-  await until("Kafka is up", () => run("topics create orders -p 3").then(() => true));
+  await until("Kafka is up", () => run("topics create orders -p 3").then(() => true), JVM_START_MS);
   await startConnect(listeners, connect);
-  page = await newPage(await launch(sandbox));
-});
-after(() => sandbox.close());
+  return brokers;
+}
 
-const metrics = async () => (await fetch(`${daemon.url}/metrics`)).text();
-
-test("a killed broker, a stalled group and a failed connector show up in the words of health", async () => {
+async function causeIncident(brokers) {
   await run("produce orders", "first\n");
   const consumer = sandbox.start("consume orders -g billing --from-beginning -X session.timeout.ms=1800000 -C kafka");
   await until("the group has committed", async () =>
@@ -124,14 +109,24 @@ test("a killed broker, a stalled group and a failed connector show up in the wor
   consumer.kill("SIGSTOP");
   await run("produce orders", "an order\n".repeat(5_000));
   const config = { "connector.class": "FileStreamSink", topics: "orders", file: path("missing/orders.txt") };
-  writeFileSync(path("archive.json"), JSON.stringify({ name: "archive", config }));
-  await until("Connect is up", () => run(`connect create -f ${path("archive.json")}`).then(() => true));
+  sandbox.write("archive.json", JSON.stringify({ name: "archive", config }));
+  await until("Connect is up", () => run(`connect create -f ${path("archive.json")}`).then(() => true), JVM_START_MS);
   await until("the task has failed", async () => (await metrics()).includes("NoSuchFileException"));
   await brokers[2].stop();
+}
 
+// Chromium starts after this, so that it does not compete with the starting JVMs.
+setUp(async (shared) => {
+  sandbox = shared;
+  await causeIncident(await startClusters());
+  for (const state of [/Broker 3 is fenced/i, /cluster="kafka",group="billing",[^}]*stalled/])
+    await until(`/metrics has ${state}`, async () => state.test(await metrics()));
+});
+
+test("a killed broker, a stalled group and a failed connector show up in the words of health", async () => {
   await open(page, `${daemon.url}/#/c/kafka`);
   for (const problem of [/Broker 3 is fenced/, /Group billing is stalled/, /connector archive failed/]) {
-    await page.locator(".verdict").getByText(problem).waitFor();
+    await page.locator(".verdict").getByText(problem).waitFor({ state: "attached" });
   }
   const { data: checks } = JSON.parse(await run("health -o json").catch((failed) => failed.out));
   for (const name of ["fenced brokers", "consumer lag", "failed connectors"]) {
@@ -140,12 +135,13 @@ test("a killed broker, a stalled group and a failed connector show up in the wor
     await page.locator(".checks").getByText(detail).waitFor();
     await until(`/metrics has "${detail}"`, async () => (await metrics()).includes(detail));
   }
-  assert.match(await metrics(), /cluster="kafka",group="billing",[^}]*stalled/);
   assert.match(await metrics(), /logbus_cluster_up\{cluster="logbus"\} 1/);
   assert.match(await metrics(), /logbus_probe_end_to_end_latency_seconds_count\{cluster="kafka"/);
 });
 
 test("every view works on Apache Kafka during the incident", async () => {
+  // The cluster has no authorizer.
+  expectFailedRequests(/\/acls$/);
   const views = {
     "/topics": "connect-config",
     "/topics/orders": "Under-replicated",
@@ -169,9 +165,4 @@ test("every view works on Apache Kafka during the incident", async () => {
     await page.locator(".view").getByText(text).first().waitFor();
     assert.deepEqual(await layoutProblems(page), [], view);
   }
-  // The browser logs the response that says that the cluster has no authorizer.
-  assert.deepEqual(
-    page.errors.filter((error) => !error.endsWith("/acls")),
-    [],
-  );
 });
