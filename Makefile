@@ -4,7 +4,6 @@ QUICK := $(abspath $(TARGET))/quick/logbus
 RELEASE := $(abspath $(TARGET))/release/logbus
 NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout \
 	--test-reporter=./tests/console/support/skip-reporter.js --test-reporter-destination=stderr
-CONSOLE_TESTS := $(patsubst %,tests/console/%.test.js,alerts clients console editors grants manage)
 SUITES := $(sort $(patsubst tests/suites/%/run,%,$(wildcard tests/suites/*/run)))
 ARGS :=
 # Many tests wait for servers, so one at a time per core would leave the cores idle.
@@ -89,7 +88,7 @@ test-tools: ## Run the quick parts of the suites, after `make test-prepare`
 	@$(MAKE) --no-print-directory --output-sync -j3 parity-stored commands-quick sql-quick versions-coverage
 
 test-console: ## Drive every view and action of the web console in Chromium, after `make setup test-build`
-	LOGBUS_BIN=$(QUICK) $(NODE_TEST) --test-concurrency=2 $(CONSOLE_TESTS)
+	LOGBUS_BIN=$(QUICK) $(NODE_TEST) --test-concurrency=2 tests/console/*.test.js
 
 parity-stored: ## Compare the Kafka-named tools with the stored output of Kafka's, after `make test-build`
 	LOGBUS_BIN=$(QUICK) tests/suites/parity/run --stored
@@ -146,7 +145,7 @@ test-release test-portable: export RUST_TEST_THREADS ?= $(TEST_THREADS)
 
 test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
 	LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it -- --include-ignored
-	LOGBUS_BIN=$(RELEASE) $(NODE_TEST) --test-concurrency=1 tests/console/*.test.js
+	LOGBUS_BIN=$(RELEASE) $(NODE_TEST) --test-concurrency=1 tests/console/*.test.js tests/console/slow/*.test.js
 
 test-timing: release ## Assert failover times and throttle rates on the release binary; needs an idle machine
 	LOGBUS_BIN=$(RELEASE) LOGBUS_TEST_TIMING=1 cargo test --profile quick --test it -- \
