@@ -30,7 +30,7 @@ impl Broker {
     pub(super) fn has_left_lost_disk(&self, before: &MetadataImage, (topic_id, index): ReplicaKey) -> bool {
         let state = before.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
         let directory = state.filter(|state| state.leader != self.id).and_then(|state| state.directory_of(self.id));
-        directory.is_some_and(|id| !DirectoryId::is_reserved(id) && self.replicas.dirs().by_id(id).is_none())
+        directory.is_some_and(|id| self.lacks_directory(id))
             && self.replicas.by_id(topic_id, index).is_ok_and(|replica| !replica.has_log())
     }
 
@@ -51,9 +51,14 @@ impl Broker {
             && dirs.copies_of(name).next().is_none()
     }
 
-    /// Returns whether the controller has a replica of this broker in a lost directory.
+    /// Returns whether the controller has a replica of this broker in a directory that is lost, or that the broker lacks.
     pub(crate) fn has_lost_replica(&self, image: &MetadataImage) -> bool {
-        let mut states = image.topics().flat_map(|topic| topic.iter());
-        states.any(|(_, state)| state.directory_of(self.id) == Some(DirectoryId::LOST))
+        let states = image.topics().flat_map(|topic| topic.iter());
+        let mut directories = states.filter_map(|(_, state)| state.directory_of(self.id));
+        directories.any(|id| id == DirectoryId::LOST || self.lacks_directory(id))
+    }
+
+    fn lacks_directory(&self, id: Uuid) -> bool {
+        !DirectoryId::is_reserved(id) && self.replicas.dirs().by_id(id).is_none()
     }
 }
