@@ -150,7 +150,8 @@ fn false_clean_shutdown_is_caught() {
 
 #[test]
 fn controller_that_accepts_stale_isr_changes_is_caught() {
-    let report = caught(Bug::NoEpochCheck, 500..2000, 150);
+    // Few seeds catch this bug, so the search starts at one that does. Move the start if this test becomes slow.
+    let report = caught(Bug::NoEpochCheck, 786..2000, 150);
     let sound = run(report.seed, 150, Bug::None);
     assert!(sound.holds(), "seed {}: {:#?} {:#?}", report.seed, sound.broken, sound.findings);
 }
