@@ -112,8 +112,11 @@ fn a_topic_that_changes_under_a_standby_stops_alone_and_fails_the_run() {
     source.recreate("recreated", 1);
     destination.done("topics delete wiped --yes");
     source.lose_later_records("truncated", &snapshot);
-    topics.iter().for_each(|topic| source.fill(topic, 100..120));
+    ["recreated", "truncated", "good"].iter().for_each(|topic| source.fill(topic, 100..120));
     standby.signal(Signal::CONT);
+    // A record that is in flight while the standby creates the topic again would be the first in it, and stop its copy.
+    standby.wait(|| destination.values("wiped", 0) == values(0..5));
+    source.fill("wiped", 100..120);
     standby.wait_for("recreated is not being copied");
     standby.wait_for("truncated-0 was truncated to offset 5");
     let whole = [values(0..5), values(100..120)].concat();
