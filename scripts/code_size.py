@@ -52,6 +52,8 @@ def write(sizes: Counter[str]) -> None:
 
 
 def read() -> Counter[str]:
+    if not RECORDED.exists():
+        sys.exit(f"error: {RECORDED} does not exist\nhint: run `make code-size ARGS=--record`")
     header, *rows = RECORDED.read_text().splitlines()
     recorded_with = header.partition(" with ")[2]
     if recorded_with != compiler():
