@@ -7,7 +7,7 @@ NODE_TEST := node --test --test-reporter=spec --test-reporter-destination=stdout
 SUITES := $(sort $(patsubst tests/suites/%/run,%,$(wildcard tests/suites/*/run)))
 ARGS :=
 # Many tests wait for servers, so one at a time per core would leave the cores idle.
-TEST_THREADS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 2)
+TEST_THREADS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 4)
 
 # scripts/skip collects the skipped tests in this file.
 export LOGBUS_TEST_SKIP_LOG := $(abspath $(TARGET))/skipped-tests.txt
