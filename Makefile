@@ -159,8 +159,11 @@ chaos-xfs: setup release ## Inject each kind of fault once on XFS, as root; inst
 	scripts/setup/test-env xfs
 	scripts/python tests/suites/chaos/run.py --logbus $(RELEASE) --file-system xfs --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(CHAOS)
 
-histories: setup release ## Play 50 histories of an operator's steps, as root (HISTORIES=5 SEED=… for others)
-	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --histories $(or $(HISTORIES),50) --seed $(or $(SEED),1) --jobs $$(nproc)
+histories: setup release ## Play 80 histories of an operator's steps, as root (HISTORIES=5 SEED=… for others)
+	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --histories $(or $(HISTORIES),80) --seed $(or $(SEED),1) --jobs $$(nproc)
+
+power-cuts: setup release ## Cut the power of three nodes 20 times and count the lost records, as root (ARGS=--kafka for Apache Kafka)
+	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --only power-cuts --histories 5 --seed $(or $(SEED),1) $(ARGS)
 
 sim: release ## Simulate a million faults: 1,000 seeds of 1,000 steps (SIM="--seed 7" for other seeds)
 	$(RELEASE) sim --seeds 1000 --steps 1000 $(SIM)

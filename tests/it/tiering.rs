@@ -5,13 +5,16 @@ mod failures;
 mod lifecycle;
 mod lost_disks;
 mod reads;
+mod repairs;
 mod replicas;
+mod short_leaders;
+mod switching_off;
 mod tools;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::harness::{command_result, logbus, wait_until};
+use crate::support::harness::{CommandResult, command_result, logbus, wait_until};
 use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::{TestClient, batch_of, code};
 use logbus::model::{ErrorCode, TimestampMs};
@@ -95,6 +98,14 @@ impl Tiered {
         assert!(wait_until(|| found() == bases), "{:?}", found());
     }
 
+    /// Deletes all objects, as if the bucket had been replaced with a new one.
+    fn empty_bucket(&self) {
+        // One step, so that no upload gets in between.
+        for directory in fs::read_dir(self.bucket()).unwrap().map(Result::unwrap).collect::<Vec<_>>() {
+            fs::rename(directory.path(), self.root.path().join(directory.file_name())).unwrap();
+        }
+    }
+
     /// Returns the base offsets of partition 0's segments on a broker's disk.
     fn local_segments(&self, node: usize) -> Vec<i64> {
         let all = files(&self.cluster.nodes[node].path(""));
@@ -131,6 +142,11 @@ impl Tiered {
         process.wait_for_status("ready");
     }
 
+    /// Runs a native command against the first broker.
+    fn run(&self, line: &str) -> CommandResult {
+        command_result(logbus(line.split_whitespace()).args(["-b", self.cluster.address(0)]).output().unwrap())
+    }
+
     /// Returns a finding of `logbus health`, which must then fail.
     fn finding(&self, id: &str) -> Option<serde_json::Value> {
         let health = ["health", "--sample", "0s", "-o", "json", "-b", self.cluster.address(0)];
@@ -163,6 +179,10 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     let mut found: Vec<_> = entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
     found.sort();
     found
+}
+
+fn copy_dir(from: &Path, to: &Path) {
+    assert!(std::process::Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }
 
 fn base_offset(path: &Path) -> i64 {
@@ -207,6 +227,12 @@ fn wait_for_offset(client: &TestClient, timestamp: i64, expected: i64) {
     assert!(is_reached, "{:?}", list_offset(client, timestamp));
 }
 
+/// Waits until a new leader of partition 0 has found the end of its log.
+#[track_caller]
+fn wait_for_leader(client: &TestClient) {
+    assert!(wait_until(|| list_offset(client, LATEST).is_ok()), "{:?}", list_offset(client, LATEST));
+}
+
 /// Builds a fetch from these partitions and offsets, which waits for records as long as a test may.
 fn fetch_request(positions: &[(i32, i64)]) -> FetchRequest {
     let wanted = |&(partition, fetch_offset)| FetchPartition {
@@ -233,7 +259,7 @@ fn offsets_in(data: &PartitionData) -> Vec<i64> {
 
 /// Asserts that a consumer of partition 0 reads exactly these records.
 #[track_caller]
-fn assert_reads(client: &TestClient, offsets: std::ops::Range<i64>) {
-    let expected: Vec<Vec<u8>> = offsets.map(|offset| format!("{offset:200}").into_bytes()).collect();
+fn assert_reads(client: &TestClient, offsets: impl IntoIterator<Item = i64>) {
+    let expected: Vec<Vec<u8>> = offsets.into_iter().map(|offset| format!("{offset:200}").into_bytes()).collect();
     assert_eq!(client.read("t", 0, expected.len()), expected);
 }

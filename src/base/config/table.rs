@@ -249,7 +249,8 @@ mod tests {
                 ("broker", "logbus.remote.storage.url"),
                 ("broker", "logbus.schema.registry.enable"),
                 ("broker", "logbus.schema.registry.listener"),
-                ("broker", "logbus.ssl.ktls.enable")
+                ("broker", "logbus.ssl.ktls.enable"),
+                ("broker", "unclean.recovery.timeout.ms")
             ]
         );
     }

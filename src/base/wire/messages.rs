@@ -40,6 +40,9 @@ pub mod describe_load;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
+#[doc(hidden)]
+pub mod describe_recoveries;
+#[doc(hidden)]
 pub mod describe_share_deliveries;
 pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
@@ -74,6 +77,8 @@ pub mod read_share_group_state;
 pub mod read_share_group_state_summary;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
+#[doc(hidden)]
+pub mod replica_log_info;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
 pub mod share_acknowledge;

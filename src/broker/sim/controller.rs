@@ -17,8 +17,8 @@ use super::rng::Rng;
 use super::time::{BROKER_SESSION_MS, FETCH_WAIT, Micros};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_state::controller::{
-    BrokerSessions, Context, Decision, Defaults, Refusal, alter_partition, assign_replicas_to_dirs, broker_heartbeat,
-    create_topics, elect_unclean_leaders, fence_broker, offsets_taken, register_broker,
+    BrokerSessions, Context, Decision, Defaults, Refusal, UncleanRecoveryManager, alter_partition,
+    assign_replicas_to_dirs, broker_heartbeat, create_topics, fence_broker, offsets_taken, register_broker,
 };
 use logbus_state::metadata::{
     ConfigKind, LogPosition, MetadataChanges, MetadataImage, MetadataLoader, SUPPORTED_FEATURES, bootstrap_records,
@@ -39,6 +39,9 @@ pub const TOPIC_ID: Uuid = Uuid(0x0dd5);
 /// The cluster's id.
 const CLUSTER_ID: &str = "simulated-cluster-0001";
 
+/// `unclean.recovery.timeout.ms`. No fault lasts that long, so every replica is awaited and no record may be lost.
+const RECOVERY_TIMEOUT_MS: i64 = 3_600_000;
+
 /// The topic's configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicPlan {
@@ -56,6 +59,7 @@ struct Active {
     /// The committed image with all later proposals applied.
     tip: MetadataImage,
     sessions: BrokerSessions,
+    recovery: UncleanRecoveryManager,
 }
 
 /// A response that waits for its records to be committed.
@@ -138,7 +142,7 @@ impl Controller {
                     Ok(decision)
                 });
             }
-            Message::Heartbeat { id, broker, epoch, offset, want_shut_down, offline_dir } => {
+            Message::Heartbeat { id, broker, epoch, offset, want_shut_down, offline_dir, logs } => {
                 let request = BrokerHeartbeatRequest {
                     broker_id: broker.get(),
                     broker_epoch: epoch,
@@ -149,10 +153,12 @@ impl Controller {
                 };
                 let respond = |result| Message::HeartbeatResponse { id, result };
                 self.decide(from, respond, ctx, |active, rules, now| {
+                    active.recovery.report(&active.tip, broker, epoch, Some(logs), now);
                     let end = active.tip.offset().next();
                     let context = Context { image: &active.tip, rules, defaults: DEFAULTS };
                     broker_heartbeat(&context, &mut active.sessions, &request, end, now)
                 });
+                self.run_unclean_recovery(ctx);
             }
             Message::Alter { id, mut request } => {
                 let respond = |result: Result<_, ErrorCode>| Message::Altered { id, result: result.map(Box::new) };
@@ -185,7 +191,6 @@ impl Controller {
         self.serve_observers(|until| !leads || until <= now, ctx);
         self.fence_expired_brokers(ctx);
         self.create_topic(ctx);
-        self.submit(ctx, |context| elect_unclean_leaders(context).records);
         self.process_quorum_state(ctx);
     }
 
@@ -284,7 +289,7 @@ impl Controller {
             sessions.expect(broker.id, broker.fenced, ctx.wall);
         }
         let is_new = tip.features().metadata_version() == 0;
-        self.active = Some(Active { term, tip, sessions });
+        self.active = Some(Active { term, tip, sessions, recovery: UncleanRecoveryManager::new(RECOVERY_TIMEOUT_MS) });
         if self.loader.in_transaction() {
             // The previous leader failed in the middle of a transaction, whose records must not take effect.
             let abort = MetadataRecord::AbortTransactionRecord(AbortTransactionRecord::default());
@@ -373,6 +378,14 @@ impl Controller {
             let message = if lost { pending.error_response } else { pending.message };
             ctx.send(self.me, pending.to, message);
         }
+    }
+
+    fn run_unclean_recovery(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(active) = self.active.as_mut().filter(|_| self.raft.is_active()) else { return };
+        let rules = rules::Rules { min_insync: self.topic.min_insync };
+        let context = Context { image: &active.tip, rules: &rules, defaults: DEFAULTS };
+        let records = active.recovery.recover(&context, &active.sessions, ctx.wall);
+        self.propose(records, ctx);
     }
 
     fn fence_expired_brokers(&mut self, ctx: &mut Ctx<'_>) {

@@ -122,6 +122,11 @@ impl SimLog {
         &self.batches[from..to]
     }
 
+    /// Returns every leader epoch with its start offset.
+    pub fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
+        &self.epochs
+    }
+
     /// Starts a leader epoch at the log end offset.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         let end = self.end();

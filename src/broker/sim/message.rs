@@ -5,6 +5,7 @@ use logbus_state::controller::HeartbeatReply;
 use logbus_state::replication::Position;
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use logbus_wire::messages::assign_replicas_to_dirs::AssignReplicasToDirsRequest;
+use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
 
 use super::broker::LeaderLog;
 use super::log::Batch;
@@ -158,6 +159,8 @@ pub enum Message {
         want_shut_down: bool,
         /// The log directory that has failed.
         offline_dir: Option<Uuid>,
+        /// The broker's logs of the partitions without a leader.
+        logs: Vec<ReplicaLogInfo>,
     },
     /// Response to `Heartbeat`.
     HeartbeatResponse {

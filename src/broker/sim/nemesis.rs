@@ -27,7 +27,7 @@ use logbus_state::metadata::PartitionImage;
 pub enum Fault {
     /// `kill -9` of a machine's processes.
     Kill,
-    /// `kill -9` on all machines at once.
+    /// `kill -9` on all machines at once. One of them may lose power, so that only unclean recovery keeps its records.
     KillAll,
     /// One machine loses power. Unsynced records are lost, and the last one may be torn.
     PowerCut,
@@ -216,7 +216,12 @@ impl Nemesis {
                 if self.lost.is_some() {
                     return false;
                 }
-                (0..nodes).filter(|node| self.kill(*node, world)).count() > 0
+                let may_lose_power =
+                    world.plan.topology.broker_on(node).is_some_and(|index| self.may_lose_data(index, world));
+                let loses_power = may_lose_power && world.machines[node].up && world.rng.chance(50);
+                let others = (0..nodes).filter(|other| !loses_power || *other != node);
+                let killed = others.filter(|other| self.kill(*other, world)).count();
+                (loses_power && self.lose_data(node, StopKind::PowerCut, world)) || killed > 0
             }
             Fault::PowerCut => self.lose_data(node, StopKind::PowerCut, world),
             Fault::Wipe => self.lose_data(node, StopKind::Wiped, world),

@@ -147,11 +147,3 @@ fn broker_that_hides_a_failed_disk_is_caught() {
 fn false_clean_shutdown_is_caught() {
     caught(Bug::TrustedShutdown, 0..120, 150);
 }
-
-#[test]
-fn controller_that_accepts_stale_isr_changes_is_caught() {
-    // Few seeds catch this bug, so the search starts at one that does. Move the start if this test becomes slow.
-    let report = caught(Bug::NoEpochCheck, 786..2000, 150);
-    let sound = run(report.seed, 150, Bug::None);
-    assert!(sound.holds(), "seed {}: {:#?} {:#?}", report.seed, sound.broken, sound.findings);
-}

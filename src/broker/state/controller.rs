@@ -27,6 +27,7 @@ mod scram;
 mod sessions;
 mod tokens;
 mod topics;
+mod unclean_recovery;
 
 pub use absence::{Absence, Moment, Notice, Span};
 pub use acls::{create_acls, delete_acls};
@@ -52,6 +53,8 @@ pub use scram::alter_scram_credentials;
 pub use sessions::BrokerSessions;
 pub use tokens::{create_token, expire_token, remove_expired_tokens, renew_token};
 pub use topics::{create_topics, delete_topics};
+#[doc(hidden)]
+pub use unclean_recovery::{UncleanRecoveryManager, log_info, needs_log_info};
 
 #[cfg(test)]
 mod testing;

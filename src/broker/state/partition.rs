@@ -114,12 +114,14 @@ pub struct PartitionState {
     high_watermark: Offset,
     /// `None` unless this broker leads and there are other replicas.
     leader_state: Option<Box<LeaderState>>,
+    /// Whether tiered storage may have records beyond the end of this replica's log.
+    may_lack_remote_records: bool,
 }
 
 impl PartitionState {
     /// Creates the state from the controller's assignment and the checkpointed high watermark.
     pub const fn new(local_id: BrokerId, assignment: Assignment, high_watermark: Offset) -> PartitionState {
-        PartitionState { local_id, assignment, high_watermark, leader_state: None }
+        PartitionState { local_id, assignment, high_watermark, leader_state: None, may_lack_remote_records: false }
     }
 
     /// Returns the current assignment, including accepted AlterPartition responses.
@@ -135,6 +137,24 @@ impl PartitionState {
     /// Returns whether this broker is the leader.
     pub fn is_leader(&self) -> bool {
         self.assignment.leader == self.local_id
+    }
+
+    /// Returns whether tiered storage may have records beyond the end of this replica's log.
+    #[doc(hidden)]
+    pub const fn may_lack_remote_records(&self) -> bool {
+        self.may_lack_remote_records
+    }
+
+    /// Sets that. Such a leader serves nothing, because it would reuse offsets and make its followers truncate.
+    #[doc(hidden)]
+    pub const fn set_may_lack_remote_records(&mut self, may_lack: bool) {
+        self.may_lack_remote_records = may_lack;
+    }
+
+    /// Returns whether this broker is the leader, but has yet to compare its log with tiered storage.
+    #[doc(hidden)]
+    pub fn is_resuming(&self) -> bool {
+        self.may_lack_remote_records && self.is_leader()
     }
 
     /// Returns the high watermark, the first offset that consumers may not read yet.
@@ -189,10 +209,13 @@ impl PartitionState {
     /// Validates a client's leader epoch (KIP-320). -1 skips the check.
     ///
     /// # Errors
-    /// FENCED_LEADER_EPOCH if the client is behind, UNKNOWN_LEADER_EPOCH if it is ahead.
+    /// FENCED_LEADER_EPOCH if the client is behind, UNKNOWN_LEADER_EPOCH if it is ahead. NOT_LEADER_OR_FOLLOWER while the
+    /// leader of a tiered partition does not know where its log ends.
     pub fn check_epoch(&self, client: LeaderEpoch) -> Result<(), ErrorCode> {
         let current = self.assignment.leader_epoch;
-        if client == LeaderEpoch::NONE || client == current {
+        if self.is_resuming() {
+            Err(ErrorCode::NotLeaderOrFollower)
+        } else if client == LeaderEpoch::NONE || client == current {
             Ok(())
         } else if client < current {
             Err(ErrorCode::FencedLeaderEpoch)
@@ -227,7 +250,7 @@ impl PartitionState {
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, or NOT_ENOUGH_REPLICAS for acks=all while the ISR is below the minimum.
     pub fn validate_append(&self, acks: Acks, min_insync: usize) -> Result<LeaderEpoch, ErrorCode> {
-        if !self.is_leader() {
+        if !self.is_leader() || self.may_lack_remote_records {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         if acks == Acks::All && self.assignment.isr.len() < self.effective_min_isr(min_insync) {
@@ -338,6 +361,13 @@ impl PartitionState {
     /// Returns the state of the followers. Empty unless this broker is the leader.
     pub fn followers(&self) -> &[Follower] {
         self.leader_state.as_ref().map_or(&[], |leader_state| leader_state.followers())
+    }
+
+    /// Returns whether a follower keeps fetching `offset`, although the leader has records there. It probably rejects them
+    /// as corrupt.
+    #[doc(hidden)]
+    pub fn has_follower_stalled_at(&self, offset: Offset) -> bool {
+        self.followers().iter().any(|follower| follower.is_stalled_at(offset))
     }
 
     /// Returns the in-sync followers that can serve `offset`, for fetching from the closest replica (KIP-392).

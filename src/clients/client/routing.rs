@@ -89,6 +89,7 @@ routed! {
     alter_user_scram_credentials::AlterUserScramCredentialsRequest, |r| r.results.iter().map(|u| u.error_code);
     describe_load::DescribeLoadRequest, |r| one(r.error_code);
     describe_log_dirs::DescribeLogDirsRequest, |r| one(r.error_code);
+    describe_recoveries::DescribeRecoveriesRequest, |r| one(r.error_code);
     describe_quorum::DescribeQuorumRequest, |r| one(r.error_code);
     add_raft_voter::AddRaftVoterRequest, |r| one(r.error_code);
     remove_raft_voter::RemoveRaftVoterRequest, |r| one(r.error_code);

@@ -66,6 +66,26 @@ impl Log {
         ignore_disk_full(self.set_marker(Marker::TieredFrom, self.start))
     }
 
+    /// Returns whether the log has lost a remote part, and may therefore start later than the other replicas.
+    #[doc(hidden)]
+    pub fn has_left_tiering(&self) -> bool {
+        !self.is_tiered && self.markers.get(Marker::TieredFrom).is_some()
+    }
+
+    /// Records that a log which has left tiered storage starts no later than its leader's.
+    ///
+    /// # Errors
+    /// [`LogError`] if the leader epochs cannot be written, or the marker cannot be removed.
+    #[doc(hidden)]
+    pub fn forget_remote_part(&mut self) -> Result<(), LogError> {
+        self.check_fence()?;
+        if !self.has_left_tiering() {
+            return Ok(());
+        }
+        // Recovery would take the leader epochs of the remote part for a sign of lost segments.
+        ignore_disk_full(self.epochs.write_durably().and_then(|()| self.markers.clear(&self.dir, Marker::TieredFrom)))
+    }
+
     /// Returns the first offset that can be read from disk.
     #[inline]
     #[doc(hidden)]

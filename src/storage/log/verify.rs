@@ -1,5 +1,6 @@
 //! Detects corruption on read. A range that this process has not written or scanned is verified once, before it is
-//! served. A disk may return wrong data, and a batch's CRC covers neither its base offset nor its leader epoch.
+//! served, and so is one that was marked as unverified. A disk may return wrong data, and a batch's CRC covers neither
+//! its base offset nor its leader epoch.
 //!
 //! This module and `read` depend on each other, because they are two halves of `handle`.
 
@@ -18,7 +19,7 @@ use logbus_model::Offset;
 /// Maximum size of a read that needs verification, because the reader has to wait for it.
 pub(super) const MAX_VERIFY_BYTES: usize = 1 << 20;
 
-/// The expected bounds of a range that has not been verified since the log was opened.
+/// The expected bounds of a range that must be verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unchecked {
     /// The offset that its first batch must reach.
@@ -121,6 +122,15 @@ impl Log {
         } else if from < unchecked.end && unchecked.end <= to {
             unchecked.end = from;
         }
+    }
+
+    /// Makes the next read of a range verify it, although this process has written or verified it.
+    #[doc(hidden)]
+    pub fn mark_unverified(&mut self, slice: &FileSlice) {
+        let (from, to) = (slice.position, slice.position + slice.len as u64);
+        let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
+        let unchecked = &mut segment.unchecked;
+        *unchecked = if unchecked.is_empty() { from..to } else { unchecked.start.min(from)..unchecked.end.max(to) };
     }
 
     /// Records corruption in a segment. Returns whether it is new and should be reported. Ignores a segment that was

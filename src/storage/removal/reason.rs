@@ -53,7 +53,8 @@ pub enum Conclusion {
     Corrupt,
     /// The log diverges from the leader's, below its high watermark or after a crash.
     Diverged,
-    /// The log is compacted, and may have missed a tombstone or a transaction marker.
+    /// The log must be copied again: it is compacted and may have missed a tombstone or a transaction marker, or it starts
+    /// later than the leader's since tiering was switched off.
     Stale,
     /// The replica is no longer assigned to this broker.
     NotAssigned,

@@ -28,5 +28,5 @@ pub use keys::{ObjectKind, SegmentName};
 pub use listing::{ListedSegment, ListedState, list_segments};
 pub use manifest::Description;
 pub use reader::SegmentObjects;
-pub use store::SegmentStore;
+pub use store::{PartitionObjects, SegmentStore};
 pub use upload::SegmentUpload;

@@ -1,13 +1,11 @@
 //! The remote segments of a cluster: where each is stored, and its upload and deletion.
 
-use std::collections::HashSet;
-
 use crate::error::ObjectError;
 use crate::indexes::IndexKind;
-use crate::keys::{self, CustomLocation, ObjectKind};
+use crate::keys::{self, CustomLocation, ObjectKind, SegmentName};
 use crate::reader::SegmentObjects;
 use crate::upload::SegmentUpload;
-use logbus_bucket::{Bucket, BucketError, BucketOptions};
+use logbus_bucket::{Bucket, BucketError, BucketOptions, Object};
 use logbus_removal::Order;
 use logbus_removal::remote::{ObjectStore, Permit, delete_object, delete_objects};
 use logbus_tiering::{RemotePartition, RemoteSegment};
@@ -21,6 +19,30 @@ pub struct SegmentStore {
     name_prefix: std::sync::Arc<str>,
     /// The whole bucket, if segments outside the URL may be read.
     root: Option<Bucket>,
+}
+
+/// The objects in a partition's directory.
+#[derive(Debug)]
+pub struct PartitionObjects<'a> {
+    store: &'a SegmentStore,
+    partition: &'a RemotePartition,
+    /// Sorted by key.
+    objects: Vec<Object>,
+}
+
+impl PartitionObjects<'_> {
+    /// Returns whether one of the segment's objects should be in the directory, but is not.
+    pub fn lacks(&self, segment: &RemoteSegment) -> bool {
+        let stem = self.store.stem(self.partition, segment);
+        let is_listed = |key: String| self.objects.binary_search_by(|object| object.key.cmp(&key)).is_ok();
+        self.store.locate(self.partition, segment).is_ok_and(|found| found == Location::Inside(stem.clone()))
+            && !DELETION_ORDER.iter().all(|kind| is_listed(kind.key(&stem)))
+    }
+
+    /// Returns the objects that belong to a segment, by base offset.
+    pub fn segments(&self) -> impl Iterator<Item = (SegmentName, &Object)> {
+        self.objects.iter().filter_map(|object| Some((SegmentName::parse(ObjectKind::split(&object.key)?.0)?, object)))
+    }
 }
 
 /// The stem of a segment's objects.
@@ -122,24 +144,13 @@ impl SegmentStore {
         objects.read(objects.size().saturating_sub(1)..objects.size()).await.map(drop)
     }
 
-    /// Lists the partition's directory, and returns the segments that lack an object in it. Segments that are stored
-    /// elsewhere are left out.
+    /// Lists the partition's directory.
     ///
     /// # Errors
     /// If the directory cannot be listed.
-    pub async fn unlisted<'a>(
-        &self,
-        partition: &RemotePartition,
-        segments: &'a [RemoteSegment],
-    ) -> Result<Vec<&'a RemoteSegment>, ObjectError> {
+    pub async fn list<'a>(&'a self, partition: &'a RemotePartition) -> Result<PartitionObjects<'a>, ObjectError> {
         let objects = self.bucket.list(&self.directory(partition)).await?;
-        let listed: HashSet<String> = objects.into_iter().map(|object| object.key).collect();
-        let lacks_object = |segment: &&RemoteSegment| {
-            let stem = self.stem(partition, segment);
-            self.locate(partition, segment).is_ok_and(|found| found == Location::Inside(stem.clone()))
-                && !DELETION_ORDER.iter().all(|kind| listed.contains(&kind.key(&stem)))
-        };
-        Ok(segments.iter().filter(lacks_object).collect())
+        Ok(PartitionObjects { store: self, partition, objects })
     }
 
     /// Deletes the segment's objects, including those of an unfinished copy. The manifest goes first, so that a

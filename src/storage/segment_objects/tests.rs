@@ -245,13 +245,17 @@ async fn a_deletion_removes_what_a_killed_upload_left_in_a_directory() {
 #[tokio::test]
 async fn a_check_and_a_listing_notice_each_missing_object() {
     for kind in [ObjectKind::Log, ObjectKind::Indexes, ObjectKind::Manifest] {
-        let (directory, segments) = (copy_of("plain", ""), [segment()]);
+        let directory = copy_of("plain", "");
         let store = store(directory.path());
         store.check(&partition(), &segment()).await.unwrap();
-        assert!(store.unlisted(&partition(), &segments).await.unwrap().is_empty());
+        assert!(!store.list(&partition()).await.unwrap().lacks(&segment()));
+        assert_eq!(
+            store.list(&partition()).await.unwrap().segments().filter(|(name, _)| name.id == segment().id).count(),
+            3
+        );
         fs::remove_file(file(directory.path(), kind)).unwrap();
         assert!(store.check(&partition(), &segment()).await.unwrap_err().is_missing());
-        assert_eq!(store.unlisted(&partition(), &segments).await.unwrap(), [&segment()]);
+        assert!(store.list(&partition()).await.unwrap().lacks(&segment()));
     }
 }
 

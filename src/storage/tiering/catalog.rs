@@ -31,6 +31,11 @@ impl Catalog {
         }
     }
 
+    /// Records whether this broker has found all objects of a finished copy. Returns whether that has changed.
+    pub fn set_missing(&mut self, key: (Uuid, PartitionId), id: Uuid, is_missing: bool) -> bool {
+        self.partitions.get_mut(&key).is_some_and(|(_, log)| log.set_missing(id, is_missing))
+    }
+
     /// Returns the remote segments of a partition, which may be none.
     pub fn log(&self, key: (Uuid, PartitionId)) -> &RemoteLog {
         self.partitions.get(&key).map_or(&EMPTY, |(_, log)| log)

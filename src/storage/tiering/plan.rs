@@ -1,7 +1,9 @@
 //! Decides what a replica of a tiered partition copies and deletes (`RemoteLogManager`, `UnifiedLog.deleteOldSegments`).
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
+use crate::missing::overlaps;
 use crate::remote_log::{History, RemoteLog};
 use crate::rules::{Limits, Rules};
 use crate::segment::{RemoteSegment, SegmentState};
@@ -61,25 +63,17 @@ impl LocalLog {
 pub struct Plan {
     /// Raise the log start offset to this, and checkpoint it before any remote segment is deleted.
     pub log_start: Offset,
-    /// Delete the local segments that end at or below this offset.
+    /// Delete the local segments that end at or below this offset, each after finding its copies in the bucket.
     pub local_start: Offset,
     /// The local segments that end at or below this offset may be deleted early, if the disk is short of space.
     pub deletable_end: Offset,
     /// Roll the active segment, so that it can be copied.
     pub roll: bool,
-    /// The local segments that are due to be copied, oldest first. Copy the first one, then plan again.
+    /// The local segments that are due to be copied, oldest first. Copy the first one, then plan again. A follower has
+    /// only those whose copies are missing.
     pub copy: Vec<LocalSegment>,
     /// The remote segments to delete, oldest first.
     pub delete: Vec<Uuid>,
-}
-
-impl Plan {
-    /// Keeps the local segments that have records from `offset` on, although they have a copy.
-    pub fn keep_from(&mut self, offset: Offset, local: &LocalLog) {
-        let mut ends = local.closed().iter().map(|segment| segment.end);
-        let end = ends.rfind(|end| *end <= offset.max(self.log_start)).unwrap_or(Offset::ZERO);
-        (self.local_start, self.deletable_end) = (self.local_start.min(end), self.deletable_end.min(end));
-    }
 }
 
 /// A range of the whole log that retention deletes at once.
@@ -129,22 +123,27 @@ pub fn plan(rules: &Rules, local: &LocalLog, remote: Option<&RemoteLog>, now: Ti
     let from = local.local_start().max(plan.log_start);
     // A follower cannot start after a segment with a diverged tail, so its records stay on disk and are copied again.
     let copied_end = remote.whole_end(local.history(), from);
-    if copied_end > from {
-        plan.deletable_end = copied_end.min(local.high_watermark);
+    let missing = remote.missing_offsets(local.history(), plan.log_start);
+    let intact_end =
+        missing.iter().find(|range| range.end > from).map_or(copied_end, |range| range.start.min(copied_end));
+    if intact_end > from {
+        plan.deletable_end = intact_end.min(local.high_watermark);
     }
     if rules.copies {
         apply_local_retention(&mut plan, rules.local_retention, local, now);
     }
+    copy_again(&mut plan, local, remote, &missing);
     if let Some(epoch) = local.leads {
         if rules.copies {
-            plan.copy = due_copies(rules.copy_lag, local, copied_end, now);
+            let planned_end = plan.copy.last().map_or(copied_end, |last| last.end.max(copied_end));
+            plan.copy.extend(due_copies(rules.copy_lag, local, planned_end, now));
             plan.roll |= plan.copy.is_empty() && strands_followers(local, remote, plan.log_start);
         }
         let discarded = expired_discarded(rules.retention, local, remote, plan.log_start, now);
         // Below the local log, an unfinished copy may be the only one of its offsets, as that of a `Gap` is.
         let has_other_copy = |segment: &RemoteSegment| {
             let mut pieces = remote.contiguous(local.history(), segment.start.max(plan.log_start));
-            pieces.any(|piece| piece.to >= segment.end)
+            pieces.any(|piece| piece.to >= segment.end) && !overlaps(&missing, &(segment.start..segment.end))
         };
         let is_obsolete = |segment: &&RemoteSegment| match segment.state {
             SegmentState::DeleteStarted | SegmentState::DeleteFinished => true,
@@ -247,6 +246,19 @@ fn apply_local_retention(plan: &mut Plan, limits: Limits, local: &LocalLog, now:
         }
         (remaining, plan.local_start) = (remaining - segment.size, segment.end);
     }
+}
+
+/// Plans the upload of the local segments that have `missing` offsets, whatever the configs say about new copies.
+fn copy_again(plan: &mut Plan, local: &LocalLog, remote: &RemoteLog, missing: &[Range<Offset>]) {
+    if missing.is_empty() {
+        return;
+    }
+    let is_missing = |segment: &LocalSegment| overlaps(missing, &(segment.base..segment.end));
+    // Only stable records are uploaded. A follower that was away may not know that from its high watermark.
+    let copied_end = remote.copied_end(local.history(), local.local_start().max(plan.log_start));
+    let stable_end = local.last_stable.max(copied_end);
+    plan.copy.extend(local.closed().iter().filter(|segment| segment.end <= stable_end && is_missing(segment)));
+    plan.roll |= local.segments.last().is_some_and(|active| active.size > 0 && is_missing(active));
 }
 
 fn due_copies(lag: Limits, local: &LocalLog, copied_end: Offset, now: TimestampMs) -> Vec<LocalSegment> {

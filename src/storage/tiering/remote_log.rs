@@ -1,6 +1,6 @@
 //! The remote segments of one partition, and which of them continue a replica's log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -58,6 +58,8 @@ pub struct RemoteLog {
     max_span: i64,
     /// The highest end of a finished copy that was deleted.
     deleted_end: Offset,
+    /// The finished copies that lack an object in this broker's bucket. No record or snapshot stores this.
+    pub(crate) missing: BTreeSet<Uuid>,
 }
 
 impl PartialEq for RemoteLog {
@@ -71,7 +73,13 @@ impl Eq for RemoteLog {}
 impl RemoteLog {
     /// Creates a log without segments.
     pub const fn new() -> RemoteLog {
-        RemoteLog { segments: BTreeMap::new(), starts: BTreeMap::new(), max_span: 0, deleted_end: Offset::ZERO }
+        RemoteLog {
+            segments: BTreeMap::new(),
+            starts: BTreeMap::new(),
+            max_span: 0,
+            deleted_end: Offset::ZERO,
+            missing: BTreeSet::new(),
+        }
     }
 
     pub(crate) fn add(&mut self, segment: RemoteSegment) {
@@ -97,6 +105,7 @@ impl RemoteLog {
             && state > SegmentState::CopyFinished
         {
             self.deleted_end = self.deleted_end.max(segment.end);
+            self.missing.remove(&id);
         }
         if state == SegmentState::DeleteFinished {
             self.starts.remove(&id);
@@ -141,21 +150,7 @@ impl RemoteLog {
     /// Returns the pieces that make up a log from `from` on, without overlap. A piece that does not start where the
     /// previous one ended follows a hole, which a reader must report.
     pub fn pieces<'a>(&'a self, history: History<'a>, from: Offset) -> impl Iterator<Item = Piece<'a>> {
-        let valid = move |segment: &'a RemoteSegment| Some((segment, segment.valid_end(history)?));
-        let mut candidates = self.finished_after(from).filter_map(valid).peekable();
-        let mut cursor = from;
-        std::iter::from_fn(move || {
-            let (mut segment, mut to) = candidates.find(|(_, to)| *to > cursor)?;
-            let from = cursor.max(segment.start);
-            while let Some((other, other_to)) = candidates.next_if(|(other, _)| other.start <= from) {
-                // A segment without a diverged tail wins a tie, because followers can start after it.
-                if (other_to, other_to == other.end) > (to, to == segment.end) {
-                    (segment, to) = (other, other_to);
-                }
-            }
-            cursor = to;
-            Some(Piece { segment, from, to })
-        })
+        pieces_of(self.finished_after(from), history, from)
     }
 
     /// Returns the pieces from `from` up to the first hole.
@@ -194,4 +189,27 @@ impl RemoteLog {
         segments.sort_rows_by_key(|segment| (segment.end < target, (segment.end - target).abs()));
         segments
     }
+}
+
+/// Joins finished copies, which are sorted by base offset, to the pieces of a log.
+pub(crate) fn pieces_of<'a>(
+    copies: impl Iterator<Item = &'a RemoteSegment>,
+    history: History<'a>,
+    from: Offset,
+) -> impl Iterator<Item = Piece<'a>> {
+    let valid = move |segment: &'a RemoteSegment| Some((segment, segment.valid_end(history)?));
+    let mut candidates = copies.filter_map(valid).peekable();
+    let mut cursor = from;
+    std::iter::from_fn(move || {
+        let (mut segment, mut to) = candidates.find(|(_, to)| *to > cursor)?;
+        let from = cursor.max(segment.start);
+        while let Some((other, other_to)) = candidates.next_if(|(other, _)| other.start <= from) {
+            // A segment without a diverged tail wins a tie, because followers can start after it.
+            if (other_to, other_to == other.end) > (to, to == segment.end) {
+                (segment, to) = (other, other_to);
+            }
+        }
+        cursor = to;
+        Some(Piece { segment, from, to })
+    })
 }

@@ -223,22 +223,106 @@ fn segments_that_an_unclean_election_discarded_expire_by_their_age() {
 }
 
 #[test]
-fn local_segments_stay_from_an_offset_whose_copy_was_not_seen() {
-    let (local, log) = (leader(&[0, 100, 200, 250]), remote([copy(1, 0, 200, &[(0, 0)])]));
-    let kept = |offset| {
-        let mut plan = plan(&rules(&[("local.retention.ms", "1")]), &local, Some(&log), NOW);
-        plan.keep_from(Offset(offset), &local);
-        (plan.local_start.get(), plan.deletable_end.get())
+fn a_segment_whose_copy_is_missing_stays_on_every_replica_and_is_copied_again() {
+    let rules = rules(&[("local.retention.ms", "1")]);
+    let mut log = remote([copy(1, 0, 100, &[(0, 0)]), copy(2, 100, 200, &[(0, 100)]), copy(3, 200, 300, &[(0, 200)])]);
+    log.set_missing(Uuid(2), true);
+    let next = |local: &LocalLog, log: &RemoteLog| {
+        let plan = plan(&rules, local, Some(log), NOW);
+        (plan.local_start.get(), plan.deletable_end.get(), bases(&plan))
     };
-    assert_eq!([kept(0), kept(150), kept(200)], [(0, 0), (100, 100), (200, 200)]);
+    let leader = leader(&[0, 100, 200, 300, 400, 450]);
+    let follower = LocalLog { leads: None, ..self::leader(&[0, 50, 150, 250, 450]) };
+    assert_eq!(next(&leader, &log), (100, 100, vec![100, 300]));
+    assert_eq!(next(&follower, &log), (50, 100, vec![50, 150]));
+    log.add(copy(4, 100, 200, &[(0, 100)]));
+    assert_eq!(next(&leader, &log), (300, 300, vec![300]));
+    assert_eq!(next(&follower, &log), (250, 300, vec![]));
 }
 
 #[test]
-fn a_log_that_lost_its_disk_resumes_after_its_remote_part() {
-    let first = deleted(copy(1, 0, 100, &[(0, 0)]));
-    assert_eq!(remote([first.clone()]).resume_offsets(), Offset(100)..Offset(100));
-    let log = remote([first, copy(2, 100, 200, &[(0, 100)])]);
-    assert_eq!(log.resume_offsets(), Offset(100)..Offset(201));
+fn a_follower_that_was_away_rolls_and_copies_the_records_that_only_it_has() {
+    let mut log = remote([copy(1, 0, 100, &[(0, 0)])]);
+    log.set_missing(Uuid(1), true);
+    let next = |bounds| {
+        let local = LocalLog { leads: None, high_watermark: Offset(20), last_stable: Offset(20), ..leader(bounds) };
+        let plan = plan(&rules(&[("remote.log.copy.disable", "true")]), &local, Some(&log), NOW);
+        (plan.roll, bases(&plan))
+    };
+    assert_eq!([next(&[0, 70]), next(&[0, 70, 70])], [(true, vec![]), (false, vec![0])]);
+}
+
+#[test]
+fn an_upload_that_replaces_a_missing_copy_is_not_taken_for_a_failed_attempt() {
+    let mut log = remote([copy(1, 0, 100, &[(0, 0)]), started(copy(2, 0, 100, &[(0, 0)]))]);
+    log.set_missing(Uuid(1), true);
+    assert_eq!(plan(&rules(&[]), &leader(&[100, 150]), Some(&log), NOW).delete, []);
+}
+
+#[test]
+fn a_missing_copy_is_read_only_where_no_other_has_the_records() {
+    let mut log = remote([copy(1, 100, 200, &[(0, 100)]), copy(2, 150, 180, &[(0, 150)])]);
+    log.set_missing(Uuid(1), true);
+    let local = leader(&[200, 250]);
+    let id_at = |offset| log.piece_at(local.history(), Offset(offset)).map(|piece| piece.segment.id.0);
+    assert_eq!([50, 149, 150, 179, 180].map(id_at), [None, Some(1), Some(2), Some(2), Some(1)]);
+}
+
+#[test]
+fn a_missing_copy_is_deleted_once_later_copies_have_all_its_records() {
+    let later = |segment| RemoteSegment { changed: NOW + 1, broker: BrokerId(2), ..segment };
+    let mut log = remote([copy(1, 100, 200, &[(0, 100)]), later(copy(2, 150, 250, &[(0, 150)]))]);
+    let local = leader(&[250, 300]);
+    let replaced = |log: &RemoteLog, start, broker| log.replaced(local.history(), Offset(start), BrokerId(broker));
+    log.set_missing(Uuid(1), true);
+    assert_eq!([replaced(&log, 100, 3), replaced(&log, 150, 3)], [vec![], vec![Uuid(1)]]);
+
+    let mut log = remote([copy(1, 100, 200, &[(0, 100)]), later(copy(2, 100, 200, &[(0, 100)]))]);
+    log.set_missing(Uuid(2), true);
+    assert_eq!(replaced(&log, 100, 1), [], "broker 2 may have another bucket");
+    assert_eq!(replaced(&log, 100, 2), [Uuid(2)]);
+}
+
+/// Returns how a leader of epoch 9 with these segments and epochs continues.
+fn resumption(log: &RemoteLog, bounds: &[i64], entries: &[(i32, i64)]) -> Option<Resumption> {
+    log.resumption(&LocalLog { epochs: epochs(entries), ..leader(bounds) }, LeaderEpoch(9))
+}
+
+#[test]
+fn a_leader_with_a_shorter_log_continues_after_the_bucket() {
+    let log = remote([copy(1, 0, 100, &[(0, 0)]), copy(2, 100, 200, &[(0, 100), (2, 120)])]);
+    let expected = |copied_end| Resumption {
+        start: Offset::ZERO,
+        end: Offset(201),
+        epochs: epochs(&[(0, 0), (2, 120), (9, 200)]),
+        copied: Offset::ZERO..Offset(copied_end),
+    };
+    assert_eq!(resumption(&log, &[0, 0], &[(9, 0)]), Some(expected(0)));
+    assert_eq!(resumption(&log, &[0, 100], &[(0, 0), (9, 100)]), Some(expected(100)));
+    assert_eq!(resumption(&log, &[0, 150], &[(0, 0), (9, 150)]), Some(expected(120)), "its tail was never committed");
+    assert_eq!(resumption(&log, &[0, 200], &[(0, 0), (2, 120), (9, 200)]), None);
+}
+
+#[test]
+fn a_leader_does_not_return_to_copies_that_an_earlier_election_discarded() {
+    let discarded = [copy(1, 0, 100, &[(0, 0)]), copy(2, 100, 900, &[(0, 100), (1, 500)])];
+    assert_eq!(resumption(&remote(discarded.clone()), &[100, 160], &[(0, 0), (3, 150)]), None);
+    let log = remote(discarded.into_iter().chain([copy(3, 100, 200, &[(0, 100), (3, 150)])]));
+    assert_eq!(resumption(&log, &[0, 0], &[]).unwrap().epochs, epochs(&[(0, 0), (3, 150), (9, 200)]));
+}
+
+#[test]
+fn an_empty_log_continues_after_copies_that_have_expired() {
+    let log = remote([deleted(copy(1, 0, 100, &[(0, 0)]))]);
+    let resumed = resumption(&log, &[0, 0], &[]).unwrap();
+    assert_eq!((resumed.start, resumed.end), (Offset(100), Offset(100)));
+    assert_eq!(resumption(&remote([]), &[0, 0], &[]), None);
+}
+
+#[test]
+fn the_offsets_between_the_last_copy_and_a_restarted_log_are_a_gap() {
+    let log = remote([deleted(copy(1, 0, 100, &[(0, 0)])), copy(2, 100, 200, &[(0, 100)])]);
+    assert_eq!(log.gap_below(&leader(&[150, 240]), Offset(230)), None, "the log was not restarted");
     let gap = |log: &RemoteLog, start| {
         let local = LocalLog { start: Offset(start), epochs: epochs(&[(2, 230)]), ..leader(&[230, 240]) };
         log.gap_below(&local, Offset(230)).map(|gap| (gap.offsets.start.get(), gap.offsets.end.get()))
@@ -354,6 +438,20 @@ proptest! {
         let covered: Vec<i64> = log.pieces(local.history(), Offset(from)).flat_map(|p| p.from.get()..p.to.get()).collect();
         let expected: Vec<i64> = (from..300).filter(|o| ranges.iter().any(|(start, len)| (*start..start + len).contains(o))).collect();
         prop_assert_eq!(covered, expected);
+    }
+
+    #[test]
+    fn offsets_are_missing_exactly_where_all_their_copies_are(ranges in prop::collection::vec((0..200i64, 1..60i64, any::<bool>()), 0..12), from in 0..200i64) {
+        let mut log = RemoteLog::new();
+        for (id, &(start, len, is_missing)) in ranges.iter().enumerate() {
+            log.add(copy(id as u128, start, start + len, &[(0, start)]));
+            log.set_missing(Uuid(id as u128), is_missing);
+        }
+        let missing = log.missing_offsets(leader(&[300, 300]).history(), Offset(from));
+        let found: Vec<i64> = missing.iter().flat_map(|range| range.start.get()..range.end.get()).collect();
+        let has_copy = |offset, wanted| ranges.iter().any(|&(start, len, is_missing)| (start..start + len).contains(&offset) && is_missing == wanted);
+        let expected: Vec<i64> = (from..300).filter(|offset| has_copy(*offset, true) && !has_copy(*offset, false)).collect();
+        prop_assert_eq!(found, expected);
     }
 
     #[test]

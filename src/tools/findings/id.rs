@@ -51,6 +51,8 @@ kinds! {
     ReplicasLagging = "replicas-lagging",
     /// Partitions have no leader although their brokers are running.
     PartitionsOffline = "partitions-offline",
+    /// The controller waits for replicas that may have more records, before it elects a running one.
+    RecoveryWaiting = "recovery-waiting",
     /// Partitions have fewer replicas than `min.insync.replicas`.
     UnderMinIsr = "under-min-isr",
     /// ACLs hide groups that a poller used to see.
@@ -123,6 +125,8 @@ kinds! {
     RemoteMetadataMissing = "remote-metadata-missing",
     /// A broker's bucket lacks the segments that the other brokers uploaded.
     BucketNotShared = "bucket-not-shared",
+    /// A broker's requests to the bucket keep failing.
+    BucketUnreachable = "bucket-unreachable",
     /// An object of a remote segment is missing or cannot be read.
     RemoteSegmentUnreadable = "remote-segment-unreadable",
     /// The deletion of remote segments keeps failing.
@@ -135,7 +139,7 @@ impl Kind {
     /// Returns whether findings of this kind come from the brokers' storage notices.
     pub const fn is_from_notices(self) -> bool {
         matches!(self, Kind::RecordsLost | Kind::RecordsSetAside | Kind::SegmentCorrupt)
-            || matches!(self, Kind::BucketNotShared | Kind::RemoteSegmentUnreadable)
+            || matches!(self, Kind::BucketNotShared | Kind::BucketUnreachable | Kind::RemoteSegmentUnreadable)
             || matches!(self, Kind::RemoteDeletionOverdue | Kind::RemoteSegmentsOrphaned)
     }
 

@@ -11,7 +11,8 @@ use logbus_model::{CollectRows, SuggestedCommand, format};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 
 /// The kinds of finding and their checks. A notice has the name of its finding.
-const KINDS: [(Kind, CheckId); 4] = [
+const KINDS: [(Kind, CheckId); 5] = [
+    (Kind::BucketUnreachable, CheckId::UnreachableBucket),
     (Kind::BucketNotShared, CheckId::SharedBucket),
     (Kind::RemoteSegmentUnreadable, CheckId::RemoteSegments),
     (Kind::RemoteDeletionOverdue, CheckId::RemoteDeletions),
@@ -72,17 +73,26 @@ fn finding(kind: Kind, notices: &Notices) -> Option<(Finding, usize)> {
     let describe = SuggestedCommand::new("topics describe").arg(topic);
     let dump = SuggestedCommand::new("dump-log").arg(if location.is_empty() { "BUCKET_URL" } else { location });
     let (cause, effects, next) = match kind {
+        Kind::BucketUnreachable => (
+            format!("{} cannot reach the bucket", count(brokers.len(), "broker")),
+            vec![
+                format!("broker {broker}: {reason}"),
+                "remote records cannot be read and local segments stay on disk, so check the store, the network and the credentials".to_owned(),
+            ],
+            dump,
+        ),
         Kind::BucketNotShared => (
             format!("{} cannot find the cluster's latest segments in the bucket", count(brokers.len(), "broker")),
             vec![
                 format!("broker {broker}: {reason}"),
-                "such a broker neither uploads nor deletes segments, so give all brokers the same bucket".to_owned(),
+                "such a broker deletes no segments, so give all brokers the same bucket".to_owned(),
+                "if the bucket was lost, this ends when the brokers find each other's new uploads".to_owned(),
             ],
             dump,
         ),
         Kind::RemoteSegmentUnreadable => (
             format!("broker {broker} cannot read the remote segment with {offsets}"),
-            vec![reason.clone(), format!("{affected} affected"), "restore the objects".to_owned()],
+            vec![reason.clone(), format!("{affected} affected"), "a replica that has missing records uploads them again; otherwise restore the objects, or trim the topic past them".to_owned()],
             describe,
         ),
         Kind::RemoteDeletionOverdue => (

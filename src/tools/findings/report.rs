@@ -118,6 +118,7 @@ fn check_of(finding: &Finding) -> CheckId {
         (_, Evidence::Uploads(_)) => CheckId::Uploads,
         (_, Evidence::RemoteMetadata(_)) => CheckId::RemoteMetadata,
         (Kind::BucketNotShared, _) => CheckId::SharedBucket,
+        (Kind::BucketUnreachable, _) => CheckId::UnreachableBucket,
         (Kind::RemoteSegmentUnreadable, _) => CheckId::RemoteSegments,
         (Kind::RemoteDeletionOverdue, _) => CheckId::RemoteDeletions,
         (Kind::RemoteSegmentsOrphaned, _) => CheckId::OrphanedSegments,

@@ -8,7 +8,8 @@ use logbus_model::{SortRows as _, SuggestedCommand, format};
 use logbus_ops::health::{self, Check, CheckId, Facts, Limits, Unit};
 
 /// The checks that are a finding as a whole.
-pub const KINDS: [(CheckId, Kind); 11] = [
+pub const KINDS: [(CheckId, Kind); 12] = [
+    (CheckId::UncleanRecovery, Kind::RecoveryWaiting),
     (CheckId::Quorum, Kind::QuorumDegraded),
     (CheckId::Coordinators, Kind::CoordinatorUnavailable),
     (CheckId::Reassignments, Kind::Reassigning),

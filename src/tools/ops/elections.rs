@@ -1,14 +1,15 @@
 //! Preferred and unclean leader elections.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::Serialize;
 
 use crate::cluster::Side;
-use crate::{Refusal, Result};
+use crate::{Refusal, Result, recoveries};
 use logbus_client::{ClientError, Cluster, Metadata, Partition, Target, Topics};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::describe_load::DescribeLoadRequest;
+use logbus_wire::messages::describe_recoveries::{PartitionRecovery, ReplicaRecovery};
 use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 
 pub use crate::compat::elections::*;
@@ -19,7 +20,7 @@ pub use crate::compat::elections::*;
 pub enum ElectionType {
     /// Elects the first assigned replica, if it is in the ISR.
     Preferred = 0,
-    /// Elects any live replica if no in-sync replica is available. Records may be lost.
+    /// Elects a live replica if no in-sync replica is available; logbus takes the most complete one. Records may be lost.
     Unclean = 1,
 }
 
@@ -97,6 +98,31 @@ pub struct ElectionRow {
     pub election: Election,
     #[serde(flatten)]
     pub candidate: Option<Candidate>,
+    /// The logs that the controller compares in an unclean election.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replicas: Vec<ReplicaLog>,
+}
+
+/// What the controller knows about a replica of a partition without a leader.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct ReplicaLog {
+    pub broker: i32,
+    /// Whether its broker has not reported the log, and still may.
+    pub is_awaited: bool,
+    pub last_leader_epoch: Option<i32>,
+    pub end_offset: Option<i64>,
+}
+
+impl From<&ReplicaRecovery> for ReplicaLog {
+    fn from(replica: &ReplicaRecovery) -> ReplicaLog {
+        ReplicaLog {
+            broker: replica.broker_id,
+            is_awaited: replica.is_awaited,
+            last_leader_epoch: Some(replica.last_leader_epoch).filter(|epoch| *epoch >= 0),
+            end_offset: Some(replica.log_end_offset).filter(|offset| *offset >= 0),
+        }
+    }
 }
 
 /// The replica that would become the leader.
@@ -121,6 +147,36 @@ pub async fn preview(
 /// Like [`preview`], with the replicas that would become leaders.
 #[doc(hidden)]
 pub async fn preview_with_candidates(
+    cluster: &Cluster,
+    kind: ElectionType,
+    partitions: Option<&[(String, i32)]>,
+) -> Result<Vec<ElectionRow>> {
+    let mut rows = predict_from_metadata(cluster, kind, partitions).await?;
+    if kind == ElectionType::Unclean && rows.iter().any(|row| row.candidate.is_some()) {
+        match recoveries::describe(cluster).await {
+            Ok(recoveries) => add_logs(&mut rows, &recoveries.unwrap_or_default()),
+            // The controller may choose by the logs, so the new leader is unknown.
+            Err(_) => rows.iter_mut().for_each(|row| row.candidate = row.candidate.filter(|c| c.starts_empty)),
+        }
+    }
+    Ok(rows)
+}
+
+/// Replaces the predicted leaders with the controller's own choice, and adds the logs that it compared.
+fn add_logs(rows: &mut [ElectionRow], recoveries: &[PartitionRecovery]) {
+    let recoveries: HashMap<_, _> =
+        recoveries.iter().map(|each| ((each.topic.clone(), each.partition), each)).collect();
+    for row in rows {
+        let Some(recovery) = recoveries.get(&(row.election.topic.clone(), row.election.partition)) else { continue };
+        row.replicas = recovery.replicas.iter().map(ReplicaLog::from).collect();
+        if recovery.candidate >= 0 {
+            row.election.outcome = ElectionOutcome::WouldElect;
+            row.candidate = Some(Candidate { broker: recovery.candidate, starts_empty: false });
+        }
+    }
+}
+
+async fn predict_from_metadata(
     cluster: &Cluster,
     kind: ElectionType,
     partitions: Option<&[(String, i32)]>,
@@ -193,14 +249,14 @@ impl EmptyLeaders {
 fn row(topic: &str, partition: i32, predicted: Result<Candidate, ElectionOutcome>) -> ElectionRow {
     let candidate = predicted.as_ref().ok().copied();
     let outcome = predicted.err().unwrap_or(ElectionOutcome::WouldElect);
-    ElectionRow { election: Election { topic: topic.to_owned(), partition, outcome }, candidate }
+    ElectionRow { election: Election { topic: topic.to_owned(), partition, outcome }, candidate, replicas: Vec::new() }
 }
 
 const fn refused(code: ErrorCode) -> ElectionOutcome {
     ElectionOutcome::Refused(Refusal { code, message: None })
 }
 
-/// Applies the controller's election rules, as far as the metadata allows. Returns the outcome if no replica is elected.
+/// Applies Kafka's election rules, as far as the metadata allows. Returns the outcome if no replica is elected.
 fn predict(
     kind: ElectionType,
     partition: &Partition,

@@ -13,6 +13,7 @@ mod id;
 mod lags;
 mod partial_view;
 mod placement;
+mod recovery;
 mod tombstones;
 mod unclean;
 
@@ -167,7 +168,10 @@ pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> 
         consumers::qualify_lag(lag, &gaps);
     }
     checks.extend(placement::evaluate(&metadata, facts.moving.as_deref().unwrap_or_default()));
-    unclean::advise(cluster, &facts, &mut checks).await;
+    match recovery::check(cluster, &facts).await {
+        Some(waiting) => checks.push(waiting),
+        None => unclean::advise(cluster, &facts, &mut checks).await,
+    }
     if !sampling.sample.is_zero() {
         checks.extend(consumers::rebalancing(cluster, facts.lags.as_deref().unwrap_or_default(), &gaps, limits).await);
     }

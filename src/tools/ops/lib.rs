@@ -33,6 +33,7 @@ pub mod quorum;
 pub mod quotas;
 pub mod reassign;
 pub mod records;
+mod recoveries;
 mod remote_metadata;
 pub mod replica_verification;
 pub mod report;

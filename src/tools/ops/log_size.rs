@@ -95,6 +95,8 @@ pub struct PartitionLog {
     pub end: Option<i64>,
     /// The size.
     pub size: LogSize,
+    /// The largest timestamp of the records that are only in remote storage, if their metadata can be read.
+    pub(crate) remote_max_timestamp_ms: Option<i64>,
 }
 
 impl PartitionLog {
@@ -189,7 +191,16 @@ pub(crate) async fn measure_with(
             None if local_bytes.is_none() => None,
             records => Some(RemoteTier { records, estimated_bytes: None, is_exact: false }),
         };
-        (at.clone(), PartitionLog { start, local_start, end, size: LogSize { local_bytes, remote } })
+        (
+            at.clone(),
+            PartitionLog {
+                start,
+                local_start,
+                end,
+                size: LogSize { local_bytes, remote },
+                remote_max_timestamp_ms: None,
+            },
+        )
     };
     let partitions = partitions.iter().map(log_of).collect();
     let mut logs = Logs { partitions, directories };
@@ -211,12 +222,13 @@ async fn read_remote_tiers(cluster: &Cluster, logs: &mut Logs, reader: &mut Meta
         return;
     }
     let read = Box::pin(reader.read(cluster, &tiered)).await;
-    for (at, PartitionLog { start, local_start, size, .. }) in &mut logs.partitions {
-        let copies = || coverage(reader.replay.log(read.key(at).ok()?), (*start)?, (*local_start)?);
+    for (at, PartitionLog { start, local_start, size, remote_max_timestamp_ms, .. }) in &mut logs.partitions {
+        let copies = || coverage(reader.replay.log(read.key(at).ok()?), (*start)?, (*local_start)?, (*local_start)?);
         if let Some(remote) = &mut size.remote
             && let Some(copies) = copies()
         {
             (remote.estimated_bytes, remote.is_exact) = (Some(copies.only_remote), true);
+            *remote_max_timestamp_ms = Some(copies.max_timestamp_ms);
         }
     }
 }

@@ -47,7 +47,7 @@ fn restart_without_snapshot(tiered: &mut TieredBroker) {
 
 #[test]
 fn removing_the_override_that_tiers_a_topic_warns_like_setting_it_to_false() {
-    const WARNING: &str = "t: the records in remote storage are deleted";
+    const WARNING: &str = "t: 30 of 45 records (only in remote storage)";
     let tiered = filled();
     assert_eq!(tiered.run("configs set --topic t remote.log.delete.on.disable=true").code, 0);
     let directory = tempfile::tempdir().unwrap();
@@ -67,7 +67,7 @@ fn removing_the_override_that_tiers_a_topic_warns_like_setting_it_to_false() {
     let guarded = tiered.run(&format!("{unset} --command-config {}", profile.display()));
     assert!(guarded.code != 0 && guarded.err.contains("can cause data loss"), "{}", guarded.err);
     assert!(text(&tiered.run(unset)).contains(WARNING));
-    assert!(!text(&tiered.run(&format!("{unset} --dry-run"))).contains("deleted"), "it is no longer tiered");
+    assert!(!text(&tiered.run(&format!("{unset} --dry-run"))).contains("permanently"), "it is no longer tiered");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The procedure of docs/broker/disks.md for a crash of all nodes, with replicas that have lost acknowledged records.
+//! Unclean recovery after a crash of all nodes, with replicas that have lost acknowledged records.
 
 use std::fs;
 use std::path::Path;
@@ -9,8 +9,6 @@ use crate::support::node_cluster::NodeCluster;
 
 const RECORDS: usize = 100;
 const SEGMENT: &str = "00000000000000000000.log";
-const CHECKPOINTS: [&str; 3] =
-    ["recovery-point-offset-checkpoint", "logbus-written-offset-checkpoint", "cleaner-offset-checkpoint"];
 
 fn values() -> Vec<Vec<u8>> {
     (0..RECORDS).map(|n| format!("{n:03}").into_bytes()).collect()
@@ -41,19 +39,6 @@ fn last_offset(dir: &Path) -> i64 {
     line.split(' ').skip_while(|word| *word != "lastOffset:").nth(1).unwrap().parse().unwrap()
 }
 
-fn copy_the_most_complete_replica(cluster: &NodeCluster, topic: &str) {
-    let replica = |id: usize| cluster.nodes[id].path(&format!("data/{topic}-0"));
-    let compared = logbus(["dump-log", "--compare", "-o", "json"]).args([0, 1, 2].map(replica)).output().unwrap();
-    let rows: serde_json::Value = serde_json::from_slice(&compared.stdout).unwrap();
-    let state = |id: &usize| rows["data"][id]["state"].as_str().unwrap();
-    let best = (0..3).find(|id| state(id) == "longest").unwrap();
-    for id in (0..3).filter(|id| !matches!(state(id), "longest" | "same")) {
-        fs::rename(replica(id), cluster.nodes[id].path(topic)).unwrap();
-        assert!(Command::new("cp").arg("-pR").args([replica(best), replica(id)]).status().unwrap().success());
-        CHECKPOINTS.iter().for_each(|name| drop(fs::remove_file(cluster.nodes[id].path("data").join(name))));
-    }
-}
-
 /// Starts node 2 after the others, and checks that every replica ends up with every record.
 fn start_and_check(cluster: &mut NodeCluster, topics: &[&str]) {
     for ids in [0..2, 2..3] {
@@ -71,17 +56,42 @@ fn start_and_check(cluster: &mut NodeCluster, topics: &[&str]) {
 }
 
 #[test]
-fn the_documented_procedure_loses_nothing_whichever_replicas_are_short() {
-    let short: [(&str, &[usize]); 4] = [("late", &[2]), ("leader", &[0]), ("follower", &[1]), ("two", &[0, 2])];
-    let (mut cluster, topics) = (crash(&short), short.map(|(topic, _)| topic));
-    topics.iter().for_each(|topic| copy_the_most_complete_replica(&cluster, topic));
-    start_and_check(&mut cluster, &topics);
+fn nothing_is_lost_whichever_replicas_are_short() {
+    let short: [(&str, &[usize]); 5] =
+        [("late", &[2]), ("leader", &[0]), ("follower", &[1]), ("two", &[0, 2]), ("early", &[0, 1])];
+    start_and_check(&mut crash(&short), &short.map(|(topic, _)| topic));
 }
 
 #[test]
-#[ignore = "slow: make test-full"]
-fn a_short_follower_that_starts_last_is_not_taken_for_the_last_leader() {
-    start_and_check(&mut crash(&[("late", &[2])]), &["late"]);
+fn health_names_the_dead_broker_and_the_election_that_goes_on_with_the_longest_replica() {
+    let mut cluster = crash(&[("t", &[0])]);
+    cluster.nodes[..2].iter_mut().for_each(|node| node.restart());
+    cluster.nodes[..2].iter().for_each(|node| node.wait_for_status("ready"));
+    let run = |line: &str| command_result(logbus(line.split(' ')).args(["-b", cluster.address(0)]).output().unwrap());
+    let health = || run("health --sample 0 -o json");
+    assert!(wait_until(|| health().out.contains("the controller waits for broker 2,")), "{:?}", health());
+    assert!(health().out.contains("logbus partitions elect t:0 --unclean --dry-run"), "{:?}", health());
+
+    let preview = || run("partitions elect t:0 --unclean --dry-run");
+    assert!(wait_until(|| preview().out.contains("0=60 1=100 2=unknown")), "{:?}", preview());
+    assert!(preview().out.contains("would get a new leader: broker 1\n"), "{:?}", preview());
+    assert_eq!(run("partitions elect t:0 --unclean --yes").code, 0);
+    cluster.wait_for_isr("t", &[0, 1]);
+    assert_eq!(cluster.client(1).read("t", 0, RECORDS), values());
+}
+
+#[test]
+fn a_replica_that_had_left_the_isr_is_awaited_only_until_the_timeout() {
+    let mut cluster = NodeCluster::start(3, "unclean.recovery.timeout.ms=500");
+    cluster.tool("topics create t --assignment 0:1");
+    cluster.nodes[1].stop();
+    cluster.wait_for_isr("t", &[0]);
+    cluster.produce(0, "t", b"a");
+    cluster.nodes[0].kill();
+    cluster.nodes[0].restart();
+    cluster.nodes[0].wait_for_status("ready");
+    cluster.produce(0, "t", b"b");
+    assert_eq!(cluster.client(0).read("t", 0, 2), [b"a", b"b"]);
 }
 
 #[test]

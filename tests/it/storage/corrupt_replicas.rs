@@ -211,6 +211,19 @@ fn the_cleaner_and_a_move_each_start_the_repair_of_what_they_cannot_read() {
 }
 
 #[test]
+fn a_new_replica_that_rejects_a_batch_makes_its_leader_repair_it() {
+    let cluster = NodeCluster::start(3, "replica.fetch.backoff.ms=100");
+    cluster.tool("topics create orders --assignment 0:1");
+    let values = [b"a", b"b", b"c"];
+    values.iter().for_each(|value| cluster.produce(0, "orders", *value));
+    assert_repaired_after(&cluster, 0, "orders-0", || {
+        cluster.tool("partitions reassign move orders:0 --replicas 0,1,2 --execute --no-wait")
+    });
+    cluster.wait_for_isr("orders", &[0, 1, 2]);
+    assert_eq!(cluster.client(0).read("orders", 0, values.len()), values);
+}
+
+#[test]
 fn a_coordinator_with_a_corrupt_log_hands_its_groups_over() {
     let cluster = NodeCluster::start(3, "offsets.topic.num.partitions=1\noffsets.topic.replication.factor=3");
     cluster.tool("topics create orders --assignment 0");

@@ -9,6 +9,8 @@ use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
+use crate::support::node::CLUSTER;
+use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::{TestClient, batch_of, code};
 
 const PARTITIONS: i32 = 4;
@@ -129,4 +131,60 @@ fn last_replica_on_a_replaced_disk_leads_only_after_an_unclean_election() {
     jbod.broker.kill();
     jbod.broker.restart();
     assert_eq!(jbod.read(lost), 1);
+}
+
+/// Returns a cluster in which nodes 1 and 2 replicate `orders`. Both are stopped in turn, and only 2 has the last record.
+fn stopped_with_a_lagging_follower(topic_options: &str) -> NodeCluster {
+    let mut cluster = NodeCluster::start(3, "");
+    cluster.tool(&format!("topics create orders --assignment 2:1 {topic_options}"));
+    cluster.produce(2, "orders", b"kept");
+    cluster.nodes[1].stop();
+    cluster.produce(2, "orders", b"lost");
+    cluster.nodes[2].stop();
+    cluster
+}
+
+/// Starts a stopped node with an empty disk.
+fn replace_disk(cluster: &mut NodeCluster, id: usize) {
+    let node = &mut cluster.nodes[id];
+    fs::remove_dir_all(node.path("data")).unwrap();
+    let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, "--config"]);
+    assert!(format.arg(node.config()).output().unwrap().status.success());
+    node.restart();
+    node.wait_for_status("ready");
+}
+
+fn reports_loss(cluster: &NodeCluster) -> bool {
+    let health = command_result(logbus(["health", "--sample", "0", "-b", cluster.address(0)]).output().unwrap());
+    health.code == 5 && health.out.contains("orders-0 lost the records that only its former disk had")
+}
+
+#[test]
+fn an_unclean_election_after_the_leaders_disk_was_replaced_is_reported_as_a_loss() {
+    let mut cluster = stopped_with_a_lagging_follower("");
+    cluster.nodes[1].restart();
+    cluster.nodes[1].wait_for_status("ready");
+    replace_disk(&mut cluster, 2);
+    let elect = || logbus(["partitions", "elect", "orders:0", "--unclean", "--yes", "-b", cluster.address(0)]).output();
+    assert!(wait_until(|| elect().is_ok() && cluster.isr(0, "orders").contains(&1)));
+    cluster.wait_for_isr("orders", &[1, 2]);
+    assert!(wait_until(|| reports_loss(&cluster)), "{}", cluster.nodes[2].log());
+    assert_eq!(cluster.client(0).read("orders", 0, 1), [b"kept"]);
+}
+
+#[test]
+fn a_leader_that_returns_without_its_disk_reports_an_automatic_unclean_election_once() {
+    let mut cluster = stopped_with_a_lagging_follower("--config unclean.leader.election.enable=true");
+    cluster.nodes[1].restart();
+    cluster.wait_for_isr("orders", &[1]);
+    replace_disk(&mut cluster, 2);
+    cluster.wait_for_isr("orders", &[1, 2]);
+    assert!(wait_until(|| reports_loss(&cluster)), "{}", cluster.nodes[2].log());
+
+    // The replica was in sync when it lost its next disk, which makes it replay the same election.
+    cluster.nodes[2].stop();
+    replace_disk(&mut cluster, 2);
+    cluster.wait_for_isr("orders", &[1, 2]);
+    cluster.nodes[2].stop();
+    assert!(!cluster.nodes[2].log().contains("records were lost"), "{}", cluster.nodes[2].log());
 }

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, repository, wait_until};
 use crate::support::http::{cluster, get};
+use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::{TestClient, batch_of};
 
 const QUICK_CHECKS: [&str; 2] = ["log.retention.check.interval.ms=500", "log.initial.task.delay.ms=0"];
@@ -224,6 +225,80 @@ fn a_tail_is_dumped_on_its_own_and_restored_in_place_of_later_records() {
     assert_eq!(read(&broker, "orders", 5), ["a", "b", "c", "later", "new"]);
     let rows = listed(&broker);
     assert!(rows.len() == 1 && dump(rows[0]["path"].as_str().unwrap().as_ref()).contains("instead"), "{rows:?}");
+}
+
+/// Returns three running nodes whose topic `orders` has the records `kept` and `later`. Node 2 has set aside `lost`.
+fn replicated_with_a_lost_record() -> NodeCluster {
+    let mut cluster = NodeCluster::start(3, "");
+    cluster.tool("topics create orders --assignment 2:1");
+    cluster.produce(2, "orders", b"kept");
+    cluster.nodes[1].stop();
+    cluster.produce(2, "orders", b"lost");
+    cluster.nodes[2].stop();
+    cluster.nodes[1].restart();
+    let elect = || logbus(["partitions", "elect", "orders:0", "--unclean", "--yes", "-b", cluster.address(0)]).output();
+    assert!(wait_until(|| elect().is_ok() && cluster.isr(0, "orders") == [1]));
+    cluster.produce(1, "orders", b"later");
+    cluster.nodes[2].restart();
+    cluster.wait_for_isr("orders", &[1, 2]);
+    cluster
+}
+
+/// Runs `storage set-aside` for node 2.
+fn storage_of(cluster: &NodeCluster, args: &[&str]) -> CommandResult {
+    command_result(logbus(["storage", "set-aside"]).arg(cluster.nodes[2].path("data")).args(args).output().unwrap())
+}
+
+/// Runs a command line that starts with `logbus` and may end with a redirection, in the directory of node 2.
+fn run_line(cluster: &NodeCluster, line: &str) {
+    let (words, file) = line.split_once(" > ").map_or((line, None), |(words, file)| (words, Some(file)));
+    let mut command = logbus(words.split_whitespace().skip(1));
+    command.current_dir(cluster.nodes[2].path("")).env("LOGBUS_BOOTSTRAP_SERVER", cluster.address(0));
+    let result = command_result(command.output().unwrap());
+    assert_eq!(result.code, 0, "{line}: {result:?}");
+    if let Some(file) = file {
+        fs::write(cluster.nodes[2].path(file), result.out).unwrap();
+    }
+}
+
+#[test]
+fn the_manual_writes_the_lost_records_of_a_replicated_partition_back_while_all_nodes_run() {
+    let cluster = replicated_with_a_lost_record();
+    let entry = data(&storage_of(&cluster, &["-o", "json"]))[0].clone();
+    let page = fs::read_to_string(repository().join("docs/tools/README.md")).unwrap();
+    let section = page.split("### Write them back\n").nth(1).unwrap();
+    let commands = section.split("```text\n").nth(1).unwrap().split("```").next().unwrap();
+    let commands = commands.replace("TOPIC", "orders").replace("PARTITION", "0");
+    let commands = commands.replace("PATH", entry["path"].as_str().unwrap());
+    commands.lines().for_each(|line| run_line(&cluster, line));
+    assert_eq!(cluster.client(0).read("orders", 0, 3), [&b"kept"[..], b"later", b"lost"]);
+}
+
+#[test]
+fn a_restore_on_a_follower_prints_the_commands_that_write_the_records_back() {
+    let mut cluster = replicated_with_a_lost_record();
+    cluster.nodes[2].stop();
+    let restored = storage_of(&cluster, &["--restore", storage_of(&cluster, &["-o", "name"]).out.trim()]);
+    assert_eq!(restored.code, 0, "{restored:?}");
+    restored.err.lines().filter(|line| line.starts_with("  logbus ")).for_each(|line| run_line(&cluster, line));
+    cluster.nodes[2].restart();
+    cluster.wait_for_isr("orders", &[1, 2]);
+    assert_eq!(cluster.client(0).read("orders", 0, 3), [&b"kept"[..], b"later", b"lost"]);
+}
+
+#[test]
+fn restored_records_keep_their_offsets_if_the_partition_is_first_reassigned_to_their_broker() {
+    let mut cluster = replicated_with_a_lost_record();
+    cluster.tool("partitions reassign move orders:0 --replicas 2 --execute");
+    cluster.nodes[2].stop();
+    let restored = storage_of(&cluster, &["--restore", storage_of(&cluster, &["-o", "name"]).out.trim()]);
+    assert_eq!(restored.code, 0, "{restored:?}");
+    cluster.nodes[2].restart();
+    cluster.nodes[2].wait_for_status("ready");
+    cluster.produce(2, "orders", b"new");
+    cluster.tool("partitions reassign move orders:0 --replicas 2,1 --execute");
+    cluster.nodes[2].stop();
+    assert_eq!(cluster.client(0).read("orders", 0, 3), [&b"kept"[..], b"lost", b"new"]);
 }
 
 #[test]

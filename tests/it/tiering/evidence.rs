@@ -3,10 +3,6 @@
 use super::*;
 use crate::support::syscall_fault::InjectedFault;
 
-fn copy_dir(from: &Path, to: &Path) {
-    assert!(std::process::Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
-}
-
 #[test]
 fn a_cluster_that_starts_from_older_metadata_keeps_the_objects_of_newer_topics() {
     let mut tiered = Tiered::start(1, "metadata.log.dir=@HOME/metadata\n");
@@ -56,10 +52,14 @@ fn a_follower_with_a_bucket_of_its_own_keeps_its_segments_and_is_reported() {
     tiered.create("t", &format!("--assignment 0:1 {ONLY_REMOTE}"));
     produce(&tiered.cluster.client(0), 0, 0..11);
     tiered.cluster.nodes[1].wait_for_log("cannot read the copy of a local segment");
-    assert_eq!(tiered.wait_for_finding("bucket-not-shared")["evidence"]["brokers"], serde_json::json!([1]));
+    let names_follower =
+        |finding: serde_json::Value| finding["evidence"]["brokers"].as_array().unwrap().contains(&1.into());
+    assert!(wait_until(|| tiered.finding("bucket-not-shared").is_some_and(names_follower)));
     assert_eq!(tiered.local_segments(1), [0, 5, 10]);
     tiered.restart_with(1, &format!("logbus.remote.storage.url=file://{}\n", tiered.bucket().display()));
-    assert!(wait_until(|| tiered.local_segments(1) == [10]));
+    assert!(wait_until(|| tiered.local_segments(0) == [10] && tiered.local_segments(1) == [10]));
+    tiered.wait_for_no_finding("bucket-not-shared");
+    assert_reads(&tiered.cluster.client(0), 0..11);
 }
 
 #[test]
@@ -104,4 +104,31 @@ fn switching_off_is_reported_while_it_fails_and_finishes_after_its_config_is_uns
     tiered.restart_with(0, "");
     tiered.set_bucket_down(false);
     assert!(wait_until(|| files(&tiered.bucket()).is_empty()));
+}
+
+#[test]
+fn an_unreachable_bucket_is_reported_although_nothing_is_uploaded_or_read() {
+    let (tiered, _client) = Tiered::filled();
+    tiered.set_bucket_down(true);
+    assert_eq!(tiered.wait_for_finding("bucket-unreachable")["evidence"]["brokers"], serde_json::json!([0]));
+    tiered.set_bucket_down(false);
+    tiered.wait_for_no_finding("bucket-unreachable");
+}
+
+#[test]
+fn objects_that_the_restored_remote_metadata_does_not_list_are_kept_and_reported() {
+    let (mut tiered, _client) = Tiered::filled();
+    let [current, older] = ["data", "older"].map(|name| tiered.cluster.nodes[0].path(name));
+    tiered.while_stopped(0, || copy_dir(&current, &older));
+    produce(&tiered.cluster.client(0), 0, 23..33);
+    wait_for_offset(&tiered.cluster.client(0), EARLIEST_LOCAL, 30);
+    tiered.while_stopped(0, || {
+        fs::remove_dir_all(&current).unwrap();
+        fs::rename(&older, &current).unwrap();
+    });
+    let evidence = tiered.wait_for_finding("remote-segments-orphaned")["evidence"].take();
+    assert!(evidence["first_offset"] == 20 && evidence["reason"].as_str().unwrap().contains("6 objects"), "{evidence}");
+    let unlisted = files(&tiered.bucket()).into_iter().filter(|path| base_offset(path) >= 20);
+    unlisted.for_each(|path| fs::remove_file(path).unwrap());
+    tiered.wait_for_no_finding("remote-segments-orphaned");
 }

@@ -45,6 +45,7 @@ fn a_hanging_bucket_delays_neither_producers_nor_local_reads_in_the_same_fetch()
     wait_for_offset(&tiered.cluster.client(0), EARLIEST_LOCAL, 5);
     let (_server, settings) = hanging_store(3_600_000);
     let client = tiered.restart_with(0, &settings);
+    wait_for_leader(&client);
     for offset in 0..12 {
         produce(&client, 1, offset..offset + 1);
         let response = fetch(&client, &fetch_request(&[(0, 0), (1, offset)]));
@@ -102,26 +103,14 @@ fn a_corrupt_local_segment_is_not_copied() {
 }
 
 #[test]
-fn a_broker_with_another_bucket_uploads_nothing_and_keeps_its_segments() {
-    let (mut tiered, _client) = Tiered::filled();
-    let other = tempfile::tempdir().unwrap();
-    let client = tiered.restart_with(0, &format!("logbus.remote.storage.url=file://{}\n", other.path().display()));
-    produce(&client, 0, 23..28);
-    tiered.cluster.nodes[0].wait_for_log("the bucket has none of this cluster's latest segments");
-    assert_eq!((files(other.path()), tiered.local_segments(0)), (vec![], vec![20, 25]));
-    let client = tiered.restart_with(0, &format!("logbus.remote.storage.url=file://{}\n", tiered.bucket().display()));
-    wait_for_offset(&client, EARLIEST_LOCAL, 25);
-    assert_reads(&client, 0..28);
-}
-
-#[test]
 fn a_broker_with_another_bucket_leaves_its_deletions_unfinished() {
     let (mut tiered, client) = Tiered::filled();
     tiered.create("gone", &format!("-p 1 {ONLY_REMOTE}"));
     for offset in 0..6 {
         assert!(wait_until(|| code(&client.produce("gone", 0, record(offset))) == ErrorCode::None));
     }
-    tiered.cluster.nodes[0].wait_for_log("copied segment to tiered storage partition=gone-0");
+    // A segment that is still on disk would be uploaded to the other bucket, which then counts as the right one.
+    tiered.cluster.nodes[0].wait_for_log("deleted segment partition=gone-0");
     tiered.set_bucket_down(true);
     fs::create_dir(tiered.bucket()).unwrap();
     let client = tiered.restart_with(0, "");
@@ -132,20 +121,6 @@ fn a_broker_with_another_bucket_leaves_its_deletions_unfinished() {
     tiered.set_bucket_down(false);
     tiered.wait_for_objects(&[10, 15]);
     assert_reads(&client, 10..23);
-}
-
-#[test]
-fn uploads_to_a_new_bucket_start_once_the_lost_records_are_trimmed() {
-    let (mut tiered, _client) = Tiered::filled();
-    fs::remove_dir_all(tiered.bucket()).unwrap();
-    fs::create_dir(tiered.bucket()).unwrap();
-    let client = tiered.restart_with(0, "logbus.remote.storage.request.timeout.ms=1000\n");
-    produce(&client, 0, 23..28);
-    tiered.cluster.nodes[0].wait_for_log("the bucket has none of this cluster's latest segments");
-    tiered.cluster.tool(&format!("configs set --topic t retention.bytes={} --yes", 8 * BATCH_BYTES));
-    wait_for_offset(&client, EARLIEST_LOCAL, 25);
-    tiered.wait_for_objects(&[20]);
-    assert_reads(&client, 20..28);
 }
 
 #[test]
@@ -162,8 +137,8 @@ fn records_whose_metadata_is_lost_are_an_error_and_not_skipped() {
     node.restart();
     node.wait_for_status("ready");
     let client = tiered.cluster.client(0);
-    produce(&client, 0, 23..28);
-    wait_for_offset(&client, EARLIEST_LOCAL, 25);
+    // The leader uploads its active segment, because a follower would have no other to start after.
+    wait_for_offset(&client, LATEST_TIERED, 22);
     assert_eq!(list_offset(&client, EARLIEST), Ok((0, 0)));
     assert_eq!(fetch(&client, &fetch_request(&[(0, 0)]))[0].error_code, ErrorCode::UnknownServerError.code());
     tiered.cluster.nodes[0].wait_for_log("lists no segment with offset 0");

@@ -29,6 +29,7 @@ fn deleted_records_stay_deleted_inside_a_remote_segment() {
     );
     tiered.wait_for_objects(&[10, 15]);
     let client = tiered.restart_with(0, "");
+    wait_for_leader(&client);
     assert_eq!((list_offset(&client, EARLIEST), list_offset(&client, 0)), (Ok((12, 0)), Ok((12, 0))));
     assert_reads(&client, 12..23);
 }
@@ -139,6 +140,7 @@ fn a_move_to_another_log_directory_keeps_the_remote_part() {
     produce(&client, 0, 23..28);
     wait_for_offset(&client, EARLIEST_LOCAL, 25);
     let client = tiered.restart_with(0, "");
+    wait_for_leader(&client);
     assert_eq!(list_offset(&client, EARLIEST), Ok((0, 0)));
     assert_reads(&client, 0..28);
 }

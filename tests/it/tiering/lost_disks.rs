@@ -44,6 +44,8 @@ fn consumers_pass_the_offsets_of_a_failed_disk_and_trimmed_records_stay_deleted(
     assert_eq!(code(&client.produce("t", 0, record(13))), ErrorCode::KafkaStorageError);
     drop(fault);
     elect(&tiered);
+    // A change of the config starts a round, which sees the new log before its first append.
+    tiered.cluster.tool("configs set --topic t remote.copy.lag.ms=0 --yes");
     produce(&client, 0, 13..15);
     let expected: Vec<_> = (2..10).chain(13..15).map(|offset| format!("{offset:200}").into_bytes()).collect();
     assert_eq!(client.read("t", 0, expected.len()), expected);

@@ -22,6 +22,7 @@ fn records_and_offsets_come_from_both_tiers_also_after_a_kill() {
         tiered.cluster.nodes[0].restart();
         tiered.cluster.nodes[0].wait_for_status("ready");
         client = tiered.cluster.client(0);
+        wait_for_leader(&client);
     }
     tiered.wait_for_objects(&[0, 5, 10, 15]);
 }

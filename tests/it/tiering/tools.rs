@@ -133,3 +133,16 @@ fn a_migration_to_kafka_needs_aivens_plugin_for_the_same_bucket() {
         expect(check, &format!("{all}\n{more}"), 5, problem);
     }
 }
+
+#[test]
+fn a_quiet_topic_that_is_only_in_the_bucket_has_a_last_record_and_is_stale() {
+    let (tiered, client) = Tiered::filled();
+    tiered.cluster.tool("configs set --topic t local.retention.ms=1 --yes");
+    wait_for_offset(&client, EARLIEST_LOCAL, 23);
+    for line in ["topics list -o json", "report stale -o json"] {
+        let result = tiered.run(line);
+        let document: serde_json::Value = serde_json::from_str(&result.out).unwrap_or_else(|_| panic!("{result:?}"));
+        let topic = document["data"].as_array().unwrap().iter().find(|topic| topic["name"] == "t");
+        assert_eq!(topic.map(|topic| &topic["last_record_ms"]), Some(&timestamp_of(22).into()), "{line}: {document}");
+    }
+}

@@ -23,11 +23,22 @@ from tests.suites.chaos.run import CANNOT, NAMESPACES, can_isolate
 
 VENV = Path(ROOT, ".cache/venv")
 # Fewer histories than this can miss a kind of step by chance.
-ENOUGH_FOR_EVERY_STEP = 50
+ENOUGH_FOR_EVERY_STEP = 80
+IGNORABLE = (
+    "avoidable-loss",
+    "leftover",
+    "destroyed",
+    "silent-loss",
+    "silent-wait",
+    "false-alarm",
+    "needless-warning",
+    "broken-producer",
+)
 
 
 def options() -> argparse.Namespace:
     from tests.suites.chaos.histories.oracle import KINDS
+    from tests.suites.chaos.histories.play import SELECTIONS
 
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", default=f"{ROOT}/target/quick/logbus", type=os.path.abspath, help="the binary")
@@ -36,12 +47,18 @@ def options() -> argparse.Namespace:
     parser.add_argument("--histories", type=int, default=1, help="the number of consecutive seeds (default: 1)")
     parser.add_argument("--jobs", type=int, default=1, help="the number of histories that run at once (default: 1)")
     parser.add_argument("--outages", type=int, default=4, help="the number of outages in each history (default: 4)")
+    parser.add_argument(
+        "--only",
+        choices=SELECTIONS,
+        help="play only these outages. Power cuts then run on three combined nodes that neither sync each write nor "
+        "tier, and a history continues after an avoidable loss, so that the report counts all of them",
+    )
     parser.add_argument("--file-system", choices=FILE_SYSTEMS, default="ext4", help="of the disks (default: ext4)")
     parser.add_argument(
         "--ignore",
         action="append",
         default=[],
-        choices=("leftover", "destroyed", "silent-loss", "false-alarm", "needless-warning", "broken-producer"),
+        choices=IGNORABLE,
         help="continue after this kind of failure, to see what it leads to; may be repeated",
     )
     parser.add_argument("--max-wait", type=int, default=240, help="the longest wait under load, in seconds (default: 240)")
@@ -55,16 +72,20 @@ def play_inside(given: argparse.Namespace) -> int:
     """Plays one history in the namespaces that `play_isolated` has created."""
     from tests.suites.chaos.histories.oracle import Violation
     from tests.suites.chaos.histories.play import play
+    from tests.suites.chaos.histories.power_cuts import LOSSY_CUTS
     from tests.suites.chaos.histories.world import Options, World
     from tests.suites.chaos.segments import CorruptBatch
 
+    ignored = [*given.ignore, "avoidable-loss"] if given.only == "power-cuts" else given.ignore
     world = World(
-        Options(given.seed, given.logbus, given.inside, given.file_system, given.ignore, given.kafka, given.max_wait)
+        Options(
+            given.seed, given.logbus, given.inside, given.file_system, ignored, given.kafka, given.max_wait, given.only
+        )
     )
     has_failed = True
     try:
         play(world, given.outages)
-        has_failed = False
+        has_failed = world.effects[LOSSY_CUTS] > 0
     except Violation as violation:
         print(f"FAILED: {violation}")
     except CorruptBatch as error:
@@ -82,6 +103,7 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     words += ["--file-system", given.file_system, *(word for kind in given.ignore for word in ("--ignore", kind))]
     words += ["--max-wait", str(given.max_wait)]
     words += ["--kafka"] if given.kafka else []
+    words += ["--only", given.only] if given.only else []
     command = [*NAMESPACES, sys.executable, os.path.abspath(__file__), *words, "--inside", str(home)]
     environment = {**os.environ, "AWS_EC2_METADATA_DISABLED": "true"}
     with open(home / "history.txt", "w") as output:
@@ -109,6 +131,7 @@ def main() -> int:
             return CANNOT
         os.execv(python, [str(python), os.path.abspath(__file__), *sys.argv[1:]])
     from tests.suites.chaos.histories.play import EFFECTS
+    from tests.suites.chaos.histories.power_cuts import TALLY
     from tests.suites.chaos.histories.servers import kafka_class_path
 
     given = options()
@@ -127,12 +150,16 @@ def main() -> int:
     with ThreadPoolExecutor(given.jobs) as pool:
         results = list(pool.map(lambda seed: play_isolated(given, seed), seeds))
     effects = sum((counted for _, counted in results), Counter[str]())
+    is_complete = given.histories >= ENOUGH_FOR_EVERY_STEP and not given.only
     print("\n| step | took effect |\n|---|---:|")
-    print("\n".join(f"| {effect} | {effects[effect]} |" for effect in EFFECTS))
+    print("\n".join(f"| {effect} | {effects[effect]} |" for effect in EFFECTS if effects[effect] or is_complete))
+    if cuts := effects["power cut of all"]:
+        print(f"\n| {cuts} power cuts on {'Apache Kafka' if given.kafka else 'logbus'} | count |\n|---|---:|")
+        print("\n".join(f"| {row} | {effects[row]} |" for row in TALLY))
     problems = []
     if failed := [str(seed) for seed, (passed, _) in zip(seeds, results, strict=True) if not passed]:
         problems.append(f"failed seeds: {' '.join(failed)}")
-    if given.histories >= ENOUGH_FOR_EVERY_STEP:
+    if is_complete:
         problems += [f"`{effect}` never took effect" for effect in EFFECTS if not effects[effect]]
     print(f"\nhistory: {'; '.join(['red', *problems]) if problems else f'green, seeds {seeds[0]} to {seeds[-1]}'}")
     return int(bool(problems))

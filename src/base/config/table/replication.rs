@@ -7,7 +7,8 @@ use crate::setting::{Setting, boolean, int, long, string};
 pub(super) const ROWS: &[Setting] = &[
     int("min.insync.replicas").default("1").at_least(1).high().cluster_wide().doc("Minimum ISR size required to accept a produce request with acks=all."),
     boolean("unclean.leader.election.enable").default("false").high().cluster_wide().doc("Allows an out-of-sync replica to become leader when no in-sync replica is left. This can lose records."),
-    long("unclean.leader.election.interval.ms").default("300000").at_least(1).internal().doc("Interval between checks for offline partitions that an unclean election can restore, in milliseconds."),
+    long("unclean.leader.election.interval.ms").default("300000").at_least(1).internal().ignored().doc("Interval between Kafka's checks for offline partitions that an unclean election can restore; logbus checks with each heartbeat."),
+    long("unclean.recovery.timeout.ms").default("300000").at_least(0).doc("How long the controller waits for replicas that may have more records before it elects the most complete of the others, in milliseconds."),
     long("replica.lag.time.max.ms").default("30000").high().doc("A follower that has not caught up for this many milliseconds is removed from the ISR."),
     int("replica.fetch.max.bytes").default("1048576").at_least(0).doc("Soft limit on the data that a follower fetches per partition in one request, in bytes."),
     int("replica.fetch.response.max.bytes").default("10485760").at_least(0).doc("Soft limit on the size of a follower's fetch response, in bytes."),

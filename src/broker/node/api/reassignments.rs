@@ -8,6 +8,7 @@ use crate::runtime::broker::Broker;
 use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
+use logbus_wire::messages::describe_recoveries::{DescribeRecoveriesRequest, DescribeRecoveriesResponse};
 use logbus_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
@@ -22,12 +23,22 @@ pub async fn alter(
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
 }
 
-/// Handles ListPartitionReassignments.
+/// Handles ListPartitionReassignments as Kafka defines it.
 pub async fn list(
     broker: Arc<Broker>,
     call: Call,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
+    let done = broker.controller.forward(&call.origin, request.clone()).await;
+    done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
+}
+
+/// Handles ListPartitionReassignments, with the tagged fields through which tools read the state of unclean recovery.
+pub(super) async fn list_with_recoveries(
+    broker: Arc<Broker>,
+    call: Call,
+    request: DescribeRecoveriesRequest,
+) -> DescribeRecoveriesResponse {
     let done = broker.controller.forward(&call.origin, request.clone()).await;
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
 }

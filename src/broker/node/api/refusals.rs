@@ -31,6 +31,7 @@ use logbus_wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResp
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use logbus_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
+use logbus_wire::messages::describe_recoveries::{DescribeRecoveriesRequest, DescribeRecoveriesResponse};
 use logbus_wire::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, DescribeUserScramCredentialsResult,
 };
@@ -173,6 +174,13 @@ impl Refusable for ListPartitionReassignmentsRequest {
             error_message: Some(refusal.text()),
             ..ListPartitionReassignmentsResponse::default()
         }
+    }
+}
+
+impl Refusable for DescribeRecoveriesRequest {
+    fn refused(&self, refusal: &Refusal) -> DescribeRecoveriesResponse {
+        let request = ListPartitionReassignmentsRequest { timeout_ms: self.timeout_ms, topics: self.topics.clone() };
+        request.refused(refusal).into()
     }
 }
 

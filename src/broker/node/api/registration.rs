@@ -14,9 +14,10 @@ use logbus_wire::codec::Reader;
 use logbus_wire::messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use logbus_wire::messages::assign_replicas_to_dirs::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
-use logbus_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatResponse;
 use logbus_wire::messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use logbus_wire::messages::controller_registration::{ControllerRegistrationRequest, ControllerRegistrationResponse};
+use logbus_wire::messages::replica_log_info::HeartbeatWithLogInfo;
 
 /// Returns this node's controller. If it is not the active one, it reports that itself.
 pub(super) fn controller(broker: &Broker) -> Result<&Controller, Refusal> {
@@ -92,7 +93,7 @@ pub async fn register_controller(
 
 /// Handles BrokerHeartbeat, and associates the connection with the broker that sent it.
 pub fn serve_heartbeat(service: &mut Service, call: Call, input: Reader) -> Dispatched {
-    decoded::<BrokerHeartbeatRequest>(&call.clone(), input, |request| {
+    decoded::<HeartbeatWithLogInfo>(&call.clone(), input, |request| {
         let id = BrokerId(request.broker_id);
         if service.lifeline.as_ref().is_none_or(|held| held.broker() != id) {
             let local = service.broker.controller.local();
@@ -102,9 +103,9 @@ pub fn serve_heartbeat(service: &mut Service, call: Call, input: Reader) -> Disp
     })
 }
 
-async fn heartbeat(broker: Arc<Broker>, _: Call, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
+async fn heartbeat(broker: Arc<Broker>, _: Call, request: HeartbeatWithLogInfo) -> BrokerHeartbeatResponse {
     let outcome = match controller(&broker) {
-        Ok(controller) => controller.heartbeat(request).await,
+        Ok(controller) => controller.heartbeat_with_log_info(request).await,
         Err(refusal) => Err(refusal),
     };
     match outcome {

@@ -231,9 +231,9 @@ pub const TABLE: &[Api] = apis! {
         acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later reassignments::alter,
     }
-    list_partition_reassignments::ListPartitionReassignmentsRequest on BOTH {
+    describe_recoveries::DescribeRecoveriesRequest on BOTH {
         acls: pipeline[Describe Cluster], quota: Time first(0), audit: none, route: controller,
-        serve: later reassignments::list,
+        serve: later reassignments::list_with_recoveries,
     }
     offset_delete::OffsetDeleteRequest on BROKER {
         acls: handler[Delete Group, Read Topic], quota: Time later, audit: changes, route: local,

@@ -389,10 +389,12 @@ impl Broker {
                             (topic_id, partition),
                             "the log directory is a copy from before the broker's last run",
                         ));
-                    } else if is_given_up && self.has_left_lost_disk(&update.old, (topic_id, partition)) {
+                    } else if (is_given_up || self.is_passed_over(update, topic.as_str(), (topic_id, partition)))
+                        && self.has_left_lost_disk(update, (topic_id, partition))
+                    {
                         lost.push((
                             (topic_id, partition),
-                            "the leader starts with an empty log, because its disk is gone",
+                            "this replica's disk is gone, and an unclean election has given up what only that disk had",
                         ));
                     }
                     if let Some(epoch) = update.changes.unclean_election(topic_id, partition)
@@ -416,6 +418,7 @@ impl Broker {
                 }
             }
         }
+        self.replicas.track_leaderless(update);
         if has_removals {
             self.replicas.write_removals();
         }
@@ -483,7 +486,7 @@ impl Broker {
         let leads_or_waits = state.leader == self.id || state.leader == BrokerId::NONE;
         match self.replicas.by_id(topic_id, partition) {
             Ok(follower) if !leads_or_waits => {
-                if follower.has_damage() && !follower.is_in_isr() {
+                if (follower.has_damage() || follower.is_incomplete()) && !follower.is_in_isr() {
                     // A new start truncates the damage. That must precede the report of the replica's directory, after
                     // which a fetch at its old end would let it rejoin the ISR.
                     self.replication.leave((topic_id, partition));

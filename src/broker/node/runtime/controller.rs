@@ -10,6 +10,7 @@ mod event_loop;
 mod periodic_tasks;
 mod tokens;
 mod topics;
+mod unclean_recovery;
 mod users;
 mod wire;
 
@@ -34,6 +35,7 @@ use logbus_state::controller::{
 };
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
+use logbus_wire::messages::replica_log_info::HeartbeatWithLogInfo;
 use logbus_wire::records::metadata::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, NoOpRecord, RegisterControllerRecord,
 };
@@ -215,9 +217,19 @@ impl Controller {
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
     pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
+        self.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, None)).await
+    }
+
+    /// Like [`Controller::heartbeat`], and passes the broker's log infos on to unclean recovery.
+    pub(crate) async fn heartbeat_with_log_info(
+        &self,
+        request: HeartbeatWithLogInfo,
+    ) -> Result<HeartbeatReply, Refusal> {
+        let (request, log_infos) = request.split();
         let (id, epoch, broker_offset) =
             (BrokerId(request.broker_id), request.broker_epoch, request.current_metadata_offset);
         let pending = self.execute(move |active, now| {
+            active.recovery.report(&active.tip, id, epoch, log_infos, now);
             let end = active.tip.offset().next();
             let ctx = Context { image: &active.tip, rules: &*active.rules, defaults: active.settings.defaults };
             broker_heartbeat(&ctx, &mut active.sessions, &request, end, now)

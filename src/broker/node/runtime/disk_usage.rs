@@ -6,7 +6,7 @@ use tracing::{info, warn};
 
 use super::broker::Broker;
 use super::log_dirs::LogDir;
-use super::partition::Partition;
+use super::partition::{Inner, Partition};
 use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
 use logbus_removal::DiskUsage;
@@ -34,7 +34,7 @@ pub(super) fn enforce_disk_usage_limit(broker: &Broker, config: &BrokerConfig) {
         partitions.retain(|partition| is_eligible(partition, dir));
         let before = excess;
         while excess > 0 {
-            let Some(freed) = delete_oldest(broker, &partitions, used, limit) else {
+            let Some(freed) = delete_oldest(broker, &mut partitions, used, limit) else {
                 warn!(dir = %dir.path().display(), used, limit, "disk usage exceeds log.retention.disk.usage.percent, but no closed segment of a topic with cleanup.policy=delete is left");
                 break;
             };
@@ -75,22 +75,27 @@ fn is_eligible(partition: &Partition, dir: &LogDir) -> bool {
         && !dir.partition_path(partition.name()).is_symlink()
 }
 
-/// Deletes the oldest closed segment of `partitions`, and returns its size.
-fn delete_oldest(broker: &Broker, partitions: &[Arc<Partition>], used: u8, limit: u8) -> Option<u64> {
-    let age = |partition: &Partition| {
-        let inner = partition.lock();
-        let oldest = inner.log.made()?.oldest_closed_segment(inner.state.high_watermark()).ok()??;
-        Some(oldest.timestamp)
-    };
-    let online = partitions.iter().filter(|partition| !partition.is_offline());
-    let (_, partition) =
-        online.filter_map(|partition| Some((age(partition)?, partition))).min_by_key(|(age, _)| *age)?;
+/// Deletes the oldest closed segment of `partitions`, and returns the bytes that this has freed. A tiered partition is
+/// dropped from the list if the bucket does not confirm the segment's copy.
+fn delete_oldest(broker: &Broker, partitions: &mut Vec<Arc<Partition>>, used: u8, limit: u8) -> Option<u64> {
+    let oldest_of = |inner: &Inner| inner.log.made()?.oldest_closed_segment(inner.state.high_watermark()).ok()?;
+    let online = partitions.iter().enumerate().filter(|(_, partition)| !partition.is_offline());
+    let candidates = online.filter_map(|(index, partition)| Some((oldest_of(&partition.lock())?, index)));
+    let (oldest, index) = candidates.min_by_key(|(oldest, _)| oldest.timestamp)?;
+    let partition = &Arc::clone(&partitions[index]);
+    if broker.replicas.tiering().is_some_and(|tiering| !tiering.allows_deletion(partition, oldest.end)) {
+        partitions.remove(index);
+        return Some(0);
+    }
     let deleted = partition.sync_directory().and_then(|()| {
         let mut inner = partition.lock();
         let high_watermark = inner.state.high_watermark();
-        inner.log.delete_oldest_closed(high_watermark)
+        // Retention may have deleted it meanwhile.
+        let is_oldest = oldest_of(&inner).is_some_and(|segment| segment.end == oldest.end);
+        if is_oldest { inner.log.delete_oldest_closed(high_watermark) } else { Ok(None) }
     });
-    let segment = deleted.inspect_err(|error| broker.replicas.handle_log_error(partition, error)).ok()??.segment;
+    let deleted = deleted.inspect_err(|error| broker.replicas.handle_log_error(partition, error)).ok()?;
+    let Some(segment) = deleted.map(|deleted| deleted.segment) else { return Some(0) };
     info!(partition = %partition.name(), base_offset = %segment.base, bytes = segment.size, used, limit, "deleted segment because disk usage exceeds log.retention.disk.usage.percent");
     Some(segment.size)
 }

@@ -16,6 +16,18 @@ use logbus_state::controller::Refusal;
 use logbus_state::metadata::MetadataImage;
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
+use logbus_wire::messages::replica_log_info::{HeartbeatWithLogInfo, ReplicaLogInfo};
+
+/// The longest time between heartbeats while the controller waits for the report of a log that is being recovered.
+const RECOVERY_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What follows a heartbeat.
+enum Next {
+    /// Another heartbeat, after this time.
+    HeartbeatAfter(Duration),
+    /// Controlled shutdown is complete.
+    Stop,
+}
 
 /// The lifecycle state of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,11 +121,8 @@ impl Lifecycle {
                 return;
             }
             let pause = match self.send_heartbeat(&settings, &controller, &metadata).await {
-                Ok(true) => return,
-                // Skip the heartbeat interval until the broker is unfenced.
-                Ok(false) if *self.state.borrow() == BrokerState::Starting => Duration::from_millis(1),
-                Ok(false) if self.shutdown_requested.load(Ordering::Acquire) => Duration::from_millis(10),
-                Ok(false) => settings.heartbeat_interval,
+                Ok(Next::Stop) => return,
+                Ok(Next::HeartbeatAfter(pause)) => pause,
                 Err(refusal) => {
                     // The controller becomes active shortly after the quorum elects it, so retry soon.
                     if refusal.code == ErrorCode::NotController {
@@ -130,16 +139,17 @@ impl Lifecycle {
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
                 () = self.wake.notified() => {}
-                // Report a failed log directory immediately, so that its partitions get new leaders.
-                () = self.dir_failed() => {}
+                () = self.partitions_need_leaders() => {}
             }
         }
     }
 
-    async fn dir_failed(&self) {
-        match &self.replicas {
-            Some(replicas) => replicas.wait_for_failed_dir().await,
-            None => std::future::pending().await,
+    /// Waits until a log directory fails or a partition loses its leader. The election then depends on a heartbeat.
+    async fn partitions_need_leaders(&self) {
+        let Some(replicas) = &self.replicas else { return std::future::pending().await };
+        tokio::select! {
+            () = replicas.wait_for_failed_dir() => {}
+            () = replicas.wait_for_leaderless() => {}
         }
     }
 
@@ -149,13 +159,13 @@ impl Lifecycle {
             && image.broker(self.id).is_some_and(|broker| broker.epoch == self.epoch() && broker.log_dirs.is_empty())
     }
 
-    /// Registers if necessary and sends one heartbeat. Returns `true` when controlled shutdown is complete.
+    /// Registers if necessary and sends one heartbeat.
     async fn send_heartbeat(
         &self,
         settings: &LifecycleSettings,
         controller: &ControllerLink,
         metadata: &MetadataCache,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<Next, Refusal> {
         if self.epoch() < 0 || self.must_register_directories(&metadata.peek()) {
             let epoch = controller.register_broker(settings.registration.clone()).await?;
             self.epoch.store(epoch, Ordering::Release);
@@ -181,10 +191,13 @@ impl Lifecycle {
             cordoned_log_dirs: cordoning.map(|replicas| replicas.cordoned_dirs()),
             offline_log_dirs: self.replicas.as_ref().map(|replicas| replicas.failed_dirs()).unwrap_or_default(),
         };
-        let response = controller.heartbeat(request).await?;
+        let log_infos = self.replicas.as_ref().map(|replicas| replicas.log_infos());
+        let is_recovering = |log: &ReplicaLogInfo| log.error_code == ErrorCode::ReplicaNotAvailable.code();
+        let has_logs_to_report = log_infos.iter().flatten().any(is_recovering);
+        let response = controller.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, log_infos)).await?;
         if response.should_shut_down {
             self.state.send_replace(BrokerState::MayStop);
-            return Ok(true);
+            return Ok(Next::Stop);
         }
         let next = if response.fenced { BrokerState::Starting } else { BrokerState::Running };
         if *self.state.borrow() != next {
@@ -192,6 +205,15 @@ impl Lifecycle {
             let fencing = if response.fenced { "fenced" } else { "unfenced" };
             tracing::info!(broker = self.id.get(), state = ?next, "broker is {fencing}");
         }
-        Ok(false)
+        let pause = if response.fenced {
+            Duration::from_millis(1)
+        } else if self.shutdown_requested.load(Ordering::Acquire) {
+            Duration::from_millis(10)
+        } else if has_logs_to_report {
+            settings.heartbeat_interval.min(RECOVERY_HEARTBEAT_INTERVAL)
+        } else {
+            settings.heartbeat_interval
+        };
+        Ok(Next::HeartbeatAfter(pause))
     }
 }

@@ -43,9 +43,11 @@ mod config;
 mod failure;
 pub mod flusher;
 mod following;
+mod incomplete;
 mod inner;
 mod leading;
 mod log;
+mod log_info;
 mod loss;
 mod maintenance;
 mod moving;
@@ -170,6 +172,8 @@ pub struct Inner {
     unclean_election: LeaderEpoch,
     /// Whether the log may have been restored from a copy, so that the other replicas did not keep tombstones for it.
     may_be_older_copy: bool,
+    /// The leader whose log starts earlier than this follower's, while the follower leaves the ISR. Otherwise none.
+    more_complete_leader: BrokerId,
     is_active: bool,
     mark_requested: bool,
     clients: Option<Box<ClientState>>,
@@ -187,8 +191,6 @@ pub struct Partition {
     condition: AtomicCondition,
     /// Whether its directory has the topic id.
     has_topic_id: AtomicBool,
-    /// Whether it has no log on disk, but may have one in tiered storage. A record would then get an offset that is in use.
-    awaits_remote_metadata: AtomicBool,
     /// Held while the log is opened, so that only one caller opens it.
     opening: Mutex<()>,
     /// Held for the whole of a sync. The kernel reports a failed write only once, so with two concurrent syncs one
@@ -236,6 +238,7 @@ impl Partition {
             has_stale_high_watermark: unopened_after_crash,
             unclean_election: LeaderEpoch::NONE,
             may_be_older_copy: false,
+            more_complete_leader: BrokerId::NONE,
             is_active: false,
             mark_requested: false,
             clients: None,
@@ -250,7 +253,6 @@ impl Partition {
             home: ArcSwap::new(home),
             condition: AtomicCondition::new(condition),
             has_topic_id: AtomicBool::new(false),
-            awaits_remote_metadata: AtomicBool::new(false),
             opening: Mutex::new(()),
             syncing: Mutex::new(()),
             gathered: Condvar::new(),

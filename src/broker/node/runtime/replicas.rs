@@ -6,6 +6,7 @@
 mod aliases;
 mod checkpoints;
 mod failure;
+mod leaderless;
 mod moving;
 mod reconcile;
 mod removal;
@@ -71,6 +72,7 @@ pub struct Replicas {
     has_unopened: AtomicBool,
     /// Replicas that are assigned to this broker and stay offline, because their log is missing or ambiguous.
     waiting: Mutex<HashSet<TopicPartition>>,
+    leaderless: leaderless::Leaderless,
     has_started: AtomicBool,
     deleted_dirs: Mutex<Vec<(TimestampMs, PathBuf)>>,
     /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
@@ -162,6 +164,7 @@ impl Replicas {
                 unopened: Mutex::new(Vec::new()),
                 has_unopened: AtomicBool::new(false),
                 waiting: Mutex::default(),
+                leaderless: leaderless::Leaderless::default(),
                 has_started: AtomicBool::new(false),
                 deleted_dirs: Mutex::new(deleted_dirs),
                 removals: Mutex::default(),
@@ -241,6 +244,9 @@ impl Replicas {
                     // Its fetcher may not have checkpointed a truncation yet.
                     self.note_cut(&existing);
                 }
+                if self.tiering().is_some() && self.is_tiered(topic_id) {
+                    existing.prepare_tiered_election(&assignment);
+                }
                 return existing.assign(assignment).unwrap_or_else(|error| self.handle_log_error(&existing, &error));
             }
             warn!(partition = %name, "recreating the replica with an empty log in another directory: its log directory failed and its \
@@ -280,7 +286,9 @@ impl Replicas {
         }
         if self.is_tiered(topic_id) {
             self.set_partition_tiered(&partition, true);
-            partition.set_awaits_remote_metadata(!is_on_disk && !is_just_created && self.tiering().is_some());
+            if !is_just_created && self.tiering().is_some() {
+                partition.suspect_remote_records();
+            }
         }
         if lost_end > Offset::ZERO
             && let Err(error) = partition.begin_behind(lost_end)

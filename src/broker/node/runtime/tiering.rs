@@ -2,10 +2,12 @@
 //!
 //! - `metadata` follows `__remote_log_metadata` into the catalog, and writes events to it.
 //! - `rounds` plans each tiered partition and applies the local steps, which need no bucket.
-//! - `copier` and `deleter` make a leader's requests to the bucket, after `bucket_check`. That also confirms each copy
-//!   before a replica deletes its local segment.
+//! - `copier` uploads segments, and `deleter` deletes a leader's remote ones.
+//! - `confirm` finds the copies of a local segment in the bucket, just before that segment is deleted.
+//! - `bucket_check` stops all deletions on a broker that seems to have the wrong bucket.
 //! - `deleted_topics` removes the segments of topics whose deletion is in `orders`.
-//! - `lost_disk` continues a log whose local part is gone, and `audit` looks for missing objects.
+//! - `switch_off` completes the followers of a topic that is no longer tiered.
+//! - `resume` continues a log that is shorter than its remote part, and `audit` compares the bucket with the catalog.
 //! - `notices` collects the problems that `logbus health` reports.
 //! - `follower` starts a replica after the remote part, and `reads` serves consumers from it.
 //!
@@ -15,18 +17,20 @@
 mod audit;
 mod bucket_check;
 mod configs;
+mod confirm;
 mod copier;
 mod deleted_topics;
 mod deleter;
 mod follower;
-mod lost_disk;
 mod metadata;
 mod notices;
 mod orders;
 mod publisher;
 mod reads;
+mod resume;
 mod rounds;
 mod snapshots;
+mod switch_off;
 mod tasks;
 
 use std::collections::HashMap;
@@ -133,6 +137,7 @@ pub struct Tiering {
     /// The log start offsets of offline replicas, while a metadata update is applied.
     offline_starts: Mutex<HashMap<PartitionKey, Offset>>,
     next_round: Notify,
+    next_audit: Notify,
     uploads: Semaphore,
     deletions: Semaphore,
     checks: Semaphore,
@@ -165,6 +170,7 @@ impl Tiering {
             notices: Notices::default(),
             offline_starts: Mutex::default(),
             next_round: Notify::new(),
+            next_audit: Notify::new(),
             uploads: Semaphore::new(uploads as usize),
             deletions: Semaphore::new(MAX_DELETIONS),
             checks: Semaphore::new(MAX_CHECKS),
@@ -231,10 +237,25 @@ impl Tiering {
             }
         }
         self.orders.update(broker, &orders);
-        *self.offline_starts.lock() = lost_disk::offline_starts(broker, update);
+        *self.offline_starts.lock() = offline_starts(broker, update);
         if !update.changes.configs.is_empty() {
             self.set_quotas(&broker.in_force.load());
             self.next_round.notify_one();
+        }
+    }
+
+    /// Starts the work that the new assignments of an update need. Call it after its partitions are placed.
+    pub(super) fn on_placed(&self, broker: &Broker, update: &MetadataUpdate) {
+        let starts = std::mem::take(&mut *self.offline_starts.lock());
+        for partition in changed_replicas(broker, update) {
+            match starts.get(&partition.key()).map(|start| partition.keep_log_start(*start)) {
+                Some(Ok(true)) => broker.replicas.note_log_starts([&*partition]),
+                Some(Err(error)) => broker.replicas.handle_log_error(&partition, &error),
+                Some(Ok(false)) | None => {}
+            }
+            if partition.is_resuming() || partition.has_left_tiering() {
+                self.next_round.notify_one();
+            }
         }
     }
 
@@ -271,6 +292,19 @@ impl Tiering {
         self.progress.lock().values().for_each(|progress| progress.add_to(&mut metrics));
         metrics
     }
+}
+
+/// Returns this broker's replicas of the partitions that an update changes.
+fn changed_replicas<'a>(broker: &'a Broker, update: &'a MetadataUpdate) -> impl Iterator<Item = Arc<Partition>> + 'a {
+    let topics = update.changes.topics();
+    topics.flat_map(move |id| update.changes.partitions_of(id).filter_map(move |at| broker.replicas.by_id(id, at).ok()))
+}
+
+/// Returns the log start offsets of the offline tiered replicas that an update may replace with empty ones.
+fn offline_starts(broker: &Broker, update: &MetadataUpdate) -> HashMap<PartitionKey, Offset> {
+    let offline = changed_replicas(broker, update).filter(|partition| partition.is_offline());
+    let tiered = offline.filter(|partition| broker.replicas.is_tiered(partition.topic_id()));
+    tiered.map(|partition| (partition.key(), partition.last_start())).collect()
 }
 
 /// Returns a numeric broker config that has a default.

@@ -7,15 +7,16 @@ use super::super::controller::topic_config;
 use super::super::message::{Addr, Message, PartIndex};
 use super::super::raft::Entry;
 use super::super::time::{BROKER_HEARTBEAT, LAG_MAX_MS, MS, REQUEST_TIMEOUT};
-use super::Broker;
+use super::{Broker, Replica};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
-use logbus_state::controller::HeartbeatReply;
+use logbus_state::controller::{HeartbeatReply, log_info, needs_log_info};
 use logbus_state::metadata::{LocalChange, MetadataChanges, MetadataImage};
 use logbus_state::partition::{AlterOutcome, IsrProposal};
 use logbus_wire::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionRequestPartitionData, AlterPartitionRequestTopicData, AlterPartitionResponse,
     BrokerState,
 };
+use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
 
 impl Broker {
     /// Registers, sends heartbeats and fetches the metadata log.
@@ -52,9 +53,28 @@ impl Broker {
             let (broker, epoch, want_shut_down) = (self.id, self.epoch, self.stopping);
             let offset = self.image.offset();
             let offline_dir = self.offline_dir().filter(|_| !ctx.bug.hides_disk_failures());
-            let heartbeat = Message::Heartbeat { id: request.id, broker, epoch, offset, want_shut_down, offline_dir };
+            let logs = self.log_infos();
+            let heartbeat =
+                Message::Heartbeat { id: request.id, broker, epoch, offset, want_shut_down, offline_dir, logs };
             self.send_to_controller(heartbeat, ctx);
         }
+    }
+
+    /// Describes the logs that unclean recovery needs.
+    fn log_infos(&self) -> Vec<ReplicaLogInfo> {
+        let describe = |replica: &Replica| {
+            let (topic_id, partition) = Broker::key(replica.part);
+            let state = self.image.topic_by_id(topic_id)?.partition(partition)?;
+            let error = if replica.is_offline() { ErrorCode::KafkaStorageError } else { ErrorCode::None };
+            (state.has_replica(self.id) && needs_log_info(state, self.id)).then(|| ReplicaLogInfo {
+                topic_id,
+                partition,
+                partition_epoch: state.partition_epoch,
+                error_code: error.code(),
+                ..log_info(replica.log.end(), replica.log.epochs())
+            })
+        };
+        self.replicas.iter().filter_map(describe).collect()
     }
 
     pub(super) fn send_to_controller(&self, message: Message, ctx: &mut Ctx<'_>) {

@@ -1,4 +1,5 @@
-//! An unclean leader election needs `unclean.leader.election.enable`, and is the last resort even then.
+//! An unclean leader election is the last resort. It needs `unclean.leader.election.enable`, or else an empty ISR and ELR
+//! and a last known leader that could lead. In that case the invariants about committed records still apply.
 
 use super::super::controller::{TOPIC, topic_config};
 use super::directories::is_offline;
@@ -25,21 +26,17 @@ impl Elections {
             if !is_elected || new.recovery != RecoveryState::Recovering || eligible.clone().any(|id| *id == leader) {
                 continue;
             }
-            // KIP-966 falls back on the last known leader whatever the config says. The same decision may empty
-            // the ISR and the ELR.
-            let epoch = |image: &MetadataImage, id| image.broker(id).map(|broker| broker.epoch);
-            let is_dropped = |id: &BrokerId| epoch(before, *id) != epoch(after, *id) || !new.has_replica(*id);
-            if eligible.clone().all(is_dropped) && old.last_known_elr() == [leader] {
-                continue;
-            }
             let can_lead = |id| after.is_active(id) && new.has_replica(id) && !is_offline(after, new, id);
+            let is_left_to_last_leader =
+                old.isr.is_empty() && old.elr().is_empty() && old.last_known_elr().iter().any(|id| can_lead(*id));
             let objection = match eligible.find(|id| can_lead(**id)) {
                 Some(id) => format!("broker {id} is eligible"),
-                None if topic_config(before, "unclean.leader.election.enable") != Some(true) => "it is disabled".into(),
-                None => {
+                None if topic_config(before, "unclean.leader.election.enable") == Some(true) => {
                     self.unclean += 1;
                     continue;
                 }
+                None if is_left_to_last_leader => continue,
+                None => "it is disabled".to_owned(),
             };
             let what = format!("broker {leader} wins an unclean election of partition {part}, although {objection}");
             self.found.push(Violation { rule: "an unclean election is enabled and the last resort", what });

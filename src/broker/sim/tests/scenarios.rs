@@ -3,7 +3,7 @@
 use super::super::bug::Bug;
 use super::super::client::{Consumer, Producer};
 use super::super::context::Ctx;
-use super::super::controller::{Controller, TOPIC};
+use super::super::controller::{Controller, TOPIC, TOPIC_ID};
 use super::super::invariants::converges;
 use super::super::log::{Batch, SimLog};
 use super::super::message::{Addr, Message, broker_id, broker_index};
@@ -15,6 +15,9 @@ use super::super::world::{StopKind, World};
 use logbus_log::producers::AppendDecision;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset};
 use logbus_state::metadata::PartitionImage;
+use logbus_wire::messages::alter_partition::{
+    AlterPartitionRequest, AlterPartitionRequestPartitionData, AlterPartitionRequestTopicData, BrokerState,
+};
 
 /// Returns a cluster with dedicated controllers and one partition, and its brokers with the leader first.
 fn cluster() -> (World, [usize; 3]) {
@@ -57,7 +60,8 @@ fn partition_recovers_from_a_late_heartbeat_after_a_controlled_shutdown() {
     world.stop_machine(leader, StopKind::Killed, Micros::MAX);
     for want_shut_down in [true, true, false] {
         let offset = Offset(epoch);
-        let heartbeat = Message::Heartbeat { id: 0, broker, epoch, offset, want_shut_down, offline_dir: None };
+        let heartbeat =
+            Message::Heartbeat { id: 0, broker, epoch, offset, want_shut_down, offline_dir: None, logs: Vec::new() };
         world.deliver(Addr::Broker(leader), controller, heartbeat);
     }
     for broker in [eligible, leader, other] {
@@ -65,6 +69,54 @@ fn partition_recovers_from_a_late_heartbeat_after_a_controlled_shutdown() {
         pass(&mut world, 1);
     }
     assert!(converges(&mut world), "{:?}", world.oracle.take());
+}
+
+#[test]
+fn a_replica_that_kept_its_records_leads_after_a_crash_of_all_brokers() {
+    let (mut world, [leader, intact, other]) = cluster();
+    world.stop_machine(intact, StopKind::Killed, Micros::MAX);
+    for broker in [other, leader] {
+        assert!(world.stop_machine(broker, StopKind::PowerCut, Micros::MAX) > 0);
+    }
+    pass(&mut world, 10);
+    for broker in [leader, other, intact] {
+        assert_eq!(broker_index(partition(&world).leader), None);
+        world.start(broker);
+        pass(&mut world, 5);
+    }
+    assert_eq!(broker_index(partition(&world).leader), Some(intact));
+    assert!(converges(&mut world), "{:?}", world.oracle.take());
+}
+
+#[test]
+fn controller_that_accepts_stale_isr_changes_is_caught() {
+    for (bug, expected) in [(Bug::None, None), (Bug::NoEpochCheck, Some("whoever may lead has what is committed"))] {
+        let (mut world, brokers @ [leader, wiped, _]) = cluster();
+        world.plan.bug = bug;
+        let state = |broker: usize| BrokerState {
+            broker_id: broker_id(broker).get(),
+            broker_epoch: world.brokers[broker].broker().unwrap().epoch(),
+        };
+        let change = AlterPartitionRequestPartitionData {
+            leader_epoch: partition(&world).leader_epoch.get(),
+            partition_epoch: partition(&world).partition_epoch,
+            new_isr_with_epochs: brokers.map(state).into(),
+            ..Default::default()
+        };
+        let sender = state(leader);
+        let topics = vec![AlterPartitionRequestTopicData { topic_id: TOPIC_ID, partitions: vec![change] }];
+        let request =
+            Box::new(AlterPartitionRequest { broker_id: sender.broker_id, broker_epoch: sender.broker_epoch, topics });
+
+        // The request arrives after a follower has returned with an empty disk, and before it has fetched.
+        world.stop_machine(wiped, StopKind::Wiped, world.now + SECOND);
+        world.network.link(wiped, leader).cut = true;
+        pass(&mut world, 8);
+        let controller = Addr::Controller(world.controllers.iter().position(Controller::is_active).unwrap());
+        world.deliver(Addr::Broker(leader), controller, Message::Alter { id: 0, request });
+        world.run(world.now + 2 * SECOND);
+        assert_eq!(violated_rules(&mut world).first().copied(), expected);
+    }
 }
 
 #[test]

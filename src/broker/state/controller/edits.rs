@@ -50,7 +50,7 @@ impl TopicEdits {
         self.allows_unclean
     }
 
-    /// Starts a change to one partition, with unclean election if the topic allows it.
+    /// Starts a change to one partition. Unclean elections are left to `unclean_recovery`.
     pub(super) fn edit<'a>(
         &self,
         index: PartitionId,
@@ -65,7 +65,7 @@ impl TopicEdits {
             min_isr: self.min_isr,
             elr_enabled: self.elr_enabled,
             epoch_on_shrink: self.epoch_on_shrink,
-            election: if self.allows_unclean { Election::Unclean } else { Election::Online },
+            election: Election::Online,
             unclean_shutdown: None,
         }
     }

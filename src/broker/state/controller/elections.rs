@@ -192,9 +192,10 @@ impl PartitionEdit<'_> {
         if let Some(id) = target.replicas.iter().copied().find(|id| may_lead(*id)) {
             return (id, false);
         }
-        // The ISR and ELR are empty. The last known leader has the most complete log, so elect it once it is back
-        // (balanced recovery in KIP-966).
+        // If the ISR and ELR are empty, Kafka elects the last known leader. Here unclean recovery compares the logs first,
+        // unless there is only one.
         if self.elr_enabled
+            && (self.election == Election::Unclean || target.replicas.len() == 1)
             && elr.is_empty()
             && isr.is_empty()
             && let [last] = *partition.last_known_elr()

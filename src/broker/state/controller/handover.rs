@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 
 use super::decision::Context;
 use super::edits::{TopicEdits, is_acceptable_leader};
-use super::elections::{Election, PartitionEdit};
+use super::elections::PartitionEdit;
 use super::sessions::BrokerSessions;
 use crate::metadata::{ELR_FEATURE, PartitionImage};
 use logbus_model::BrokerId;
@@ -31,7 +31,7 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure<'_>
     let is_unclean =
         matches!(departure, Departure::Replaced { clean: false, .. }) && ctx.image.features().level(ELR_FEATURE) > 0;
     let is_awaited = |partition: &PartitionImage, other: BrokerId| match departure {
-        Departure::Replaced { sessions, .. } => other != id && is_awaited(ctx, sessions, partition, other),
+        Departure::Replaced { sessions, .. } => is_awaited(ctx, sessions, partition, other),
         Departure::Fenced | Departure::ControlledShutdown => false,
     };
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
@@ -44,7 +44,7 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure<'_>
         for (index, partition) in partitions.filter(|(_, p)| is_affected(p)) {
             let edit = PartitionEdit {
                 unclean_shutdown: is_unclean.then_some(id),
-                ..clean_while_awaiting(edits.edit(index, partition, &acceptable), is_awaited)
+                ..edits.edit(index, partition, &acceptable)
             };
             let isr = partition.isr.iter().copied().filter(|other| *other != id).collect();
             records.extend(edit.record(isr).map(MetadataRecord::PartitionChangeRecord));
@@ -61,29 +61,17 @@ fn is_awaited(ctx: &Context<'_>, sessions: &BrokerSessions, partition: &Partitio
     id != partition.leader && sessions.is_unheard(id) && is_acceptable_leader(ctx.image, partition, id)
 }
 
-/// Rules out an unclean election while a replica with all committed records may only be late with its heartbeat.
-fn clean_while_awaiting(
-    edit: PartitionEdit<'_>,
-    is_awaited: impl Fn(&PartitionImage, BrokerId) -> bool,
-) -> PartitionEdit<'_> {
-    let partition = edit.partition;
-    let awaits = partition.isr.iter().chain(partition.elr()).any(|id| is_awaited(partition, *id));
-    PartitionEdit { election: if awaits { Election::Online } else { edit.election }, ..edit }
-}
-
 /// Elects leaders for the leaderless partitions of broker `id`, after it is unfenced or first contacts this controller.
 pub(super) fn elect_leaderless(ctx: &Context<'_>, sessions: &BrokerSessions, id: BrokerId) -> Vec<MetadataRecord> {
-    let is_awaited =
-        |partition: &PartitionImage, other: BrokerId| other != id && is_awaited(ctx, sessions, partition, other);
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
         (other == id && ctx.image.is_replica_online(partition, other))
-            || (is_acceptable_leader(ctx.image, partition, other) && !is_awaited(partition, other))
+            || (is_acceptable_leader(ctx.image, partition, other) && !is_awaited(ctx, sessions, partition, other))
     };
     let mut records = Vec::new();
     for (topic, partitions) in ctx.image.partitions_on(id) {
         let edits = LazyCell::new(|| TopicEdits::new(ctx, topic));
         for (index, partition) in partitions.filter(|(_, p)| p.leader == BrokerId::NONE) {
-            let edit = clean_while_awaiting(edits.edit(index, partition, &acceptable), is_awaited);
+            let edit = edits.edit(index, partition, &acceptable);
             records.extend(edit.record(partition.isr.clone()).map(MetadataRecord::PartitionChangeRecord));
         }
     }

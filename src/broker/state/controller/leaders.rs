@@ -1,4 +1,4 @@
-//! ElectLeaders, and the controller's periodic preferred and unclean elections.
+//! ElectLeaders, and the controller's periodic preferred elections.
 
 use smallvec::smallvec;
 
@@ -6,6 +6,7 @@ use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::{Election, PartitionEdit, Target};
 use super::partitions::default_directory;
+use super::unclean_recovery::UncleanRecoveryManager;
 use crate::metadata::{MetadataImage, PartitionImage, Replicas, TopicImage};
 use logbus_model::{BrokerId, ErrorCode, PartitionId, SortRows as _, Uuid};
 use logbus_wire::messages::elect_leaders::{
@@ -22,13 +23,21 @@ fn has_preferred_leader(partition: &PartitionImage) -> bool {
 }
 
 /// Handles an ElectLeaders request (KIP-460). A request without partitions covers all of them, and its response omits
-/// those that need no election.
+/// those that need no election. An unclean election knows no logs here; see [`UncleanRecoveryManager::elect_leaders`].
 ///
 /// # Errors
 /// `INVALID_REQUEST` for an unknown election type, and `POLICY_VIOLATION` if the request needs too many records. All
 /// other errors are per partition.
 pub fn elect_leaders(
     ctx: &Context<'_>,
+    request: &ElectLeadersRequest,
+) -> Result<Decision<ElectLeadersResponse>, Refusal> {
+    elect_with(ctx, &UncleanRecoveryManager::default(), request)
+}
+
+pub(super) fn elect_with(
+    ctx: &Context<'_>,
+    recovery: &UncleanRecoveryManager,
     request: &ElectLeadersRequest,
 ) -> Result<Decision<ElectLeadersResponse>, Refusal> {
     let election = match request.election_type {
@@ -43,7 +52,7 @@ pub fn elect_leaders(
             .map(|requested| {
                 let topic = ctx.image.topic(&requested.topic).map(|topic| &**topic);
                 let mut elections =
-                    TopicElections { is_explicit: true, ..TopicElections::new(ctx, &requested.topic, topic) };
+                    TopicElections { is_explicit: true, ..TopicElections::new(ctx, recovery, &requested.topic, topic) };
                 let results = requested.partitions.iter().map(|index| elections.elect(*index, election, &mut records));
                 ReplicaElectionResult { topic: requested.topic.clone(), partition_result: results.collect() }
             })
@@ -52,7 +61,7 @@ pub fn elect_leaders(
             let mut topics: Vec<&TopicImage> = ctx.image.topics().map(|topic| &**topic).collect();
             topics.sort_rows_by(|a, b| a.name.cmp(&b.name));
             let all = topics.into_iter().map(|topic| {
-                let mut elections = TopicElections::new(ctx, topic.name.as_str(), Some(topic));
+                let mut elections = TopicElections::new(ctx, recovery, topic.name.as_str(), Some(topic));
                 let results = topic.iter().map(|(index, _)| elections.elect(index, election, &mut records));
                 let needed = results.filter(|result| result.error_code != ErrorCode::ElectionNotNeeded.code());
                 ReplicaElectionResult { topic: topic.name.to_string(), partition_result: needed.collect() }
@@ -82,6 +91,7 @@ pub fn no_elections(requested: Vec<TopicPartitions>, refusal: &Refusal) -> Elect
 /// Runs elections for the partitions of one topic.
 struct TopicElections<'a> {
     ctx: &'a Context<'a>,
+    recovery: &'a UncleanRecoveryManager,
     name: &'a str,
     topic: Option<&'a TopicImage>,
     /// Whether the request listed the partitions explicitly.
@@ -90,8 +100,13 @@ struct TopicElections<'a> {
 }
 
 impl<'a> TopicElections<'a> {
-    fn new(ctx: &'a Context<'a>, name: &'a str, topic: Option<&'a TopicImage>) -> TopicElections<'a> {
-        TopicElections { ctx, name, topic, is_explicit: false, edits: None }
+    fn new(
+        ctx: &'a Context<'a>,
+        recovery: &'a UncleanRecoveryManager,
+        name: &'a str,
+        topic: Option<&'a TopicImage>,
+    ) -> TopicElections<'a> {
+        TopicElections { ctx, recovery, name, topic, is_explicit: false, edits: None }
     }
 
     fn elect(&mut self, index: PartitionId, election: Election, records: &mut Vec<MetadataRecord>) -> PartitionResult {
@@ -125,8 +140,10 @@ impl<'a> TopicElections<'a> {
         let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(image, partition, id);
         // Most partitions in a large request need no election, so read the topic config lazily.
         let edits = self.edits.get_or_insert_with(|| TopicEdits::new(self.ctx, topic));
-        let edit = PartitionEdit { election, ..edits.edit(index, partition, &acceptable) };
-        let record = edit.record(partition.isr.clone());
+        let record = match election {
+            Election::Unclean => self.recovery.elect_now(image, topic, edits, index),
+            _ => PartitionEdit { election, ..edits.edit(index, partition, &acceptable) }.record(partition.isr.clone()),
+        };
         match record {
             Some(record) => Ok(record),
             None if self.is_explicit && election == Election::Unclean => {
@@ -180,8 +197,8 @@ impl ElectionScan {
         self.next_batch(ctx, Election::Preferred, |partition| !has_preferred_leader(partition), |_| true)
     }
 
-    /// Runs unclean elections for leaderless partitions whose topic has `unclean.leader.election.enable`, which may
-    /// have been set after the leader was lost. The result is `true` if the scan has another batch.
+    /// Runs Kafka's unclean elections for leaderless partitions whose topic has `unclean.leader.election.enable`. The
+    /// result is `true` if the scan has another batch. The controller uses unclean recovery instead, which compares logs.
     pub fn unclean(&mut self, ctx: &Context<'_>) -> Decision<bool> {
         self.next_batch(
             ctx,

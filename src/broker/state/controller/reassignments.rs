@@ -10,7 +10,7 @@ use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use super::edits::{TopicEdits, is_acceptable_leader};
 use super::elections::Target;
 use super::partitions::{default_directory, validate_manual_assignment};
-use crate::metadata::{MetadataImage, PartitionImage, Replicas, TopicImage};
+use crate::metadata::{ELR_FEATURE, MetadataImage, PartitionImage, Replicas, TopicImage};
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, PartitionId, SortRows as _};
 use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
@@ -119,9 +119,7 @@ fn reassign_partition(
         target.adding = adding;
     }
     let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(image, partition, id);
-    let mut edit = edits.edit(index, partition, &acceptable);
-    edit.election = super::Election::Online;
-    Ok(edit.change(target))
+    Ok(edits.edit(index, partition, &acceptable).change(target))
 }
 
 /// Reverts a reassignment: drops the adding replicas and keeps the removing ones (`PartitionReassignmentRevert`).
@@ -150,7 +148,10 @@ fn cancel(
             );
             return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));
         }
-        isr.push(*first);
+        // With ELR, the ISR can stay empty until unclean recovery has compared the logs.
+        if image.features().level(ELR_FEATURE) == 0 {
+            isr.push(*first);
+        }
     }
     let target = Target { isr, replicas, removing: Replicas::new(), adding: Replicas::new(), ..Target::of(partition) };
     let acceptable = |partition: &PartitionImage, id: BrokerId| is_acceptable_leader(image, partition, id);

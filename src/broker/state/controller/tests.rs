@@ -71,12 +71,13 @@ fn a_broker_that_was_unregistered_is_not_elected_from_the_elr() {
 }
 
 #[test]
-fn the_last_leader_leads_again_after_it_was_unregistered_if_no_replica_is_eligible() {
+fn the_last_leader_is_still_known_after_it_was_unregistered() {
     let mut cluster = cluster("1");
     fence(&mut cluster, &[1, 2]);
     unregister(&mut cluster, 3);
     restart(&mut cluster, 3, -1);
-    assert_eq!(partition(&cluster).leader, BrokerId(3));
+    assert!(partition(&cluster).elr().is_empty());
+    assert_eq!(partition(&cluster).last_known_elr(), [BrokerId(3)]);
 }
 
 #[test]

@@ -250,7 +250,9 @@ impl MetadataImage {
             .ok()
             .and_then(|at| topic.partitions.get_mut(at))
             .ok_or(ApplyError::UnknownPartition { topic: record.topic_id, partition: record.partition_id, count })?;
-        *slot = Arc::new(slot.merged(record)?);
+        let merged = slot.merged(record)?;
+        changes.membership(record.topic_id, record.partition_id, slot, &merged);
+        *slot = Arc::new(merged);
         changes.election(record.topic_id, record.partition_id, slot);
         changes.partition(record.topic_id, &topic.name, record.partition_id);
         Ok(())

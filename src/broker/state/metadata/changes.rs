@@ -15,6 +15,8 @@ pub struct MetadataChanges {
     pub(super) replaced: BTreeMap<BrokerId, (i64, Vec<Uuid>)>,
     /// The leader epoch of each partition's latest unclean election.
     unclean_elections: BTreeMap<(Uuid, PartitionId), LeaderEpoch>,
+    /// `true` for a replica that an unclean election has passed over, and `false` once it has joined the ISR.
+    passed_over: BTreeMap<(Uuid, PartitionId, BrokerId), bool>,
     /// Resources whose dynamic config was changed or removed.
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers that were registered, changed or unregistered.
@@ -96,6 +98,26 @@ impl MetadataChanges {
         self.unclean_elections.get(&(id, partition)).copied()
     }
 
+    /// Records which replicas a change of a partition passes over, and which it adds to the ISR.
+    pub(super) fn membership(&mut self, id: Uuid, partition: PartitionId, old: &PartitionImage, new: &PartitionImage) {
+        let is_unclean =
+            new.recovery == RecoveryState::Recovering && new.leader != BrokerId::NONE && !old.relies_on(new.leader);
+        for broker in new.replicas.iter().copied() {
+            if is_unclean && old.relies_on(broker) {
+                self.passed_over.insert((id, partition, broker), true);
+            } else if new.isr.contains(&broker) && !old.isr.contains(&broker) {
+                self.passed_over.insert((id, partition, broker), false);
+            }
+        }
+    }
+
+    /// Returns whether these changes elect a replica that was behind while the partition relied on that of `broker`,
+    /// which has not joined the ISR since.
+    #[doc(hidden)]
+    pub fn is_passed_over(&self, id: Uuid, partition: PartitionId, broker: BrokerId) -> bool {
+        self.passed_over.get(&(id, partition, broker)) == Some(&true)
+    }
+
     /// Returns whether nothing relevant to a broker changed.
     pub fn is_empty(&self) -> bool {
         *self == MetadataChanges::default()
@@ -120,6 +142,7 @@ impl MetadataChanges {
         }
         self.replaced.extend(later.replaced);
         self.unclean_elections.extend(later.unclean_elections);
+        self.passed_over.extend(later.passed_over);
         self.configs.extend(later.configs);
         self.brokers.extend(later.brokers);
         self.controllers |= later.controllers;
@@ -136,9 +159,13 @@ impl MetadataChanges {
             changes.topic(*id, &topic.name);
             let before = old.topics.get(id);
             for (index, partition) in topic.iter() {
-                if before.and_then(|t| t.partition(index)) != Some(partition) {
+                let previous = before.and_then(|t| t.partition(index));
+                if previous != Some(partition) {
                     changes.partition(*id, &topic.name, index);
                     changes.election(*id, index, partition);
+                    if let Some(previous) = previous {
+                        changes.membership(*id, index, previous, partition);
+                    }
                 }
             }
         }
@@ -222,7 +249,9 @@ mod tests {
     use super::*;
     use crate::metadata::{MetadataLoader, MetadataUpdate};
     use logbus_model::LeaderEpoch;
-    use logbus_wire::records::metadata::{MetadataRecord, RemoveTopicRecord, TopicRecord};
+    use logbus_wire::records::metadata::{
+        MetadataRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
+    };
 
     fn created(name: &str, id: u128) -> MetadataRecord {
         MetadataRecord::TopicRecord(TopicRecord { name: name.into(), topic_id: Uuid(id) })
@@ -237,6 +266,40 @@ mod tests {
             loader.load(loader.last().offset.next(), LeaderEpoch(1), record).unwrap();
         }
         loader.publish().unwrap()
+    }
+
+    #[test]
+    fn a_replica_is_passed_over_from_an_unclean_election_until_it_joins_the_isr() {
+        let topic_id = Uuid(1001);
+        let partition = PartitionRecord {
+            topic_id,
+            partition_id: 0,
+            replicas: vec![1, 2, 3],
+            isr: vec![1],
+            leader: 1,
+            ..Default::default()
+        };
+        let change = |leader: i32, isr: &[i32], recovery: RecoveryState| {
+            MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
+                topic_id,
+                partition_id: 0,
+                leader,
+                isr: Some(isr.to_vec()),
+                leader_recovery_state: recovery.code(),
+                ..Default::default()
+            })
+        };
+        let passed_over =
+            |changes: &MetadataChanges| [1, 2, 3].map(|id| changes.is_passed_over(topic_id, 0, BrokerId(id)));
+        let mut loader = MetadataLoader::default();
+        let mut changes = step(&mut loader, &[created("t", 1001), MetadataRecord::PartitionRecord(partition)]).changes;
+
+        changes.merge(step(&mut loader, &[change(2, &[2], RecoveryState::Recovering)]).changes);
+        assert_eq!(passed_over(&changes), [true, false, false]);
+        changes.merge(step(&mut loader, &[change(3, &[2, 3], RecoveryState::Recovered)]).changes);
+        assert_eq!(passed_over(&changes), [true, false, false]);
+        changes.merge(step(&mut loader, &[change(3, &[1, 2, 3], RecoveryState::Recovered)]).changes);
+        assert_eq!(passed_over(&changes), [false; 3]);
     }
 
     #[test]

@@ -6,6 +6,10 @@ use super::{Assignment, IsrRules};
 use crate::metadata::{MetadataImage, Replicas};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionId, TimestampMs, Uuid};
 
+/// How long a follower fetches one offset before it counts as stalled. A follower that only waits for its turn in a full
+/// response gets its records sooner.
+const STALL_MS: i64 = 2_000;
+
 /// End offsets of the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogEnds {
@@ -82,6 +86,8 @@ pub struct Follower {
     last_fetch_leader_end: Offset,
     /// Time of the last fetch.
     last_fetch_time: TimestampMs,
+    /// Time of the first fetch at `log_end` for which the leader had records, or else of the last fetch.
+    waiting_since: TimestampMs,
 }
 
 impl Follower {
@@ -95,6 +101,7 @@ impl Follower {
             eligibility: ReplicaEligibility { epoch: None, active: false },
             last_fetch_leader_end: Offset::NONE,
             last_fetch_time: TimestampMs(0),
+            waiting_since: TimestampMs(0),
         }
     }
 
@@ -128,6 +135,10 @@ impl Follower {
         } else if fetch.offset >= self.last_fetch_leader_end {
             self.caught_up = self.caught_up.max(self.last_fetch_time);
         }
+        let is_repeated = fetch.offset == self.log_end && fetch.offset < self.last_fetch_leader_end;
+        if !is_repeated {
+            self.waiting_since = now;
+        }
         self.log_end = fetch.offset;
         self.log_start = fetch.log_start;
         self.broker_epoch = Some(fetch.broker_epoch);
@@ -144,6 +155,11 @@ impl Follower {
     fn forget_progress(&mut self) {
         self.eligibility = ReplicaEligibility::default();
         (self.caught_up, self.last_fetch_time) = (TimestampMs(0), TimestampMs(0));
+    }
+
+    /// Returns whether the follower keeps fetching `offset`, although the leader has records there.
+    pub(super) fn is_stalled_at(&self, offset: Offset) -> bool {
+        self.log_end == offset && self.last_fetch_time - self.waiting_since >= STALL_MS
     }
 
     fn is_caught_up(&self, leader_end: Offset, max_lag_ms: i64, now: TimestampMs) -> bool {

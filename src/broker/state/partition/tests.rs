@@ -96,6 +96,30 @@ fn a_follower_whose_disk_fills_before_it_rejoins_the_isr_holds_nothing_back() {
 }
 
 #[test]
+fn a_follower_that_keeps_fetching_one_offset_is_stalled_until_it_advances() {
+    let mut state = leader(&[1, 2]);
+    for (after_ms, is_stalled) in [(0, false), (1_000, false), (2_000, true)] {
+        fetched(&mut state, 2, 5, 9, after_ms);
+        assert_eq!(state.has_follower_stalled_at(Offset(5)), is_stalled, "after {after_ms} ms");
+    }
+    assert!(!state.has_follower_stalled_at(Offset(4)));
+    fetched(&mut state, 2, 6, 9, 3_000);
+    assert!(!state.has_follower_stalled_at(Offset(5)) && !state.has_follower_stalled_at(Offset(6)));
+}
+
+#[test]
+fn a_follower_that_waits_for_new_records_or_for_disk_space_is_not_stalled() {
+    let mut state = leader(&[1, 2]);
+    for (log_end, after_ms) in [(5, 0), (5, 10_000), (6, 20_000)] {
+        fetched(&mut state, 2, 5, log_end, after_ms);
+        assert!(!state.has_follower_stalled_at(Offset(5)), "after {after_ms} ms");
+    }
+    let fetch = FollowerFetch { log_start: FollowerFetch::OUT_OF_SPACE, ..fetch(2, 5) };
+    state.follower_fetched(&fetch, ACTIVE, ends(6), rules(1), NOW + 30_000).unwrap();
+    assert!(!state.has_follower_stalled_at(Offset(5)));
+}
+
+#[test]
 fn the_high_watermark_is_the_slowest_in_sync_replica() {
     let mut state = leader(&[1, 2]);
     assert!(!state.advance(Offset(10), rules(1), NOW), "the follower has not fetched yet");

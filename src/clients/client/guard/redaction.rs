@@ -37,6 +37,10 @@ pub(super) fn apply(grants: &Grants, request: &dyn Any, response: &mut dyn Any) 
         r: m::describe_load::DescribeLoadResponse => {
             r.storage_notices.iter_mut().for_each(|all| all.retain(|n| !n.topic.is_empty() && shows(&n.topic)));
         },
+        r: m::describe_recoveries::DescribeRecoveriesResponse => {
+            r.topics.retain(|t| shows(&t.name));
+            r.recoveries.iter_mut().for_each(|all| all.retain(|each| shows(&each.topic)));
+        },
         r: m::list_partition_reassignments::ListPartitionReassignmentsResponse => r.topics.retain(|t| shows(&t.name)),
         r: m::offset_fetch::OffsetFetchResponse => {
             r.topics.retain(|t| shows(&t.name));

@@ -38,6 +38,7 @@ fn of_read(request: &dyn Any) -> Option<Needs<'_>> {
         _r: m::sasl_authenticate::SaslAuthenticateRequest => Vec::new(),
         _r: m::describe_cluster::DescribeClusterRequest => Vec::new(),
         r: m::describe_load::DescribeLoadRequest => Vec::from_iter(r.include_load.then_some((See, Cluster))),
+        _r: m::describe_recoveries::DescribeRecoveriesRequest => Vec::new(),
         _r: m::describe_quorum::DescribeQuorumRequest => Vec::new(),
         _r: m::describe_configs::DescribeConfigsRequest => Vec::new(),
         _r: m::describe_log_dirs::DescribeLogDirsRequest => Vec::new(),

@@ -59,6 +59,7 @@ fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
         Cause::Compaction => "all but the latest of each key".to_owned(),
         Cause::MinCompactionLagMs(ms) => format!("superseded and older than {}", display::millis(ms)),
         Cause::DeleteRetentionMs(ms) => format!("tombstones older than {}", display::millis(ms)),
+        Cause::RemoteStorageDisabled => "only in remote storage".to_owned(),
         _ => "no longer retained".to_owned(),
     };
     let reason = if risk.remote_size_estimated {
@@ -66,8 +67,12 @@ fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
     } else {
         reason
     };
-    let bound = if matches!(risk.cause, Cause::RetentionBytes(_)) { "about" } else { "up to" };
-    let counted = format!("{}: {bound} {records} of {total} records ({reason})", risk.topic);
+    let bound = match risk.cause {
+        Cause::RetentionBytes(_) => "about ",
+        Cause::RemoteStorageDisabled => "",
+        _ => "up to ",
+    };
+    let counted = format!("{}: {bound}{records} of {total} records ({reason})", risk.topic);
     let partitions = plural(risk.uncounted_partitions, "partition");
     let uncounted = format!("{}: unknown number of records in {partitions} ({reason})", risk.topic);
     let lines = [(risk.records > 0, counted), (risk.uncounted_partitions > 0, uncounted)];

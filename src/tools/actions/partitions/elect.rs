@@ -6,7 +6,7 @@ use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Resu
 use logbus_client::{At, Partition};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural};
-use logbus_ops::elections::{self, Candidate, Election, ElectionOutcome, ElectionRow, ElectionType};
+use logbus_ops::elections::{self, Candidate, Election, ElectionOutcome, ElectionRow, ElectionType, ReplicaLog};
 use logbus_text::table::Table;
 
 /// Partitions per request; a controller rejects more than 10,000.
@@ -66,7 +66,11 @@ impl Action for ElectLeaders {
         let mut results = Vec::new();
         for batch in batches {
             let elections = elections::elect(&context.cluster, self.0, batch).await?;
-            results.extend(elections.into_iter().map(|election| ElectionRow { election, candidate: None }));
+            results.extend(elections.into_iter().map(|election| ElectionRow {
+                election,
+                candidate: None,
+                replicas: Vec::new(),
+            }));
         }
         let names = elected(&results).into_iter().map(|(topic, partition)| format!("{topic}-{partition}"));
         (context.audit)(format!("{}: {}", self.title(), list(names)));
@@ -120,8 +124,13 @@ fn election_error(election: &Election) -> Option<ActionError> {
 
 /// Builds the table of election results.
 pub fn table(elections: &[ElectionRow]) -> Table {
-    let mut table = Table::new(&["TOPIC", ">P", "ELECTION"]);
-    for ElectionRow { election, candidate } in elections {
+    let has_logs = elections.iter().any(|row| !row.replicas.is_empty());
+    let mut table = if has_logs {
+        Table::new(&["TOPIC", ">P", "END OFFSETS", "ELECTION"])
+    } else {
+        Table::new(&["TOPIC", ">P", "ELECTION"])
+    };
+    for ElectionRow { election, candidate, replicas } in elections {
         let outcome = match &election.outcome {
             ElectionOutcome::Elected => "new leader".to_owned(),
             ElectionOutcome::WouldElect => match candidate {
@@ -134,7 +143,19 @@ pub fn table(elections: &[ElectionRow]) -> Table {
             ElectionOutcome::NotNeeded => "not needed".to_owned(),
             ElectionOutcome::Refused(refusal) => format!("refused: {}", refusal.text()),
         };
-        table.row([election.topic.clone(), election.partition.to_string(), outcome]);
+        let mut cells = vec![election.topic.clone(), election.partition.to_string()];
+        cells.extend(has_logs.then(|| Vec::from_iter(replicas.iter().map(end_offset)).join(" ")));
+        cells.push(outcome);
+        table.row(cells);
     }
     table
+}
+
+/// Formats a replica as `BROKER=OFFSET`.
+fn end_offset(replica: &ReplicaLog) -> String {
+    match replica.end_offset {
+        Some(offset) => format!("{}={offset}", replica.broker),
+        None if replica.is_awaited => format!("{}=unknown", replica.broker),
+        None => format!("{}=offline", replica.broker),
+    }
 }

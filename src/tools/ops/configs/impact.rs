@@ -144,6 +144,7 @@ pub async fn preview(cluster: &Cluster, proposed: &[Proposal]) -> Result<Impact>
     {
         impact.uncounted.push(format!("cannot count the records: {error}"));
     }
+    Box::pin(count_remote_records(cluster, &mut impact)).await;
     Ok(impact)
 }
 
@@ -168,12 +169,41 @@ fn uncountable_removal(change: &ValueChange) -> Option<String> {
         "log.retention.disk.usage.percent" if percent(new) < old.map_or(100, percent) => {
             Some(format!("the oldest segments are deleted from disks that are over {new}% full"))
         }
-        "remote.storage.enable" if new.eq_ignore_ascii_case("false") => match old {
-            Some(old) if old.eq_ignore_ascii_case("false") => None,
-            Some(_) => Some(format!("{}: the records in remote storage are deleted", change.resource.name)),
-            None => Some(format!("{}: if it is tiered, its remote records are deleted", change.resource.name)),
-        },
+        "remote.storage.enable" if new.eq_ignore_ascii_case("false") && old.is_none() => {
+            Some(format!("{}: if it is tiered, its remote records are deleted", change.resource.name))
+        }
         _ => None,
+    }
+}
+
+/// Counts the records that are deleted because tiered storage is switched off.
+async fn count_remote_records(cluster: &Cluster, impact: &mut Impact) {
+    let is =
+        |value: &Option<Effective>, flag| value.as_ref().is_some_and(|one| one.value.trim().eq_ignore_ascii_case(flag));
+    let switches_off = |change: &&ValueChange| {
+        change.name == "remote.storage.enable" && is(&change.old, "true") && is(&change.new, "false")
+    };
+    let names: Vec<String> =
+        impact.values.iter().filter(switches_off).map(|change| change.resource.name.clone()).collect();
+    if names.is_empty() {
+        return;
+    }
+    let mut exposed = Vec::new();
+    if let Ok(metadata) = cluster.metadata(Topics::Named(&names)).await {
+        let partitions = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index)));
+        exposed.extend(partitions.map(|at| (at, Cause::RemoteStorageDisabled)));
+    }
+    let has_counts = count(cluster, &exposed, &[], impact).await.is_ok();
+    for name in names {
+        if !has_counts || !exposed.iter().any(|((topic, _), _)| *topic == name) {
+            impact
+                .uncounted
+                .push(format!("{name}: the records that are only in remote storage, which cannot be counted now"));
+        } else if !impact.at_risk.iter().any(|risk| risk.topic == name && risk.cause == Cause::RemoteStorageDisabled) {
+            impact.notes.push(format!(
+                "{name}: switching tiered storage off deletes no records; the leaders have all of them on disk"
+            ));
+        }
     }
 }
 
@@ -406,6 +436,7 @@ async fn count(cluster: &Cluster, exposed: &[(At, Cause)], brokers: &[i32], impa
             },
             // The limit applies to both tiers together (KIP-405).
             Cause::RetentionBytes(limit) => records_over_limit(total, log.size.bytes()?, limit),
+            Cause::RemoteStorageDisabled => (log.local_start? - start).clamp(0, total),
             _ => total,
         };
         Some((records, total))

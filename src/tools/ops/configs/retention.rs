@@ -30,6 +30,9 @@ pub enum Cause {
     MinCompactionLagMs(i64),
     /// Compaction removes tombstones sooner: after this many milliseconds.
     DeleteRetentionMs(i64),
+    /// Tiered storage is switched off, which deletes the records that are not on the leader's disk.
+    #[doc(hidden)]
+    RemoteStorageDisabled,
 }
 
 impl Retention {

@@ -127,7 +127,7 @@ fn partition_list(all: &[At]) -> String {
     abbreviated_list(all.iter().map(|(topic, p)| format!("{topic}-{p}")))
 }
 
-fn id_list<'a>(ids: impl IntoIterator<Item = &'a i32>) -> String {
+pub(super) fn id_list<'a>(ids: impl IntoIterator<Item = &'a i32>) -> String {
     abbreviated_list(ids.into_iter().map(i32::to_string))
 }
 

@@ -16,16 +16,18 @@ pub(crate) struct Coverage {
     pub(crate) also_local: i64,
     /// The offset after the last copied record, if there is one.
     pub(crate) end: Option<i64>,
+    /// The largest timestamp in the copies, or -1.
+    pub(crate) max_timestamp_ms: i64,
 }
 
 /// Returns `None` if the copies do not reach from `start` to `local_start`, so that their sum would be too small.
 ///
 /// Leaders roll their segments at different offsets. A copy that partly overlaps another one, or the local log, is
-/// divided by its offsets.
-pub(crate) fn coverage(log: &RemoteLog, start: i64, local_start: i64) -> Option<Coverage> {
-    let mut sum = Coverage { only_remote: 0, also_local: 0, end: None };
-    for piece in log.contiguous(ANY_HISTORY, Offset(start)) {
-        let (segment, to) = (piece.segment, piece.to.0);
+/// divided by its offsets. Copies count up to `end`, because an unclean election may have discarded the later ones.
+pub(crate) fn coverage(log: &RemoteLog, start: i64, local_start: i64, end: i64) -> Option<Coverage> {
+    let mut sum = Coverage { only_remote: 0, also_local: 0, end: None, max_timestamp_ms: -1 };
+    for piece in log.contiguous(ANY_HISTORY, Offset(start)).take_while(|piece| piece.from.0 < end) {
+        let (segment, to) = (piece.segment, piece.to.0.min(end));
         // As on disk, the first segment counts in full even if the log starts inside it.
         let from = if sum.end.is_none() { segment.start.0 } else { piece.from.0 };
         let span = i128::from((segment.end - segment.start).max(1));
@@ -34,6 +36,7 @@ pub(crate) fn coverage(log: &RemoteLog, start: i64, local_start: i64) -> Option<
         sum.only_remote += only_remote;
         sum.also_local += bytes_up_to(to) - only_remote;
         sum.end = Some(to);
+        sum.max_timestamp_ms = sum.max_timestamp_ms.max(segment.max_timestamp.0);
     }
     (sum.end.unwrap_or(start) >= local_start).then_some(sum)
 }
@@ -44,13 +47,16 @@ mod tests {
     use crate::remote_metadata::tests::{KEY, copy};
     use logbus_tiering::Catalog;
 
+    /// The log end offset.
+    const END: i64 = 250;
+
     /// Returns the bytes of copies that have 10 bytes per record.
     fn bytes(copies: &[(i64, i64, bool)], start: i64, local_start: i64) -> Option<(i64, i64)> {
         let mut catalog = Catalog::default();
         for (id, &(from, to, is_finished)) in (1..).zip(copies) {
             copy(id, from..to, 0, is_finished).into_iter().for_each(|event| catalog.apply(event));
         }
-        coverage(catalog.log(KEY), start, local_start).map(|sum| (sum.only_remote, sum.also_local))
+        coverage(catalog.log(KEY), start, local_start, END).map(|sum| (sum.only_remote, sum.also_local))
     }
 
     #[test]
@@ -72,6 +78,11 @@ mod tests {
         let copies = [(0, 100, true), (100, 200, true)];
         assert_eq!(bytes(&copies, 150, 200), Some((1_000, 0)));
         assert_eq!(bytes(&copies, 150, 150), Some((0, 1_000)));
+    }
+
+    #[test]
+    fn copies_beyond_the_end_of_the_log_are_left_out() {
+        assert_eq!(bytes(&[(0, 200, true), (200, 300, true), (300, 400, true)], 0, 200), Some((2_000, 500)));
     }
 
     #[test]

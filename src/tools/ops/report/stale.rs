@@ -153,8 +153,14 @@ pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i6
         failures.push(("cannot tell what is unused".to_owned(), error.into()));
         readers.retain(|_| visibility.all_topics && visibility.cluster);
     }
-    if !cluster.supports(Capability::OffsetSpec(OffsetAt::MaxTimestamp)).await? {
-        find_last_records(cluster, &mut topics, before_ms).await?;
+    let has_lookup = cluster.supports(Capability::OffsetSpec(OffsetAt::MaxTimestamp)).await?;
+    // That lookup does not cover remote storage, whose metadata may be unreadable.
+    let is_unknown = |topic: &&mut ListedTopic| {
+        !has_lookup || (topic.detail.last_record_ms.is_none() && topic.detail.records > Some(0))
+    };
+    let mut unknown: Vec<&mut ListedTopic> = topics.iter_mut().filter(is_unknown).collect();
+    if !unknown.is_empty() {
+        find_last_records(cluster, &mut unknown, before_ms).await?;
     }
     check_recent_activity(cluster, &mut readers, before_ms).await?;
     find_consumers(cluster, &mut readers, before_ms).await?;
@@ -214,9 +220,9 @@ fn doubts(stale: &[Stale], readers: &[Reader], emptied: &BTreeSet<String>) -> Do
     stale.iter().filter_map(|one| Some(((one.kind, one.name.clone()), doubt(one)?))).to_map()
 }
 
-/// Finds the last timestamp of the topics that have no record since `before_ms`, on a cluster that cannot look it up.
+/// Finds the last timestamp of the topics that have no record since `before_ms`, where it cannot be looked up.
 /// Each round bisects the time between a partition's newest known record and the time since which it has none.
-async fn find_last_records(cluster: &Cluster, topics: &mut [ListedTopic], before_ms: i64) -> Result<()> {
+async fn find_last_records(cluster: &Cluster, topics: &mut [&mut ListedTopic], before_ms: i64) -> Result<()> {
     let first_since = async |times: Vec<(At, i64)>| {
         let wanted: Vec<_> = times.into_iter().map(|(at, ms)| (at, OffsetAt::Time(TimestampMs(ms.max(0))))).collect();
         cluster.list_offsets(wanted, Isolation::ReadUncommitted).await

@@ -125,9 +125,11 @@ impl Poller {
             return (PartitionTiers::default(), None);
         };
         let (replay, local_bytes) = (&self.cache.metadata.replay, log.size.local_bytes);
-        let copies = key.as_ref().ok().and_then(|key| coverage(replay.log(*key), start, local_start));
         // The leader's answer comes first, because it leaves out the copies that an unclean election made invalid.
-        let uploaded_end = last_tiered.map(|last| last.saturating_add(1)).or(copies.and_then(|copies| copies.end));
+        let leader_end = last_tiered.map(|last| last.saturating_add(1));
+        let valid_end = leader_end.unwrap_or(end).max(local_start);
+        let copies = key.as_ref().ok().and_then(|key| coverage(replay.log(*key), start, local_start, valid_end));
+        let uploaded_end = leader_end.or(copies.and_then(|copies| copies.end));
         let pending = uploaded_end.unwrap_or(0).max(local_start).min(end);
         let also_local = match copies {
             Some(copies) => Some(copies.also_local),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::log_size::{self, LogSize, RemoteTier};
+use crate::log_size::{self, LogSize, PartitionLog, RemoteTier};
 use crate::{Result, in_sync, log_dirs};
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
@@ -118,11 +118,21 @@ async fn details(
     let details = topics().map(|topic| {
         let size = logs.topic_size(&topic.name);
         let records = logs.of_topic(&topic.name).map(|(_, log)| log.records()).sum();
-        let mut times = logs.of_topic(&topic.name).map(|(at, _)| Some(newest.get(at)?.ok()?.timestamp));
+        let mut times =
+            logs.of_topic(&topic.name).map(|(at, log)| last_record_ms(log, newest.get(at)?.ok()?.timestamp));
         let last_record_ms = times.try_fold(-1, |last, time| Some(time?.max(last))).filter(|last| *last >= 0);
         (topic.name.clone(), (TopicDetail { bytes: size.local_bytes, records, last_record_ms }, size.remote))
     });
     Ok(details.to_map())
+}
+
+/// Returns the largest timestamp of a partition, or -1 if it has no record. ListOffsets covers only the local segments.
+fn last_record_ms(log: &PartitionLog, local_ms: i64) -> Option<i64> {
+    match log.remote_max_timestamp_ms {
+        Some(remote_ms) => Some(remote_ms.max(local_ms)),
+        None if local_ms < 0 && log.size.remote.is_some() => None,
+        None => Some(local_ms),
+    }
 }
 
 /// Returns the local size of each replica, by topic, partition and broker. Brokers that do not respond are omitted.

@@ -127,15 +127,17 @@ pub(super) fn size_error(place: &dyn Place, listing: &Listing, name: &str, file:
 
 /// Returns `error`, unless the file could not be read because it has left the manifest since. Readers take no lock.
 pub(super) fn unless_pruned(place: &dyn Place, file: &str, error: OpsError) -> OpsError {
-    if store_outage(&error).is_some() {
-        return error;
-    }
-    let current = place.read_manifest().ok().flatten().and_then(|(json, _)| Manifest::decode(MANIFEST, &json).ok());
-    if current.is_none_or(|manifest| manifest.named_files().any(|(name, _)| name == file)) {
+    if store_outage(&error).is_some() || current_files(place).is_none_or(|files| files.contains(file)) {
         return error;
     }
     let message = format!("{} was pruned while the backup was being read", place.name_of(file));
     OpsError::blocked(message, "run the command again")
+}
+
+/// Returns the names of the data files that the manifest has now, if it can be read.
+pub(super) fn current_files(place: &dyn Place) -> Option<std::collections::HashSet<String>> {
+    let (json, _) = place.read_manifest().ok().flatten()?;
+    Some(Manifest::decode(MANIFEST, &json).ok()?.named_files().map(|(name, _)| name).collect())
 }
 
 fn in_use(place: &dyn Display) -> OpsError {

@@ -119,6 +119,14 @@ impl Backup {
         reader.finish().error(self).map_or(Ok(()), Err)
     }
 
+    /// Returns whether a data file has been pruned since the backup was opened.
+    #[doc(hidden)]
+    pub fn was_pruned(&self) -> bool {
+        let Storage::Place(location, _) = &self.storage else { return false };
+        let current = place::current_files(&*location.0);
+        current.is_some_and(|files| self.manifest.named_files().any(|(name, _)| !files.contains(&name)))
+    }
+
     pub(super) fn open_data(&self, name: &str, entry: &FileEntry) -> Result<DataReader<'_>> {
         match &self.storage {
             Storage::Place(location, listing) => {

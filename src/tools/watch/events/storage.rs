@@ -58,6 +58,7 @@ fn end_of(FindingId { kind, subject }: &FindingId) -> Option<String> {
         Kind::RecordsSetAside => format!("broker {subject} no longer reports records that were set aside"),
         Kind::SegmentCorrupt => format!("no replica of {subject} is reported as corrupt any more"),
         Kind::BucketNotShared => "all brokers find the cluster's segments in the bucket".to_owned(),
+        Kind::BucketUnreachable => "all brokers reach the bucket".to_owned(),
         Kind::RemoteSegmentUnreadable => "no remote segment is reported as unreadable any more".to_owned(),
         Kind::RemoteDeletionOverdue => "no deletion of remote segments is overdue any more".to_owned(),
         Kind::RemoteSegmentsOrphaned => "no orphaned remote segments are reported any more".to_owned(),

@@ -26,12 +26,12 @@ EXPLAINED_FINDINGS = re.compile(
 )
 
 
-def read_leader(world: World, partition: Expected) -> tuple[int, int, list[Record]]:
+def read_leader(world: World, partition: Expected, may_be_short: bool = False) -> tuple[int, int, list[Record]]:
     """Returns the leader, its log start offset, and what it serves to a `read_committed` consumer."""
     leader = world.leader(partition.key)
     position = start = wire.log_start(leader, partition.key)
     # Doubted records can only be decided once the leader has committed all that it has.
-    end = wire.log_end(leader, partition.key) if partition.doubted else 0
+    end = wire.log_end(leader, partition.key) if partition.doubted or may_be_short else 0
     records: list[Record] = []
     empty_responses = 0
     while True:
@@ -48,7 +48,7 @@ def read_leader(world: World, partition: Expected) -> tuple[int, int, list[Recor
         if empty_responses > 20:
             raise Violation("stuck", f"broker {leader} returns nothing for {partition} at offset {position}")
         position = fetched.next
-    if fetched.high_watermark < partition.end:
+    if fetched.high_watermark < partition.end and not may_be_short:
         text = f"{partition} ends at {fetched.high_watermark} on leader {leader}, but {partition.end} was acknowledged"
         raise Violation("lost-record", text)
     return leader, start, records

@@ -2,7 +2,7 @@
 
 Most moves aim at one partition, the focus, so that they meet in a short history. No move allows a loss by itself
 unless it destroys the only replica. Otherwise records may only be lost in an unclean election that the operator runs
-at the end, and only those that the files of a remaining replica lacked when the damage was done.
+at the end, and only those that neither a remaining replica nor the bucket had when the damage was done.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from tests.harness.isolated.shell import run
 from tests.harness.waits import holds_within
 from tests.suites.chaos.segments import HEADER, Record, batches
 
-from . import online, wire
+from . import online, survivors, wire
 from .checks import intact_records, read_as_client
 from .online import COLD_KEYS, KEYS, Step
 from .oracle import COLD_GROUP, Expected, Flip, Violation
-from .outages import allow_loss, bring_up, elect_unclean, halt
+from .outages import allow_loss, allow_loss_from, bring_up, elect_unclean, halt
 from .servers import Server
 from .world import OFFSETS, TRANSACTIONS, World, data, disks_with
 
@@ -45,11 +45,8 @@ def _segments(node: Server, partition: Expected) -> list[tuple[Path, bytes]]:
 
 
 def _stored_end(node: Server, partition: Expected) -> int:
-    """Returns the offset after the last acknowledged record in a replica's files."""
+    """Returns the offset after the last record in a replica's files."""
     stored = [record for _, segment in _segments(node, partition) for record in intact_records(segment)]
-    if not partition.is_internal:
-        acknowledged = {*partition.required, *partition.aborted, *partition.trimmed}
-        stored = [record for record in stored if record in acknowledged]
     return max((record.offset + 1 for record in stored), default=0)
 
 
@@ -71,15 +68,14 @@ def can_lose(world: World, node: Server, disks: list[Disk]) -> bool:
         return False
     for partition in world.internal.values():
         is_at_risk = set(disks_with(node, partition)) & set(disks) and not _is_served_without(world, partition, node)
-        if is_at_risk and _surviving_end(world, partition, node) < _stored_end(node, partition):
+        if is_at_risk and _shortest_end(world, partition, node) < _stored_end(node, partition):
             return False
     return True
 
 
-def _surviving_end(world: World, partition: Expected, node: Server) -> int:
-    """Returns the end of the shortest log that an unclean election may choose after a node has lost its replica."""
+def _shortest_end(world: World, partition: Expected, node: Server) -> int:
+    """Returns the end of the shortest other replica. The oracle does not know which internal records are committed."""
     if world.dead and world.dead.id in partition.replicas:
-        # The node may have been out of sync. It then starts an empty log, which Kafka would elect like any other.
         return 0
     return min((_stored_end(other, partition) for other in _other_replicas(world, partition, node)), default=0)
 
@@ -88,9 +84,9 @@ def _note_lost_replica(world: World, partition: Expected, node: Server) -> None:
     if _is_served_without(world, partition, node):
         return
     if partition.replicas == [node.id]:
-        allow_loss(world, partition)
+        allow_loss(world, partition, [])
         partition.forget_trims()
-    since = _surviving_end(world, partition, node)
+    since = survivors.surviving_end(world, partition, _other_replicas(world, partition, node))
     partition.at_risk_from = since if partition.at_risk_from is None else min(since, partition.at_risk_from)
 
 
@@ -111,24 +107,32 @@ def _unregister(world: World, dead: Server) -> None:
 def _end_risk(world: World, partition: Expected, since: int) -> None:
     """Does what the manual says about a partition that stays offline although all its brokers are back."""
     partition.at_risk_from = None
-    if since == 0 and world.dead and world.dead.id in partition.replicas:
+    replicas = survivors.replicas_among(world.brokers, partition)
+    is_empty = not any(survivors.on_disk(node, partition) for node in replicas)
+    if is_empty and world.dead and world.dead.id in partition.replicas:
         # The controller elects no empty replica while that broker may still return.
         _unregister(world, world.dead)
-    if elect_unclean(world, partition) and not partition.is_internal:
-        if since < partition.end:
-            # The evidence of this loss was on the lost disk.
-            allow_loss(world, partition, since, is_evident=False)
-        partition.forget_trims()
+    if elect_unclean(world, partition):
+        # A broker whose disk is gone cannot tell whether the new leader has all that it had.
+        partition.looks_lost = True
+        if not partition.is_internal:
+            if since < partition.end:
+                # The evidence of a loss may have been on a node that never returns.
+                allow_loss_from(world, partition, since, is_evident=world.dead is None)
+            partition.forget_trims()
     if len(partition.replicas) == 1:
         online.write_to(world, partition, 1)
 
 
 def _replace_dead_broker(world: World, dead: Server) -> None:
     """Gives the replicas of a broker that never returns to a new one, and removes it from the cluster."""
+    moved = [p for p in world.all_partitions() if dead.id in p.replicas and p.replicas != [dead.id]]
+    # If the other replicas have crashed since, the controller would wait minutes for this one. No record may be lost.
+    for partition in reversed(moved):
+        elect_unclean(world, partition)
     new = world.add_node("b")
     world.format(new)
     bring_up(world, new)
-    moved = [p for p in world.all_partitions() if dead.id in p.replicas and p.replicas != [dead.id]]
     targets = [(p, [new.id if number == dead.id else number for number in p.replicas]) for p in moved]
     online.reassign_to(world, targets, "reassign")
     for name in sorted({partition.topic for partition in world.partitions() if dead.id in partition.replicas}):
@@ -372,11 +376,16 @@ def lose_node(world: World, focus: Expected) -> None:
     if not node or world.dead or len(world.brokers) < 2 or not can_lose(world, node, node.disks):
         return
     wipe(world, node, node.disks)
+    bury(world, node)
+    world.did("a node never returns", f"node {node.id}")
+
+
+def bury(world: World, node: Server) -> None:
+    """Takes a stopped broker out of the history. `converge` replaces it."""
     world.dead = node
     world.nodes.remove(node)
     world.brokers.remove(node)
     world.voters = [number for number in world.voters if number != node.id]
-    world.did("a node never returns", f"node {node.id}")
 
 
 def flip_a_bit(world: World, path: Path, start: int, spared: list[range]) -> bytes | None:
@@ -433,7 +442,7 @@ def _play(world: World, topic: str, moves: dict[Move, int], least: int = 1, most
             move(world, world.topics[topic].partitions[0])
 
 
-def _choose_topic(world: World, min_replicas: int) -> str:
+def choose_topic(world: World, min_replicas: int) -> str:
     """Chooses the topic whose first partition is the focus, and gives that partition enough replicas."""
     name = world.choose({name: 4 if topic.kind == "compacted" else 1 for name, topic in world.topics.items()})
     focus = world.topics[name].partitions[0]
@@ -465,7 +474,7 @@ def absent_replica(world: World) -> None:
     """A replica stops, or its leader crashes with unreplicated records. The others go on, compact and restart."""
     if len(world.brokers) < 2:
         return
-    topic = _choose_topic(world, world.min_isr + 1)
+    topic = choose_topic(world, world.min_isr + 1)
     _play(world, topic, ROUTINE, 0, 2)
     _play(world, topic, {write_a_little: 1})
     _play(world, topic, {crash_leader: 2, take_down: 1})
@@ -478,7 +487,7 @@ def overlapping_outages(world: World) -> None:
     """Any moves, in any order."""
     if len(world.brokers) < 2:
         return
-    topic = _choose_topic(world, 2)
+    topic = choose_topic(world, 2)
     _play(world, topic, {take_down: 3, crash_leader: 1})
     _play(world, topic, ANY, 3, 6)
     end(world)
@@ -488,7 +497,7 @@ def damage_after_reassignments(world: World) -> None:
     """Replicas are reassigned and moved. Then some or all of them go down, and are damaged."""
     if len(world.brokers) < 2:
         return
-    topic = _choose_topic(world, 1)
+    topic = choose_topic(world, 1)
     _play(world, topic, {reassign_and_undo: 4, replace_replica: 1}, 1, 2)
     _play(world, topic, {write: 1})
     _play(world, topic, {take_down_replicas: 3, take_down: 1})
@@ -501,7 +510,7 @@ def flipped_bits(world: World) -> None:
     """A broker returns with flipped bits in some of its logs."""
     if len(world.brokers) < 2:
         return
-    topic = _choose_topic(world, 2)
+    topic = choose_topic(world, 2)
     _play(world, topic, {take_down: 1})
     _play(world, topic, {flip_bit: 1}, 1, 3)
     _play(world, topic, {work: 1, bounce: 1, take_down: 1}, 0, 1)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 
 from tests.harness.isolated.disks import Disk
 from tests.harness.waits import holds_within
 from tests.suites.chaos.probe_requests import metadata
 from tests.suites.chaos.segments import CorruptBatch, Record, read_log
 
-from . import wire
+from . import survivors, wire
 from .checks import check_erased, check_leader
 from .oracle import BUSY_GROUP, COLD_GROUP, Commits, Expected, IdempotentProducer, Violation
 from .servers import Server
@@ -111,11 +111,21 @@ def write_to(world: World, partition: Expected, batches: int) -> None:
     world.did("write", f"{partition}{how}, offsets {written[0].offset} to {written[-1].offset}")
 
 
-def _commit(world: World, group: str, partition: Expected) -> None:
+def write_new_keys(world: World, partition: Expected, count: int) -> None:
+    """Writes batches of one record that no cleaner removes, so that a log lacks it only after a loss."""
+    send = world.dice.choice((_send, _send_idempotently))
+    for _ in range(count):
+        pairs = make_pairs(world, partition, [b"once-%d" % next(world.numbers)], 0)
+        partition.required += send(world, partition, pairs)
+
+
+def commit(world: World, group: str, partition: Expected) -> int:
+    """Commits an offset, and returns it."""
     # No two commits have the same offset, so an old one cannot pass for the latest.
     offset = next(world.numbers)
     world.retry("OffsetCommit", lambda: wire.commit_offset(world.any_broker(), group, partition.key, offset))
     partition.commits[group] = Commits(offset)
+    return offset
 
 
 def commit_offsets(world: World) -> None:
@@ -124,7 +134,7 @@ def commit_offsets(world: World) -> None:
     if partitions and world.available([world.internal[OFFSETS]]):
         count = world.dice.choice((2, 25))
         for partition in world.dice.choices(partitions, k=count):
-            _commit(world, BUSY_GROUP if COLD_GROUP in partition.commits else COLD_GROUP, partition)
+            commit(world, BUSY_GROUP if COLD_GROUP in partition.commits else COLD_GROUP, partition)
         world.did("commit offsets", f"{count} times")
 
 
@@ -159,14 +169,14 @@ def open_transaction(world: World) -> Iterator[None]:
     with world.indented():
         yield
     world.has_open_transaction = False
-    commit = world.dice.random() < 0.5
-    world.retry("EndTxn", lambda: wire.end_transaction(world.any_broker(), producer, commit))
+    commits = world.dice.random() < 0.5
+    world.retry("EndTxn", lambda: wire.end_transaction(world.any_broker(), producer, commits))
     for partition, records in written:
-        if commit:
+        if commits:
             partition.required = sorted(partition.required + records, key=lambda record: record.offset)
         else:
             partition.aborted.update(records)
-    world.did("commit" if commit else "abort")
+    world.did("commit" if commits else "abort")
     for partition, _ in written:
         # This waits for the markers.
         check_leader(world, partition)
@@ -228,6 +238,15 @@ def compact(world: World) -> None:
             overwrite_keys(world, partition)
 
 
+def upload(world: World, partition: Expected) -> Record:
+    """Fills segments of a tiered partition, and waits a while for the first upload. Returns the first new record."""
+    count = len(partition.required)
+    write_to(world, partition, 12)
+    first = partition.required[count]
+    holds_within(lambda: first in survivors.records_of(survivors.in_bucket(world, partition)), BACKGROUND_SECONDS)
+    return first
+
+
 def offload(world: World) -> None:
     """Writes to a tiered partition, and waits until its leader has deleted the first of these records from its disk."""
     if world.has_open_transaction:
@@ -241,15 +260,18 @@ def offload(world: World) -> None:
             world.did("local segment offloaded", str(partition))
 
 
+def trim(world: World, partition: Expected, before: int) -> None:
+    world.retry("DeleteRecords", lambda: wire.delete_records(world.leader(partition.key), partition.key, before))
+    partition.trim(before)
+    world.did("DeleteRecords", f"{partition} before offset {before}")
+
+
 def delete_records(world: World, spared: Expected | None = None) -> None:
     partitions = [partition for partition in world.available() if partition is not spared]
     candidates = [p for p in partitions if not p.is_compacted and len(p.required) > 1 and not p.doubted]
     if candidates and not world.has_open_transaction:
         partition = world.dice.choice(candidates)
-        before = world.dice.choice(partition.required[1:]).offset + (world.dice.random() < 0.2)
-        world.retry("DeleteRecords", lambda: wire.delete_records(world.leader(partition.key), partition.key, before))
-        partition.trim(before)
-        world.did("DeleteRecords", f"{partition} before offset {before}")
+        trim(world, partition, world.dice.choice(partition.required[1:]).offset + (world.dice.random() < 0.2))
 
 
 def request(world: World, what: str, send: Callable[[int], None], done: int | None = None) -> None:
@@ -263,6 +285,10 @@ def request(world: World, what: str, send: Callable[[int], None], done: int | No
                 raise
 
     world.retry(what, attempt)
+
+
+def set_configs(world: World, topic: str, configs: Mapping[str, object]) -> None:
+    request(world, f"configure {topic}", lambda broker: wire.set_configs(broker, wire.TOPIC, topic, configs))
 
 
 def create_topic(world: World, name: str, kind: str, predecessor: Topic | None = None) -> Topic:
@@ -304,14 +330,14 @@ def change_config(world: World) -> None:
     topic = world.topics[world.dice.choice(sorted(world.topics))]
     name = world.dice.choice(sorted(HARMLESS_CONFIGS))
     configs = {name: world.dice.choice(HARMLESS_CONFIGS[name])}
-    request(world, "change a config", lambda broker: wire.set_configs(broker, wire.TOPIC, topic.name, configs))
+    set_configs(world, topic.name, configs)
     world.did("change a config", f"{topic.name} {configs}")
 
 
 def enable_tiering(world: World) -> None:
     if world.has_tiering and (plain := [topic for topic in world.topics.values() if topic.kind == "plain"]):
         topic = world.dice.choice(plain)
-        request(world, "enable tiering", lambda broker: wire.set_configs(broker, wire.TOPIC, topic.name, TIERED))
+        set_configs(world, topic.name, TIERED)
         topic.kind = "tiered"
         world.did("enable tiering", topic.name)
 

@@ -12,6 +12,7 @@ from tests.suites.chaos.segments import Record
 
 KINDS = {
     "lost-record": "an acknowledged record is missing",
+    "avoidable-loss": "a power cut has lost a record or an offset commit that a returning replica or the bucket had",
     "deleted-key": "a key that a tombstone deleted has a value",
     "aborted-record": "a record of an aborted transaction is visible",
     "undone-deletion": "records are back after DeleteRecords",
@@ -23,6 +24,7 @@ KINDS = {
     "leftover": "a directory or object stays although it is deleted, not assigned or a duplicate",
     "destroyed": "the broker removed records for good without an order",
     "silent-loss": "`health` or the log does not report an unavoidable loss",
+    "silent-wait": "a partition waits for a replica, and `health` does not name the command that ends the wait",
     "false-alarm": "`health` reports a loss in a partition that has lost nothing",
     "needless-warning": "`health` has a finding that no step explains",
     "stuck": "a request keeps failing, or the cluster does not recover",
@@ -122,7 +124,7 @@ class Expected:
     has_crashed_entirely: bool = False
     producer: IdempotentProducer | None = None
     commits: dict[str, Commits] = field(default_factory=dict)
-    # Set while the partition may need an unclean election: the first offset that a remaining replica lacks.
+    # Set while the partition may need an unclean election: the end of the most complete remaining copy.
     at_risk_from: int | None = None
     flip: Flip | None = None
 
@@ -194,14 +196,18 @@ class Expected:
     def latest(self) -> dict[bytes | None, Record]:
         return {record.key: record for record in self.required}
 
-    def check_present(self, found: Sequence[Record], where: str) -> None:
+    def missing(self, found: Sequence[Record]) -> list[Record]:
+        """Returns the required records that a log lacks, although no cleaner may have removed them."""
         needed = self.required
         if self.is_compacted:
             superseded = {record.key for record in self.doubted}
             needed = [last for key, last in self.latest().items() if last.value is not None and key not in superseded]
             needed = [record for record in needed if record not in self.orphaned]
         present = set(found)
-        if missing := sorted((record for record in needed if record not in present), key=lambda record: record.offset):
+        return sorted((record for record in needed if record not in present), key=_offset)
+
+    def check_present(self, found: Sequence[Record], where: str) -> None:
+        if missing := self.missing(found):
             raise Violation("lost-record", f"{self} lacks {describe(missing)} {where}; it has {len(found)} records")
 
     def check_allowed(self, found: Sequence[Record], where: str) -> None:

@@ -9,18 +9,19 @@ import contextlib
 import shutil
 import signal
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from tests.harness.isolated.disks import Disk
 from tests.harness.isolated.shell import run
 from tests.harness.waits import holds_within
 
-from . import online, wire
+from . import online, survivors, wire
 from .checks import read_as_client, stored_values
 from .online import Step, meanwhile, write_to
 from .oracle import Expected, Violation
 from .servers import Server
-from .world import REMOTE_METADATA, World, data, disks_with
+from .world import World, data, disks_with
 
 MOVE_THROTTLE = "replica.alter.log.dirs.io.max.bytes.per.second"
 # Longer than any timer after which a broker could take the absence of a topic for its deletion.
@@ -65,7 +66,12 @@ def _only_on(world: World, node: Server, disk: Disk) -> list[Expected]:
     return [partition for partition in _stored_on(world, node, disk) if partition.replicas == [node.id]]
 
 
-def allow_loss(world: World, partition: Expected, since: int = 0, is_evident: bool = True) -> None:
+def allow_loss(world: World, partition: Expected, remaining: list[Server], is_evident: bool = True) -> None:
+    """Allows the loss of the records that neither the bucket nor the files of the remaining replicas have."""
+    allow_loss_from(world, partition, survivors.surviving_end(world, partition, remaining), is_evident)
+
+
+def allow_loss_from(world: World, partition: Expected, since: int, is_evident: bool) -> None:
     """Allows a loss. It is evident if some broker or the controller can still tell that there were more records."""
     if is_evident and any(record.offset >= since for record in partition.required):
         world.unreported.append(partition)
@@ -84,7 +90,9 @@ def elect_unclean(world: World, partition: Expected) -> bool:
             world.did("unclean election", str(partition))
             world.wait(f"{partition} has a leader", lambda: world.state(partition.key).leader > 0)
         # A leader may only just have found out that it cannot serve the partition.
-        wire.log_end(world.leader(partition.key), partition.key)
+        leader = world.leader(partition.key)
+        if not world.awaits_remote_metadata(partition):
+            wire.log_end(leader, partition.key)
 
     world.retry(f"give {partition} a leader", is_served)
     return world.effects["unclean election"] > elections
@@ -94,7 +102,8 @@ def _accept_loss(world: World, partitions: list[Expected]) -> None:
     """Gets partitions back into service after their only copy was taken away, as docs/broker/disks.md describes."""
     for partition in partitions:
         elect_unclean(world, partition)
-        write_to(world, partition, world.dice.randint(1, 4))
+        if not world.awaits_remote_metadata(partition):
+            write_to(world, partition, world.dice.randint(1, 4))
 
 
 def _fail(disk: Disk) -> None:
@@ -143,10 +152,10 @@ def _put_back(copy: Path, directory: Path) -> None:
     run(["cp", "-a", copy, directory])
 
 
-def restart(world: World, node: Server | None = None) -> None:
+def restart(world: World, node: Server | None = None, is_idle: bool = False) -> None:
     node = node or world.dice.choice(world.nodes)
     take_down(world, node)
-    if world.has_quorum_without(node):
+    if world.has_quorum_without(node) and not is_idle:
         meanwhile(world, 0)
     bring_up(world, node)
 
@@ -161,30 +170,6 @@ def restart_all(world: World) -> None:
         for node in world.nodes:
             world.kill(node)
         world.did("kill all")
-    bring_up(world, *world.nodes)
-
-
-def cut_power(world: World) -> None:
-    """All nodes lose what they have not synced. With `flush.messages=1`, that includes no acknowledged record."""
-    if not world.is_synced:
-        return
-    with world.indented():
-        online.delete_key(world)
-        online.offload(world)
-        # Each of these syncs also commits the renames and removals on its disk.
-        online.write(world)
-    for node in world.nodes:
-        node.signal(signal.SIGSTOP)
-    for node in world.nodes:
-        for disk in node.disks:
-            disk.fail()
-        node.kill()
-        for disk in node.disks:
-            disk.reboot()
-    world.did("power cut of all")
-    if REMOTE_METADATA in world.internal:
-        # This topic alone is not synced.
-        world.internal[REMOTE_METADATA].allow_loss()
     bring_up(world, *world.nodes)
 
 
@@ -278,7 +263,7 @@ def fail_disk(world: World) -> None:
         # Apache Kafka elects no replica whose disk has failed.
         given_up.clear()
     for partition in given_up:
-        allow_loss(world, partition)
+        allow_loss(world, partition, [])
         partition.forget_trims()
     _accept_loss(world, given_up)
     meanwhile(world, 0, 2)
@@ -295,7 +280,7 @@ def replace_disk(world: World) -> None:
     take_down(world, node)
     _discard(world, node, disk)
     for partition in only:
-        allow_loss(world, partition)
+        allow_loss(world, partition, [])
         partition.forget_trims()
     bring_up(world, node)
     _accept_loss(world, only)
@@ -303,12 +288,16 @@ def replace_disk(world: World) -> None:
 
 
 def restore_older_disk(world: World) -> None:
-    """A log directory comes back as an older copy."""
     node, disk = _victim(world)
+    restore_older_copy(world, node, disk, lambda: meanwhile(world, 2, 4))
+
+
+def restore_older_copy(world: World, node: Server, disk: Disk, work: Callable[[], object]) -> None:
+    """A log directory comes back as a copy from before some work."""
     copy = _hot_copy(world, node, data(disk))
     world.say(f"copy {disk.name} of broker {node.id}")
     reported = {partition.key for partition in world.all_partitions() if partition.has_lost or partition.looks_lost}
-    meanwhile(world, 2, 4)
+    work()
     world.settle()
     for partition in world.all_partitions():
         # The copy brings back the report of a real loss, even if its topic has been recreated since.
@@ -318,10 +307,11 @@ def restore_older_disk(world: World) -> None:
     _put_back(copy, data(disk))
     # A restored volume is a new mount. Decision 11 excludes a copy that replaces the files within one.
     disk.mount_again()
+    world.has_damaged_files = True
     world.did("restore an older disk")
     for partition in only:
         # The checkpoints are as old as the segments, so nothing shows what came later.
-        allow_loss(world, partition, is_evident=False)
+        allow_loss(world, partition, [node], is_evident=False)
         partition.forget_trims()
     bring_up(world, node)
     _accept_loss(world, only)
@@ -341,7 +331,7 @@ def remove_directory(world: World) -> None:
         bring_up(world, node)
         return
     in_copy = partition.required
-    allow_loss(world, partition)
+    allow_loss(world, partition, [])
     bring_up(world, node)
     _accept_loss(world, [partition])
     # The bucket of a tiered partition would have segments of both logs.
@@ -416,7 +406,7 @@ def interrupt_move(world: World) -> None:
         bring_up(world, node)
     elif fate == "gone":
         for lost in only:
-            allow_loss(world, lost)
+            allow_loss(world, lost, [])
             lost.forget_trims()
         _accept_loss(world, only)
         _add_disk(world, node)
@@ -425,22 +415,24 @@ def interrupt_move(world: World) -> None:
     world.wait("the move has ended", lambda: not any(any(data(d).glob("*-future")) for d in node.log_disks))
 
 
-def elect_stale_replica(world: World) -> None:
+def elect_stale_replica(world: World, partition: Expected | None = None) -> None:
     """Elects a replica that has missed writes. The former leader then returns, and must discard them."""
     candidates = [node for node in world.brokers if node.id not in world.voters]
     if world.min_isr > 1 or len(candidates) < 2:
         return
-    partition = world.dice.choice(world.partitions())
+    partition = partition or world.dice.choice(world.partitions())
     stale, current = world.dice.sample(candidates, 2)
     if set(partition.replicas) != {stale.id, current.id}:
         online.reassign_to(world, [(partition, [stale.id, current.id])], "reassign")
-    since = partition.end
     take_down(world, stale)
+    if world.topics[partition.topic].kind == "tiered":
+        online.upload(world, partition)
     write_to(world, partition, 3)
     take_down(world, current, "stop")
+    allow_loss(world, partition, [stale])
     bring_up(world, stale)
-    allow_loss(world, partition, since)
     _accept_loss(world, [partition])
+    world.has_damaged_files = True
     world.did("elect a stale replica", f"broker {stale.id} for {partition}")
     bring_up(world, current)
 
@@ -526,7 +518,6 @@ HARMLESS_STEPS: dict[Step, int] = {
     span_transaction: 2,
 }
 DAMAGING_STEPS: dict[Step, int] = {
-    cut_power: 5,
     link_directory: 2,
     fail_disk: 4,
     replace_disk: 2,

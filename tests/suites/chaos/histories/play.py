@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from . import checks, incidents, online, outages, replacements, wire
+from . import buckets, checks, incidents, online, outages, power_cuts, replacements, wire
 from .oracle import Expected
 from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, World, disks_with
 
@@ -40,6 +40,21 @@ EFFECTS = (
     "stop all",
     "kill all",
     "power cut of all",
+    "replicas keep different tails",
+    "start one after another",
+    "wait for a replica reported",
+    "a replica returns in time",
+    "the wait for a replica times out",
+    "automatic unclean election",
+    "go on without a replica",
+    "a late replica is set aside",
+    "a node stays dead after a power cut",
+    "replicas keep different local segments",
+    "delete objects",
+    "lose the bucket",
+    "missing object uploaded again",
+    "disable tiering",
+    "restore a disk from before an upload",
     "link a directory",
     "remove a directory",
     "fail a disk",
@@ -72,7 +87,10 @@ EFFECTS = (
     "group offset checked",
     "loss report checked",
 )
-STEPS = {**outages.HARMLESS_STEPS, **outages.DAMAGING_STEPS, **incidents.STEPS, **replacements.STEPS}
+# The steps of each value of `--only`.
+SELECTIONS = {"power-cuts": power_cuts.STEPS, "tiering": buckets.STEPS}
+DAMAGING_STEPS = {**outages.DAMAGING_STEPS, **replacements.STEPS, **power_cuts.STEPS}
+STEPS = {**outages.HARMLESS_STEPS, **DAMAGING_STEPS, **incidents.STEPS, **buckets.STEPS}
 
 
 def start_cluster(world: World) -> None:
@@ -91,7 +109,7 @@ def follow_internal_topic(world: World, name: str) -> None:
     if name != REMOTE_METADATA:
         configs = {"internal.segment.bytes": online.SEGMENT_BYTES, "min.cleanable.dirty.ratio": 0.01}
         configs |= {"flush.messages": 1} if world.is_synced else {}
-        online.request(world, "change a config", lambda broker: wire.set_configs(broker, wire.TOPIC, name, configs))
+        online.set_configs(world, name, configs)
 
 
 def set_up(world: World) -> None:
@@ -121,10 +139,10 @@ def play_outage(world: World) -> None:
     before = world.effects.total()
     # A step that does not apply to this cluster does nothing.
     while world.effects.total() == before:
-        step = world.choose(STEPS)
+        step = world.choose(SELECTIONS[world.options.only] if world.options.only else STEPS)
         with world.own_dice():
             step(world)
-    world.has_damaged_files |= step in outages.DAMAGING_STEPS or step in replacements.STEPS
+    world.has_damaged_files |= step in DAMAGING_STEPS
 
 
 def play(world: World, outage_count: int) -> None:

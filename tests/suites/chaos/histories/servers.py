@@ -42,7 +42,8 @@ class Server(Node):
     @staticmethod
     def uploaded_segments(bucket: Path, topic: str, index: int) -> list[Path]:
         """Returns the segment files of a partition's complete uploads."""
-        return [manifest.with_suffix(".log") for manifest in bucket.glob(f"{topic}-*/{index}/*.rsm-manifest")]
+        manifests = bucket.glob(f"{topic}-*/{index}/*.rsm-manifest")
+        return [manifest.with_suffix(".log") for manifest in manifests if manifest.with_suffix(".indexes").exists()]
 
     def storage_tool(self) -> list[str]:
         return [self.binary, "kafka-storage"]

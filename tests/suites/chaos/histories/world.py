@@ -23,7 +23,7 @@ from tests.suites.chaos.probe_requests import Partition, PartitionState, metadat
 
 from .oracle import Expected, Violation
 from .servers import KafkaServer, Server
-from .wire import Producer, Refused, voters
+from .wire import Producer, Refused, log_end, voters
 
 T = TypeVar("T")
 
@@ -83,6 +83,8 @@ class Options:
     ignored: Collection[str]
     on_kafka: bool
     max_wait_seconds: int
+    # `power-cuts`, `tiering`, or None for all kinds of outage.
+    only: str | None
 
 
 class World:
@@ -114,17 +116,19 @@ class World:
         self.unreported: list[Expected] = []
         # Whether a step has done more to a node than to stop or kill it, so that it may have set records aside.
         self.has_damaged_files = False
+        # The `unclean.recovery.timeout.ms` of the nodes that start now, or None for the default.
+        self.recovery_timeout_ms: int | None = None
         self._depth = 0
         self._configs: dict[int, str] = {}
         self._servers: dict[int, Server] = {}
 
-        shape = dice.choice(SHAPES)
+        shape = "cb cb cb" if options.only == "power-cuts" else dice.choice(SHAPES)
         roles = dict(enumerate(shape.split(), start=1))
         self.voters = [number for number, role in roles.items() if "c" in role]
         count = sum("b" in role for role in roles.values())
         self.min_isr = min(count, dice.choice((1, 1, 2)))
-        self.has_tiering = dice.random() < 0.4
-        self.is_synced = dice.random() < 0.5
+        self.has_tiering = dice.random() < {"power-cuts": 0, "tiering": 1, None: 0.5}[options.only]
+        self.is_synced = dice.random() < (0 if options.only == "power-cuts" else 0.3)
         self.has_dynamic_quorum = dice.random() < 0.6
         # The probability that more than 1 MiB of metadata follows a step.
         self.churn = dice.choice((0, 0, 0.2, 0.5))
@@ -150,6 +154,7 @@ class World:
             "rlmm.config.remote.log.metadata.topic.min.isr": self.min_isr,
             "rlmm.config.remote.log.metadata.topic.replication.factor": count,
             "remote.log.storage.system.enable": str(self.has_tiering).lower(),
+            "follower.fetch.last.tiered.offset.enable": dice.choice(("true", "true", "false")),
         }
         self.nodes: list[Server] = []
         self.brokers: list[Server] = []
@@ -315,7 +320,21 @@ class World:
             and state.leader > 0
             and state.replicas == partition.replicas
             and len(state.isr) >= min(self.min_isr, len(state.replicas))
+            and not self.awaits_remote_metadata(partition)
         ]
+
+    def awaits_remote_metadata(self, partition: Expected) -> bool:
+        """Returns whether a new leader refuses requests until it can read `__remote_log_metadata`, as documented."""
+        if partition.is_internal or self.topics[partition.topic].kind != "tiered":
+            return False
+        leader = self.state(partition.key).leader
+        if leader < 0 or self.state((REMOTE_METADATA, 0)).leader > 0:
+            return False
+        try:
+            log_end(leader, partition.key)
+        except (OSError, Refused):
+            return True
+        return False
 
     def settle(self, partitions: Collection[Expected] | None = None) -> None:
         """Waits until all brokers report the assigned replicas, a leader and a full ISR, by default everywhere."""
@@ -339,6 +358,8 @@ class World:
         drawn = {name: self.dice.choice(values) for name, values in INTERVALS.items()}
         lines = "".join(f"{name}={value}\n" for name, value in drawn.items())
         lines += f"log.dirs={','.join(str(data(disk)) for disk in node.log_disks if disk not in self.unlisted)}\n"
+        if self.recovery_timeout_ms:
+            lines += f"unclean.recovery.timeout.ms={self.recovery_timeout_ms}\n"
         Path(node.config).write_text(self._configs[node.id] + lines)
         with open(node.log_path, "a") as log:
             log.write(f"--- start at {time.monotonic() - self.began:.1f}s with {drawn}\n")

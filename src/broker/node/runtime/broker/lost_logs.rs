@@ -3,7 +3,7 @@
 use super::Broker;
 use crate::runtime::log_dirs::LogDir;
 use logbus_model::{Offset, TopicPartition, Uuid};
-use logbus_state::metadata::{DirectoryId, MetadataImage, PartitionImage};
+use logbus_state::metadata::{DirectoryId, MetadataImage, MetadataUpdate, PartitionImage};
 use logbus_state::reconcile::waits_for_other_replica;
 use logbus_state::replication::ReplicaKey;
 
@@ -25,10 +25,20 @@ impl Broker {
         true
     }
 
-    /// Returns whether a replica has just been elected without a log, and `before` that was in a directory that this broker
-    /// lacks.
-    pub(super) fn has_left_lost_disk(&self, before: &MetadataImage, (topic_id, index): ReplicaKey) -> bool {
-        let state = before.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
+    /// Returns whether an unclean election has given up the records that only this broker's replica had.
+    ///
+    /// An election that a user requested while this broker was down does not count. That is how a cluster continues
+    /// without a machine after a crash of all nodes, and it covers every partition, although the others were in sync.
+    pub(super) fn is_passed_over(&self, update: &MetadataUpdate, topic: &str, (topic_id, index): ReplicaKey) -> bool {
+        let was_running = update.old.offset() >= Offset::ZERO;
+        update.changes.is_passed_over(topic_id, index, self.id)
+            && (was_running || self.topic_config(&update.new, topic).unclean_leader_election)
+    }
+
+    /// Returns whether a replica has no log, and until this update was in a directory that this broker lacks.
+    pub(super) fn has_left_lost_disk(&self, update: &MetadataUpdate, (topic_id, index): ReplicaKey) -> bool {
+        let topic = update.old.topic_by_id(topic_id).or_else(|| update.new.topic_by_id(topic_id));
+        let state = topic.and_then(|topic| topic.partition(index));
         let directory = state.filter(|state| state.leader != self.id).and_then(|state| state.directory_of(self.id));
         directory.is_some_and(|id| self.lacks_directory(id))
             && self.replicas.by_id(topic_id, index).is_ok_and(|replica| !replica.has_log())

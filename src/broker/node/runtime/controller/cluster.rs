@@ -4,7 +4,7 @@ use super::{Controller, ControllerReply};
 use crate::runtime::quorum::VoterChange;
 use logbus_model::{BrokerId, ErrorCode, Offset, Uuid};
 use logbus_state::controller::{
-    Decision, QuorumFacts, Refusal, alter_partition_reassignments, assign_replicas_to_dirs, elect_leaders,
+    Decision, QuorumFacts, Refusal, alter_partition_reassignments, assign_replicas_to_dirs,
     list_partition_reassignments, no_elections, unregister_controller, update_features,
 };
 use logbus_state::metadata::KRAFT_FEATURE;
@@ -19,6 +19,9 @@ use logbus_wire::messages::list_partition_reassignments::{
 use logbus_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use logbus_wire::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use logbus_wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest, UpdateFeaturesResponse};
+
+/// `ElectionType.UNCLEAN`.
+const UNCLEAN_ELECTION: i8 = 1;
 
 impl Controller {
     /// Handles AlterPartitionReassignments.
@@ -52,7 +55,10 @@ impl Controller {
         request: ElectLeadersRequest,
     ) -> Result<ControllerReply<ElectLeadersResponse>, Refusal> {
         let requested = request.topic_partitions.clone().unwrap_or_default();
-        match self.execute(move |active, _| elect_leaders(&active.ctx(), &request)).await {
+        if request.election_type == UNCLEAN_ELECTION {
+            self.wait_for_reports().await?;
+        }
+        match self.execute(move |active, _| active.recovery.elect_leaders(&active.ctx(), &request)).await {
             Err(refusal) if refusal.code != ErrorCode::NotController => {
                 Ok(ControllerReply { answer: no_elections(requested, &refusal), offset: Offset::NONE })
             }

@@ -10,12 +10,14 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::{
     AnyAnswer, Command, ControllerReply, ControllerSettings, ControllerTimes, Job, activation, not_controller,
-    periodic_tasks, topics, wrap_in_transaction,
+    periodic_tasks, topics, unclean_recovery, wrap_in_transaction,
 };
 use crate::runtime::metadata::MetadataCache;
 use crate::runtime::quorum::{Committed, Leadership, ProposeError, Quorum};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
-use logbus_state::controller::{BrokerSessions, ConfigRules, Context, Decision, Refusal, offsets_taken};
+use logbus_state::controller::{
+    BrokerSessions, ConfigRules, Context, Decision, Refusal, UncleanRecoveryManager, offsets_taken,
+};
 use logbus_state::metadata::{ApplyError, LogPosition, MetadataChanges, MetadataImage, record_version};
 use logbus_state::quotas::MutationQuotas;
 use logbus_wire::records::metadata::MetadataRecord;
@@ -26,6 +28,7 @@ pub(super) struct Active {
     /// The committed image with all later proposals applied.
     pub(super) tip: MetadataImage,
     pub(super) sessions: BrokerSessions,
+    pub(super) recovery: UncleanRecoveryManager,
     /// Periodic tasks.
     pub(super) tasks: Vec<periodic_tasks::PeriodicTask>,
     /// Controller mutation quotas.
@@ -271,7 +274,9 @@ impl EventLoop {
         let (settings, rules) = (self.settings.clone(), Arc::clone(&self.rules));
         let tasks = periodic_tasks::tasks(&*rules, started);
         let mutations = MutationQuotas::new(topics::quota_window(&*rules));
-        self.active = Some(Active { epoch: leadership.epoch, tip, sessions, tasks, mutations, settings, rules });
+        let recovery = unclean_recovery::manager(&*rules);
+        self.active =
+            Some(Active { epoch: leadership.epoch, tip, sessions, recovery, tasks, mutations, settings, rules });
         tracing::info!(epoch = leadership.epoch.get(), "became the active controller");
         if open.is_some() {
             tracing::warn!("aborting a metadata transaction that the previous controller left open");
@@ -294,6 +299,7 @@ pub(super) async fn run(mut event_loop: EventLoop, mut queue: mpsc::Receiver<Job
             event_loop.resign(&ProposeError::Lost);
         }
         event_loop.handle_leadership_change(now);
+        event_loop.run_unclean_recovery();
         event_loop.propose().await;
         event_loop.share_published_image();
         let deadline = event_loop.next_deadline();

@@ -1,5 +1,4 @@
-//! Periodic tasks of the active controller: preferred leader election, unclean leader election for topics that allow
-//! it, and delegation token expiry.
+//! Periodic tasks of the active controller: preferred leader election and delegation token expiry.
 
 use std::time::Duration;
 
@@ -38,13 +37,6 @@ pub(super) fn tasks(rules: &dyn ConfigRules, now: TimestampMs) -> Vec<PeriodicTa
             Box::new(move |ctx| scan.preferred(ctx)),
         );
     }
-    let interval = number("unclean.leader.election.interval.ms", 300_000);
-    let mut scan = ElectionScan::default();
-    add(
-        interval,
-        "unclean leader election chose leaders from outside the ISR; records may be lost",
-        Box::new(move |ctx| scan.unclean(ctx)),
-    );
     if setting("delegation.token.secret.key").is_some() {
         let interval = number("delegation.token.expiry.check.interval.ms", 3_600_000);
         add(
@@ -127,14 +119,13 @@ mod tests {
     }
 
     #[test]
-    fn leader_checks_default_to_five_minutes_and_are_configurable() {
-        assert_eq!(due(&[]), [300_000, 300_000]);
-        let own = &[("leader.imbalance.check.interval.seconds", "2"), ("unclean.leader.election.interval.ms", "70")];
-        assert_eq!(due(own), [2_000, 70]);
+    fn the_balance_check_defaults_to_five_minutes_and_is_configurable() {
+        assert_eq!(due(&[]), [300_000]);
+        assert_eq!(due(&[("leader.imbalance.check.interval.seconds", "2")]), [2_000]);
     }
 
     #[test]
     fn auto_leader_rebalance_can_be_disabled() {
-        assert_eq!(due(&[("auto.leader.rebalance.enable", "false")]), [300_000]);
+        assert_eq!(due(&[("auto.leader.rebalance.enable", "false")]), [0; 0]);
     }
 }

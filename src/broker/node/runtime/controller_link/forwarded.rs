@@ -14,6 +14,7 @@ use logbus_wire::messages::create_partitions::CreatePartitionsRequest;
 use logbus_wire::messages::create_topics::CreateTopicsRequest;
 use logbus_wire::messages::delete_acls::DeleteAclsRequest;
 use logbus_wire::messages::delete_topics::DeleteTopicsRequest;
+use logbus_wire::messages::describe_recoveries::DescribeRecoveriesRequest;
 use logbus_wire::messages::elect_leaders::ElectLeadersRequest;
 use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
 use logbus_wire::messages::incremental_alter_configs::IncrementalAlterConfigsRequest;
@@ -60,6 +61,7 @@ forwarded! {
     IncrementalAlterConfigsRequest => incremental_alter_configs_request, |_| None;
     AlterPartitionReassignmentsRequest => alter_partition_reassignments, |r| Some(r.timeout_ms);
     ListPartitionReassignmentsRequest => list_partition_reassignments, |r| Some(r.timeout_ms);
+    DescribeRecoveriesRequest => describe_recoveries, |r| Some(r.timeout_ms);
     ElectLeadersRequest => elect_leaders, |r| Some(r.timeout_ms);
     UpdateFeaturesRequest => update_features, |r| Some(r.timeout_ms);
     CreateAclsRequest => create_acls, |_| None;

@@ -17,6 +17,7 @@ use logbus_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHear
 use logbus_wire::messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use logbus_wire::messages::incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
+use logbus_wire::messages::replica_log_info::HeartbeatWithLogInfo;
 use logbus_wire::schema::Request;
 
 /// A timeout that allows a single attempt. The caller retries.
@@ -151,9 +152,17 @@ impl ControllerLink {
     /// # Errors
     /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
     pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
-        let handle_local = |controller: Controller, request: BrokerHeartbeatRequest| -> super::Deciding<_> {
+        self.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, None)).await
+    }
+
+    /// Like [`ControllerLink::heartbeat`], with the logs that unclean recovery needs.
+    pub(crate) async fn heartbeat_with_log_info(
+        &self,
+        request: HeartbeatWithLogInfo,
+    ) -> Result<HeartbeatReply, Refusal> {
+        let handle_local = |controller: Controller, request: HeartbeatWithLogInfo| -> super::Deciding<_> {
             Box::pin(async move {
-                let result = controller.heartbeat(request).await?;
+                let result = controller.heartbeat_with_log_info(request).await?;
                 let response = BrokerHeartbeatResponse {
                     is_caught_up: result.caught_up,
                     is_fenced: result.fenced,

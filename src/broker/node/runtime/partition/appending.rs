@@ -58,7 +58,6 @@ impl Partition {
         now: TimestampMs,
     ) -> Result<Produced, ProduceRefusal> {
         self.check_online().map_err(|code| ProduceRefusal::new(code, ""))?;
-        self.check_remote_metadata(&records)?;
         let batch = {
             let config = self.config.load();
             let mut batch = validate_with_record_limit(records, &config.produce, max_record_bytes, api_version, now)?;
@@ -98,7 +97,7 @@ impl Partition {
     ) -> Result<Appended, ProduceRefusal> {
         let reject = |code: ErrorCode| ProduceRefusal::new(code, "");
         self.check_online().map_err(reject)?;
-        let validated = inner.state.validate_append(acks, inner.config.min_insync).map_err(reject);
+        let validated = inner.state.validate_append(acks, inner.config.min_insync).map_err(|code| inner.refusal(code));
         match validated.and_then(|epoch| self.check_free_space().map(|()| epoch)) {
             Ok(epoch) => {
                 inner.check_txn_verified(batch).map_err(reject)?;

@@ -70,9 +70,15 @@ impl Partition {
         Ok(FollowerState::new(epoch, &inner.log))
     }
 
-    /// Truncates a log that is known to be corrupt, before its first fetch. A fetch at its end would let it rejoin the ISR.
+    /// Truncates a log that is known to be corrupt or incomplete, before its first fetch. A fetch at its end would let it
+    /// rejoin the ISR.
     pub(crate) fn prepare_first_fetch(&self, state: &mut FollowerState) -> Option<FollowerOutcome> {
-        self.truncate_corruption(&mut self.inner.lock(), state, TimestampMs::steady())
+        let (inner, now) = (&mut *self.inner.lock(), TimestampMs::steady());
+        match self.restart_if_incomplete(inner) {
+            Ok(true) => Some(self.after_truncation(inner, state)),
+            Ok(false) => self.truncate_corruption(inner, state, now),
+            Err(error) => Some(self.handle_follower_error(inner, state, &error, now)),
+        }
     }
 
     /// Returns the log start offset, which a follower sends to its leader.

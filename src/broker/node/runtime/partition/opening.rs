@@ -111,6 +111,10 @@ impl Partition {
         }
         // Followers would take a higher log start offset for an order, and delete the records that they still have.
         if lost_end <= inner.log.end_offset() || (assignment.replicas.len() > 1 && !inner.log.is_tiered()) {
+            // The bucket may have the records.
+            if inner.state.may_lack_remote_records() {
+                return Ok(());
+            }
             return self.settle_missing_records(inner, Conclusion::Missing);
         }
         let resumed = self.ensure_topic_id(inner).and_then(|()| {
@@ -258,7 +262,7 @@ impl Partition {
 
     /// Creates the directory of a log that has none yet, unless its records may be in tiered storage.
     pub(crate) fn create_directory(&self) -> Result<(), LogError> {
-        if self.has_log() || self.awaits_remote_metadata.load(Ordering::Acquire) {
+        if self.has_log() || self.inner.lock().state.may_lack_remote_records() {
             return Ok(());
         }
         self.ensure_topic_id(&mut self.inner.lock())

@@ -211,6 +211,13 @@ impl Partition {
                 if let (Some(slice), true) = (&slice, is_counted) {
                     inner.clients.get_or_insert_default().traffic.record_read(slice.len);
                 }
+                if let Some(slice) = &slice
+                    && request.isolation == Isolation::Replica
+                    && inner.state.has_follower_stalled_at(request.offset)
+                {
+                    // The records may have changed on disk. The follower's next fetch then starts the repair.
+                    inner.log.mark_unverified(slice);
+                }
                 // With a page cache limit, pages are evicted on purpose, so residency is checked on every read.
                 let trusted = self.background.page_cache.is_none();
                 result.records = slice.map(|slice| FileSlice { hot: slice.hot && trusted, ..slice });
@@ -224,9 +231,8 @@ impl Partition {
         }
     }
 
-    /// Validates a range that was written before this process started, and returns its valid prefix. This may read from
-    /// disk, so it does not hold the lock. Returns `None` if the log was truncated in the meantime, because the range
-    /// may now hold other records.
+    /// Validates an unverified range, and returns its valid prefix. This may read from disk, so it does not hold the
+    /// lock. Returns `None` if the log was truncated in the meantime, because the range may now hold other records.
     #[cold]
     pub(super) fn validate_range(&self, slice: &FileSlice, truncations: u64) -> Result<Option<FileSlice>, ErrorCode> {
         let dir = self.log_dir().join(self.name().to_string());

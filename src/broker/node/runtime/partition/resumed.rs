@@ -1,49 +1,59 @@
-//! A tiered log that was restarted after its local records were lost. `tiering/lost_disk.rs` describes the steps.
+//! The new leader of a tiered log, which may have fewer records than the bucket. `tiering/resume.rs` describes the steps.
 
-use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
 
 use tracing::warn;
 
-use super::{Inner, Partition};
+use super::{Inner, Partition, PlannedLog};
 use logbus_log::LogError;
 use logbus_log::files::write_atomically;
 use logbus_log::tiered::RemotePart;
-use logbus_model::{ErrorCode, Offset, TimestampMs};
+use logbus_model::{BrokerId, ErrorCode, Offset, TimestampMs};
+use logbus_removal::Conclusion;
+use logbus_removal::set_aside::Manifest;
+use logbus_state::partition::Assignment;
 use logbus_state::produce::ProduceRefusal;
-use logbus_wire::batch::BatchHeader;
+use logbus_tiering::Resumption;
 
 /// Has the offset at which the log was restarted, until the remote part reaches it.
 const RESUMED_FILE: &str = "logbus-resumed-at";
 
-impl Partition {
-    /// Sets whether producers must wait until the broker knows the partition's remote segments.
-    pub(crate) fn set_awaits_remote_metadata(&self, awaits: bool) {
-        self.awaits_remote_metadata.store(awaits, Ordering::Release);
-    }
-
-    #[inline]
-    pub(super) fn check_remote_metadata(&self, records: &[u8]) -> Result<(), ProduceRefusal> {
-        if self.awaits_remote_metadata.load(Ordering::Acquire) {
-            self.refuse_without_remote_metadata(records)
-        } else {
-            Ok(())
-        }
-    }
-
+impl Inner {
+    /// Returns the error for an append that the partition's state does not allow.
     #[cold]
-    fn refuse_without_remote_metadata(&self, records: &[u8]) -> Result<(), ProduceRefusal> {
-        let mut inner = self.inner.lock();
-        if inner.log.is_tiered() && inner.state.is_leader() && inner.log.end_offset() == Offset::ZERO {
-            if let Ok(header) = BatchHeader::parse(records) {
-                inner.record_rejected(&header, ErrorCode::LeaderNotAvailable);
-            }
-            let message =
-                "The leader has no local records, and is loading __remote_log_metadata to find the next offset.";
-            return Err(ProduceRefusal::new(ErrorCode::LeaderNotAvailable, message));
+    pub(super) fn refusal(&self, code: ErrorCode) -> ProduceRefusal {
+        let message = match self.state.is_resuming() {
+            true => "The new leader is reading __remote_log_metadata to find the end of the log.",
+            false => "",
+        };
+        ProduceRefusal::new(code, message)
+    }
+}
+
+impl Partition {
+    /// Makes this replica compare its log with the bucket before it leads.
+    pub(crate) fn suspect_remote_records(&self) {
+        self.inner.lock().state.set_may_lack_remote_records(true);
+    }
+
+    /// Does the same if `next` elects this replica, unless it takes over from a running leader as a member of the ISR.
+    /// Call it before the assignment is applied.
+    pub(crate) fn prepare_tiered_election(&self, next: &Assignment) {
+        let state = &mut self.inner.lock().state;
+        let current = state.assignment();
+        if !state.leads_in(next) || next.leader_epoch <= current.leader_epoch {
+            return;
         }
-        Ok(())
+        let takes_over = current.leader != BrokerId::NONE
+            && state.is_in_sync()
+            && !state.is_resuming()
+            && next.leader_epoch.get() - 1 == current.leader_epoch.get();
+        state.set_may_lack_remote_records(!takes_over);
+    }
+
+    /// Returns whether this replica is the leader, but serves nothing until [`Partition::resume`].
+    pub(crate) fn is_resuming(&self) -> bool {
+        !self.is_offline() && self.inner.lock().state.is_resuming()
     }
 
     /// Returns whether the log has a record of a loss, or records that were set aside.
@@ -77,11 +87,6 @@ impl Partition {
         inner.unopened.as_deref().map_or_else(|| inner.log.start_offset(), |unopened| unopened.spec.log_start_offset)
     }
 
-    pub(crate) fn is_open_leader(&self) -> bool {
-        let inner = self.inner.lock();
-        inner.unopened.is_none() && inner.state.is_leader()
-    }
-
     fn leads_empty_log(&self, inner: &Inner) -> bool {
         let is_usable = inner.unopened.is_none() && !self.is_offline();
         is_usable && inner.state.is_leader() && inner.log.is_tiered() && inner.log.size() == 0
@@ -93,32 +98,35 @@ impl Partition {
         Ok(self.leads_empty_log(&inner) && inner.log.delete_records(start)?)
     }
 
-    /// Returns the end of a leader's log if it has had no record since it was created or restarted.
-    pub(crate) fn end_without_history(&self) -> Option<Offset> {
-        let inner = self.inner.lock();
-        let (end, first_epoch) = (inner.log.end_offset(), inner.log.made().and_then(|log| log.leader_epochs().first()));
-        let is_new = self.leads_empty_log(&inner) && first_epoch.is_none_or(|(_, first)| *first == end);
-        let has_remote_part = inner.log.start_offset() < end;
-        drop(inner);
-        (is_new && (end == Offset::ZERO || (has_remote_part && self.resumed_at() == Some(end)))).then_some(end)
-    }
-
-    /// Restarts a leader's empty log with the remote `offsets`. Returns `false` if it no longer ends at `end`.
-    pub(crate) fn resume_after_remote(&self, end: Offset, offsets: Range<Offset>) -> Result<bool, LogError> {
-        let mut inner = self.inner.lock();
-        if !self.leads_empty_log(&inner) || inner.log.end_offset() != end {
+    /// Lets a new leader serve its log, after restarting it if there is a `resumption`. Returns `false` if the log or the
+    /// leader has changed since the plan.
+    pub(crate) fn resume(&self, planned: &PlannedLog, resumption: Option<&Resumption>) -> Result<bool, LogError> {
+        let inner = &mut *self.inner.lock();
+        if self.is_offline() || !inner.is_as_planned(planned) || !inner.state.is_resuming() {
             return Ok(false);
         }
-        self.ensure_topic_id(&mut inner)?;
-        self.note_resumption(offsets.end)?;
-        // The unused offset is in this epoch, so that a follower that has a record there truncates it.
-        let epochs = vec![(inner.state.assignment().leader_epoch, offsets.start.max(offsets.end + -1))];
-        let start = inner.log.start_offset().max(offsets.start);
-        inner
-            .log
-            .restart_after_remote(&RemotePart { start, epochs, ..RemotePart::none(offsets.end) }, TimestampMs::now())?;
-        inner.init_state(TimestampMs::steady());
-        self.after_log_truncated(&mut inner);
+        if let Some(resumption) = resumption {
+            self.restart_after_bucket(inner, resumption)?;
+        }
+        inner.state.set_may_lack_remote_records(false);
+        self.settle_missing_records(inner, Conclusion::Missing)?;
         Ok(true)
+    }
+
+    fn restart_after_bucket(&self, inner: &mut Inner, resumption: &Resumption) -> Result<(), LogError> {
+        let Resumption { start, end, epochs, copied } = resumption;
+        let now = TimestampMs::now();
+        self.ensure_topic_id(inner)?;
+        if copied.end < inner.log.end_offset() {
+            let manifest = Manifest::new(Conclusion::Diverged, inner.log.start_offset(), now);
+            inner.log.set_aside_from(copied.end, manifest, now)?;
+            self.note_set_aside(&inner.log);
+        }
+        self.note_resumption(*end)?;
+        let start = inner.log.start_offset().max(*start);
+        inner.log.restart_after_remote(&RemotePart { start, epochs: epochs.clone(), ..RemotePart::none(*end) }, now)?;
+        inner.init_state(TimestampMs::steady());
+        self.after_log_truncated(inner);
+        Ok(())
     }
 }

@@ -294,6 +294,34 @@ fn rereads_a_range_that_is_truncated_during_validation() {
 }
 
 #[test]
+fn only_a_follower_that_keeps_fetching_one_offset_makes_the_leader_verify_what_it_wrote() {
+    let t = fixture(1000, &[1, 2]);
+    (0..2).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
+    let segment = t.partition.log_dir().join("t-0/00000000000000000000.log");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    std::fs::write(&segment, &bytes).unwrap();
+    let fetch = |offset: i64, after_ms: i64| {
+        let standing = logbus_state::partition::ReplicaEligibility { epoch: Some(5), active: true };
+        let follower =
+            FollowerRead { id: BrokerId(2), broker_epoch: 5, log_start: Offset::ZERO, standing, now: NOW + after_ms };
+        let request = ReadRequest {
+            offset: Offset(offset),
+            isolation: Isolation::Replica,
+            follower: Some(follower),
+            ..FROM_THE_START
+        };
+        t.partition.read(&request).map(|result| result.records.unwrap().len)
+    };
+    for after_ms in [0, 1, 2, 10_000] {
+        assert_eq!(fetch(0, after_ms), Ok(bytes.len()), "after {after_ms} ms");
+    }
+    assert_eq!(fetch(0, 10_001), Ok(bytes.len() / 2), "the intact batch is still served");
+    assert_eq!(fetch(1, 10_002), Err(ErrorCode::NotLeaderOrFollower));
+    assert!(t.partition.has_damage());
+}
+
+#[test]
 fn corrupt_transaction_index_is_not_a_disk_failure() {
     let t = fixture(1000, &[1]);
     t.produce(Acks::Leader).unwrap();

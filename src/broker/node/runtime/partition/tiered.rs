@@ -15,6 +15,12 @@ pub(crate) struct PlannedLog {
     version: Version,
 }
 
+impl PlannedLog {
+    pub(crate) const fn leader_epoch(&self) -> LeaderEpoch {
+        self.version.leader_epoch
+    }
+}
+
 /// What must not change between a plan and its steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Version {
@@ -44,6 +50,11 @@ impl Inner {
         Version { truncations: self.log.cuts(), leader_epoch, is_tiered: self.log.is_tiered() }
     }
 
+    /// Returns whether the log and the leader are still those of a plan.
+    pub(super) fn is_as_planned(&self, planned: &PlannedLog) -> bool {
+        self.version() == planned.version
+    }
+
     pub(crate) fn remote_range(&self) -> RemoteRange {
         RemoteRange {
             start: self.log.start_offset(),
@@ -60,6 +71,9 @@ impl Partition {
         let mut inner = self.inner.lock();
         let is_usable = inner.unopened.is_none() && !self.is_offline();
         let result = inner.log.set_tiered(is_tiered);
+        if !is_tiered {
+            inner.state.set_may_lack_remote_records(false);
+        }
         if !is_usable {
             return Ok(());
         }
@@ -82,8 +96,9 @@ impl Partition {
             LocalSegment { base, end, size, timestamp, local_timestamp: last_write.unwrap_or(timestamp) }
         };
         let high_watermark = inner.state.high_watermark();
+        let leads = inner.state.is_leader() && !inner.state.is_resuming();
         let local = LocalLog {
-            leads: inner.state.is_leader().then(|| inner.state.assignment().leader_epoch),
+            leads: leads.then(|| inner.state.assignment().leader_epoch),
             start: log.start_offset(),
             high_watermark,
             last_stable: log.last_stable_offset(high_watermark),
@@ -108,7 +123,7 @@ impl Partition {
         let lacks_snapshot =
             deletes && !Log::sync_snapshot(&self.log_dir().join(self.name.to_string()), plan.local_start)?;
         let mut inner = self.inner.lock();
-        if self.is_offline() || inner.version() != planned.version {
+        if self.is_offline() || !inner.is_as_planned(planned) {
             return Ok(None);
         }
         if inner.log.delete_records(plan.log_start)? {
@@ -127,13 +142,10 @@ impl Partition {
         Ok(Some(deleted))
     }
 
-    /// Returns whether this replica still leads the planned log, and that has records below `end`.
-    pub(crate) fn still_leads(&self, planned: &PlannedLog, end: Offset) -> bool {
+    /// Returns whether this replica still has its planned role and log, and that has records below `end`.
+    pub(crate) fn is_as_planned(&self, planned: &PlannedLog, end: Offset) -> bool {
         let inner = self.inner.lock();
-        !self.is_offline()
-            && inner.state.is_leader()
-            && inner.version() == planned.version
-            && inner.log.local_start_offset() < end
+        !self.is_offline() && inner.is_as_planned(planned) && inner.log.local_start_offset() < end
     }
 
     pub(crate) fn segment_to_copy(&self, base: Offset, end: Offset) -> Result<Option<SegmentToCopy>, LogError> {
@@ -142,7 +154,7 @@ impl Partition {
 
     pub(crate) fn rebuild_snapshot(&self, planned: &PlannedLog, offset: Offset) -> Result<Option<Vec<u8>>, LogError> {
         let inner = self.lock();
-        (inner.version() == planned.version).then(|| inner.log.rebuild_snapshot(offset)).transpose()
+        inner.is_as_planned(planned).then(|| inner.log.rebuild_snapshot(offset)).transpose()
     }
 
     /// Empties a follower's log and continues it after the remote part. Returns `false` if it no longer follows in

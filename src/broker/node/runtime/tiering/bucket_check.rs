@@ -1,17 +1,18 @@
-//! Checks that this broker's bucket is the cluster's, before it uploads or deletes segments in either tier.
+//! Checks that this broker's bucket is the cluster's, before it deletes segments in either tier.
 //!
-//! After an upload to another bucket, only this broker could read the copy. After a deletion there, the objects would
-//! stay in the right bucket, and no record would name them.
+//! With another bucket, only this broker could read the copies of the local segments that it deletes. The objects that it
+//! deletes would stay in the right bucket, and no record would name them.
+//!
+//! Uploads need no check, because their segments stay on disk. So brokers whose bucket was lost fill the new one, and pass
+//! the check when they find each other's segments there.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::notices::{self, Problem, WHOLE_BROKER};
-use super::{StepError, Tiering, remote_name};
+use super::notices::{Problem, WHOLE_BROKER};
+use super::{StepError, Tiering};
 use crate::runtime::broker::Broker;
-use crate::runtime::partition::Partition;
 use logbus_model::{BrokerId, Offset, SortRows as _};
 use logbus_segment_objects::ObjectError;
 use logbus_state::metadata::MetadataImage;
@@ -88,40 +89,5 @@ impl Tiering {
         }
         ranked.sort_rows_by_key(|(rank, ..)| *rank);
         ranked.into_iter().take(BUCKET_SAMPLES).map(|(_, name, segment)| (name.clone(), segment.clone())).collect()
-    }
-
-    /// Checks that this broker can read the copies of a replica's local segments, which allows it to delete them.
-    pub(super) async fn confirm_copies(&self, broker: &Broker, partition: &Arc<Partition>) -> Result<(), StepError> {
-        let name = remote_name(partition);
-        loop {
-            let _permit = self.checks.acquire().await;
-            let unconfirmed = self.plan(broker, partition).map(|planned| planned.unconfirmed).unwrap_or_default();
-            if unconfirmed.is_empty() {
-                return Ok(());
-            }
-            self.verify_bucket(broker).await?;
-            for segment in &unconfirmed {
-                if let Err(error) = self.store.check(&name, segment).await {
-                    self.note_unreadable(Problem::Unconfirmed, &name, segment, &error);
-                    return Err(error.into());
-                }
-                self.progress.lock().entry(name.key()).or_default().confirmed.insert(segment.id);
-            }
-            self.notices.clear(Problem::Unconfirmed, name.key());
-        }
-    }
-
-    /// Reports a segment that cannot be read, unless the store is down or the segment was deleted meanwhile. Returns
-    /// whether the notice is new.
-    pub(super) fn note_unreadable(
-        &self,
-        problem: Problem,
-        name: &RemotePartition,
-        segment: &RemoteSegment,
-        error: &ObjectError,
-    ) -> bool {
-        let is_live = self.metadata.read().catalog.log(name.key()).get(segment.id) == Some(segment);
-        let notice = notices::about(name, [segment], self.store.url_of(name, segment), error.to_string());
-        is_live && !error.is_outage() && self.notices.raise(problem, name.key(), notice)
     }
 }

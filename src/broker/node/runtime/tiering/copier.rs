@@ -1,4 +1,4 @@
-//! Copies a leader's closed segments to the bucket.
+//! Copies closed segments to the bucket: a leader's new ones, and those of any replica whose copies are missing.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tracing::info;
 
+use super::follower::{EARLIEST_LOCAL, leader_offset};
 use super::rounds::Work;
 use super::{StepError, Tiering, remote_name};
 use crate::runtime::broker::Broker;
@@ -46,14 +47,20 @@ impl Tiering {
         loop {
             let _permit = self.uploads.acquire().await;
             let Some(planned) = self.plan(broker, partition) else { return Ok(()) };
-            if !planned.unconfirmed.is_empty() {
-                self.start_task(broker, partition, Work::Confirm);
+            if planned.expired().next().is_some() {
+                self.start_task(broker, partition, Work::DeleteLocal);
             }
             let Some(local) = planned.plan.copy.first() else { return Ok(()) };
+            // A follower leaves the upload to the leader if that has the records too.
+            if partition.leader().0 != broker.id
+                && leader_offset(broker, partition, EARLIEST_LOCAL).await? <= local.base.max(planned.plan.log_start)
+            {
+                return Ok(());
+            }
             let attempt = Attempt::new(self, broker, partition, &planned.log, local)?;
             match attempt.run().await {
                 // A truncation or retention may have taken the files away.
-                Err(_) if !partition.still_leads(&planned.log, local.end) => return Err(StepError::Superseded),
+                Err(_) if !partition.is_as_planned(&planned.log, local.end) => return Err(StepError::Superseded),
                 Err(StepError::Log(error @ LogError::Corrupt { .. })) => {
                     partition.on_read_error(&error);
                     return Err(error.into());
@@ -63,7 +70,7 @@ impl Tiering {
         }
     }
 
-    /// Records that an upload is complete if the leader's log `is_current`, and otherwise deletes its objects.
+    /// Records that an upload is complete if the replica's log `is_current`, and otherwise deletes its objects.
     pub(super) async fn finish_copy(
         &self,
         broker: &Broker,
@@ -124,11 +131,10 @@ impl<'a> Attempt<'a> {
     }
 
     fn check_current(&self) -> Result<(), StepError> {
-        if self.partition.still_leads(self.log, self.segment.end) { Ok(()) } else { Err(StepError::Superseded) }
+        if self.partition.is_as_planned(self.log, self.segment.end) { Ok(()) } else { Err(StepError::Superseded) }
     }
 
     async fn upload(&self) -> Result<(), StepError> {
-        self.tiering.verify_bucket(self.broker).await?;
         let mut upload = self.tiering.store.upload(&self.name, &self.segment);
         let indexes = self.indexes().await?;
         self.on_disk(SegmentToCopy::verify).await?;

@@ -18,7 +18,7 @@ use super::{StepError, Tiering, duration};
 use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::pending_maintenance::PartitionKey;
-use logbus_model::{Offset, Uuid};
+use logbus_model::{BrokerId, Offset, Uuid};
 use logbus_removal::Order;
 use logbus_tiering::{RemotePartition, RemoteSegment, SegmentState};
 
@@ -94,7 +94,6 @@ impl Tiering {
         let (leads, image) = (self.leads_metadata_of(broker, name), broker.metadata.image());
         let topic = image.topic_by_id(name.topic_id);
         let is_ordered = match topic {
-            // The partition's leader deletes them.
             Some(topic) => self.rules_of(broker, &image, topic).deletes_on_disable,
             None => self.orders.get(name.topic_id) == Some(Ordered::TopicDeleted),
         };
@@ -111,6 +110,15 @@ impl Tiering {
                 self.notices.clear(Problem::Overdue, name.key());
             }
         }
+        // The partition's leader deletes the segments of a topic that exists, but one that is down may never see the order.
+        let leader = topic.and_then(|topic| topic.partition(name.partition)).map(|state| state.leader);
+        if is_ordered
+            && leader == Some(BrokerId::NONE)
+            && (leads || leftover.since.elapsed() >= LEADER_TIME)
+            && let Err(error) = self.mark_switched_off(broker, name).await
+        {
+            limited!(warn, partition = %name, %error, "cannot record the deletion of an offline partition's remote segments; retrying");
+        }
         let interval = duration(&broker.config, "remote.log.manager.task.interval.ms");
         if is_ordered {
             self.notices.clear(Problem::Orphaned, name.key());
@@ -126,6 +134,19 @@ impl Tiering {
     fn segments_where(&self, name: &RemotePartition, is_wanted: impl Fn(SegmentState) -> bool) -> Vec<Uuid> {
         let state = self.metadata.read();
         state.catalog.log(name.key()).segments().filter(|s| is_wanted(s.state)).map(|segment| segment.id).collect()
+    }
+
+    /// Marks all segments of a partition, unless its topic is tiered again.
+    async fn mark_switched_off(&self, broker: &Broker, name: &RemotePartition) -> Result<(), StepError> {
+        let unmarked = self.segments_where(name, |state| state < SegmentState::DeleteStarted);
+        if unmarked.is_empty() {
+            return Ok(());
+        }
+        confirm_metadata(broker).await?;
+        if broker.replicas.is_tiered(name.topic_id) {
+            return Ok(());
+        }
+        self.start_deletions(broker, name, &unmarked).await
     }
 
     /// Marks all segments if `is_ordered`, and deletes the marked ones if this broker `leads` their metadata.

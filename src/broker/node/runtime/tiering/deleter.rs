@@ -50,13 +50,14 @@ impl Tiering {
                 let only_remote: Vec<Uuid> = due.iter().copied().filter(is_only_remote).collect();
                 self.start_deletions(broker, &name, &only_remote).await?;
             }
-            // In a wrong bucket, deletions start but do not finish. A started one is not looked for any more, so a
-            // cluster whose bucket is lost passes the check once its topics are trimmed.
+            // In a wrong bucket, deletions start but do not finish. A started one is not looked for any more, so the
+            // segments of a lost bucket stop failing the check when they expire.
             let count = if verified.is_ok() { SEGMENTS_PER_PLAN } else { due.len() };
             for id in due.iter().take(count) {
                 if partition.is_offline() || broker.replicas.is_tiered(name.topic_id) == is_switched_off {
                     return Ok(());
                 }
+                self.confirm_other_copies(&name, &planned, *id).await?;
                 let order = self.metadata.read().catalog.log(name.key()).get(*id).map(|one| order_for(one, &planned));
                 self.start_deletions(broker, &name, &[*id]).await?;
                 if let Some(order) = order.filter(|_| verified.is_ok()) {
@@ -65,6 +66,18 @@ impl Tiering {
             }
             verified?;
         }
+    }
+
+    /// Checks that an unfinished copy is not needed. It may be a follower's upload of records whose copies are missing.
+    async fn confirm_other_copies(&self, name: &RemotePartition, planned: &Planned, id: Uuid) -> Result<(), StepError> {
+        let stored = || self.metadata.read().catalog.log(name.key()).get(id).cloned();
+        let Some(segment) = stored().filter(|_| planned.rules.is_enabled) else { return Ok(()) };
+        if segment.state != SegmentState::CopyStarted || segment.valid_end(planned.log.local.history()).is_none() {
+            return Ok(());
+        }
+        let offsets = segment.start.max(planned.plan.log_start)..segment.end;
+        self.confirm_copies(name, planned.log.local.history(), offsets).await?;
+        if stored() == Some(segment) { Ok(()) } else { Err(StepError::Superseded) }
     }
 
     /// Returns how long after an upload was given up its objects may still appear. Each of its requests has a deadline.

@@ -23,7 +23,7 @@ use logbus_wire::messages::offset_for_leader_epoch::{
 };
 
 const EARLIEST: i64 = -2;
-const EARLIEST_LOCAL: i64 = -4;
+pub(super) const EARLIEST_LOCAL: i64 = -4;
 const BACKOFF: Duration = Duration::from_millis(500);
 
 struct Follower<'a> {
@@ -59,15 +59,31 @@ impl Tiering {
     }
 }
 
+/// Returns the offset that the partition's leader has for a special timestamp of ListOffsets.
+pub(super) async fn leader_offset(broker: &Broker, partition: &Partition, timestamp: i64) -> Result<Offset, StepError> {
+    let (name, (leader, epoch)) = (partition.name(), partition.leader());
+    if leader == BrokerId::NONE {
+        return Err(StepError::Superseded);
+    }
+    let query = ListOffsetsPartition { partition_index: name.partition, current_leader_epoch: epoch.get(), timestamp };
+    let topics = vec![ListOffsetsTopic { name: name.topic.as_str().to_owned(), partitions: vec![query] }];
+    let request = ListOffsetsRequest { replica_id: broker.id.get(), topics, ..Default::default() };
+    let response = broker.peers.send(leader, &request).await?;
+    let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    let found = found.ok_or(StepError::Code(ErrorCode::UnknownServerError))?;
+    check(found.error_code).map(|()| Offset(found.offset))
+}
+
 impl Follower<'_> {
     async fn start(&self) -> Result<(), StepError> {
-        let (start, local_start) = (self.list_offset(EARLIEST).await?, self.list_offset(EARLIEST_LOCAL).await?);
+        let start = leader_offset(self.broker, self.partition, EARLIEST).await?;
+        let local_start = leader_offset(self.broker, self.partition, EARLIEST_LOCAL).await?;
         let skips_copied = self.broker.in_force.load().value("follower.fetch.last.tiered.offset.enable")
             == Some(&Value::Boolean(true));
         let is_empty = self.partition.lock().log.size() == 0;
         let target = if skips_copied && is_empty { Offset(i64::MAX) } else { local_start };
-        let segment = self.choose_segment(local_start, target).await?;
-        let part = self.load(&segment, start).await?;
+        let part = self.choose_part(start, local_start, target).await?;
+        self.confirm_local_records(start).await?;
         run_blocking(|| snapshots::mark(&self.partition.log_dir()))?;
         let restart = || {
             let is_done = self.partition.restart_after_remote(self.epoch, local_start, &part)?;
@@ -84,8 +100,16 @@ impl Follower<'_> {
         Ok(())
     }
 
-    /// Returns a segment that is part of the leader's log and reaches its disk.
-    async fn choose_segment(&self, local_start: Offset, target: Offset) -> Result<RemoteSegment, StepError> {
+    /// Checks that the bucket has the records from `start` on that the restart deletes. Otherwise they are uploaded first.
+    async fn confirm_local_records(&self, start: Offset) -> Result<(), StepError> {
+        let range = self.partition.lock().remote_range();
+        let from = range.local_start.max(start);
+        let to = self.tiering.metadata.read().catalog.log(self.partition.key()).copied_end(range.history(), from);
+        self.tiering.confirm_copies(&remote_name(self.partition), range.history(), from..to).await
+    }
+
+    /// Returns the state after a segment that is part of the leader's log and reaches its disk.
+    async fn choose_part(&self, start: Offset, local_start: Offset, target: Offset) -> Result<RemotePart, StepError> {
         let candidates: Vec<RemoteSegment> = {
             let state = self.tiering.metadata.read();
             let remote = state.log(self.partition.key());
@@ -93,15 +117,20 @@ impl Follower<'_> {
             remote.follower_starts(local_start, target).into_iter().cloned().collect()
         };
         let mut known = (LeaderEpoch::NONE, Offset::NONE);
+        let mut failure =
+            StepError::Other(format!("no remote segment of the leader's log reaches offset {local_start}"));
         for segment in candidates {
             if known.0 != segment.last_epoch() {
                 known = (segment.last_epoch(), self.end_of_epoch(segment.last_epoch()).await?);
             }
             if known.1 >= segment.end {
-                return Ok(segment);
+                match self.load(&segment, start).await {
+                    Err(StepError::Object(error)) if error.is_missing() => failure = error.into(),
+                    result => return result,
+                }
             }
         }
-        Err(StepError::Other(format!("no remote segment of the leader's log reaches offset {local_start}")))
+        Err(failure)
     }
 
     async fn load(&self, segment: &RemoteSegment, start: Offset) -> Result<RemotePart, StepError> {
@@ -126,18 +155,6 @@ impl Follower<'_> {
         let producers = ProducerStates::from_snapshot(&snapshot, TimestampMs::now(), expiration_ms);
         let producers = producers.map_err(|error| damaged(format!("producer snapshot: {error}")))?;
         Ok(RemotePart { start, end: segment.end, epochs, producers })
-    }
-
-    async fn list_offset(&self, timestamp: i64) -> Result<Offset, StepError> {
-        let name = self.partition.name();
-        let query =
-            ListOffsetsPartition { partition_index: name.partition, current_leader_epoch: self.epoch.get(), timestamp };
-        let topics = vec![ListOffsetsTopic { name: name.topic.as_str().to_owned(), partitions: vec![query] }];
-        let request = ListOffsetsRequest { replica_id: self.broker.id.get(), topics, ..Default::default() };
-        let response = self.broker.peers.send(self.leader, &request).await?;
-        let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-        let found = found.ok_or(StepError::Code(ErrorCode::UnknownServerError))?;
-        check(found.error_code).map(|()| Offset(found.offset))
     }
 
     /// Returns where an epoch ends in the leader's log, or -1 if the log does not have it.

@@ -27,6 +27,7 @@ use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsReque
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CREATION_INTERVAL: Duration = Duration::from_secs(2);
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(300);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const FETCH_WAIT_MS: i32 = 500;
 const FETCH_BYTES: i32 = 1 << 20;
 const LATEST: i64 = -1;
@@ -36,7 +37,7 @@ const EARLIEST: i64 = -2;
 #[derive(Debug, Default)]
 pub(super) struct RemoteMetadata {
     state: RwLock<Replayed>,
-    pub(super) advanced: Notify,
+    advanced: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +77,11 @@ impl RemoteMetadata {
         self.state.read()
     }
 
+    /// Records whether a finished copy lacks an object. Returns whether that has changed.
+    pub(super) fn set_missing(&self, key: PartitionKey, id: Uuid, is_missing: bool) -> bool {
+        self.state.write().catalog.set_missing(key, id, is_missing)
+    }
+
     /// Continues from a snapshot or, without one, from the current catalog. Known segments stay even if the topic was
     /// recreated, because their objects do.
     fn attach(&self, topic_id: Uuid, partitions: usize, snapshot: Option<Snapshot>) {
@@ -108,6 +114,35 @@ impl Tiering {
         replica
             .sync(TimestampMs::now(), |_| Ok(()))
             .inspect_err(|error| broker.replicas.handle_log_error(&replica, error))
+    }
+
+    /// Waits until the catalog has all events of a partition that are committed now. Fails while it is loading.
+    pub(super) async fn catch_up(&self, broker: &Broker, key: PartitionKey) -> Result<(), StepError> {
+        let (topic_id, index) = {
+            let state = self.metadata.read();
+            (state.topic_id, state.log(key).and(state.index_of(key)).ok_or(StepError::Superseded)?)
+        };
+        let (leader, _) =
+            broker.leader_hint("", topic_id, index).ok_or(StepError::Code(ErrorCode::LeaderNotAvailable))?;
+        // The connection of the reader is busy with a fetch that waits for records.
+        let response =
+            broker.peers.send_keyed(leader, (METADATA_TOPIC, index), &offsets_request(&[index], LATEST)).await?;
+        let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        let found = found.ok_or(StepError::Code(ErrorCode::UnknownServerError))?;
+        check(found.error_code)?;
+        let reached = tokio::time::timeout(CATCH_UP_TIMEOUT, self.reach(index, Offset(found.offset))).await;
+        reached.map_err(|_| StepError::Other(format!("cannot read {METADATA_TOPIC}-{index} to its end: timed out")))
+    }
+
+    /// Waits until the catalog has the events below `end` of a partition of the metadata topic.
+    pub(super) async fn reach(&self, index: PartitionId, end: Offset) {
+        loop {
+            let advanced = self.metadata.advanced.notified();
+            if self.metadata.read().positions.get(index as usize).is_some_and(|next| *next >= end) {
+                return;
+            }
+            advanced.await;
+        }
     }
 
     pub(super) async fn follow_metadata(self: Arc<Self>) {
@@ -230,11 +265,7 @@ impl Reader<'_> {
         if partitions.is_empty() {
             return Ok(Vec::new());
         }
-        let query =
-            |index: &PartitionId| ListOffsetsPartition { partition_index: *index, timestamp, ..Default::default() };
-        let topic =
-            ListOffsetsTopic { name: METADATA_TOPIC.to_owned(), partitions: partitions.iter().map(query).collect() };
-        let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
+        let request = offsets_request(partitions, timestamp);
         let response = self.broker.peers.send_keyed(self.leader, METADATA_TOPIC, &request).await?;
         let found = response.topics.into_iter().flat_map(|topic| topic.partitions);
         Ok(found.map(|found| (found.partition_index, check(found.error_code).map(|()| Offset(found.offset)))).collect())
@@ -283,6 +314,13 @@ impl Reader<'_> {
         drop(state);
         metadata.advanced.notify_waiters();
     }
+}
+
+fn offsets_request(partitions: &[PartitionId], timestamp: i64) -> ListOffsetsRequest {
+    let query = |index: &PartitionId| ListOffsetsPartition { partition_index: *index, timestamp, ..Default::default() };
+    let topic =
+        ListOffsetsTopic { name: METADATA_TOPIC.to_owned(), partitions: partitions.iter().map(query).collect() };
+    ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() }
 }
 
 /// Returns the events from `position` on, and the offset after them.

@@ -18,23 +18,26 @@ pub(super) const MIN_FAILURES: u32 = 2;
 pub(super) enum Problem {
     /// The bucket lacks what the cluster's other brokers wrote.
     WrongBucket,
-    /// The leader cannot read a remote segment.
+    /// Requests to the bucket keep failing.
+    Unreachable,
+    /// A replica cannot read a remote segment.
     Unreadable,
-    /// A replica cannot read the copy of a segment that it still has.
-    Unconfirmed,
     /// A deletion keeps failing.
     Overdue,
     /// No log has the segments, and nothing orders their deletion.
     Orphaned,
+    /// The directory of a tiered partition has objects that the catalog does not list.
+    Unrecorded,
 }
 
 impl Problem {
     const fn kind(self) -> &'static str {
         match self {
             Problem::WrongBucket => "bucket-not-shared",
-            Problem::Unreadable | Problem::Unconfirmed => "remote-segment-unreadable",
+            Problem::Unreachable => "bucket-unreachable",
+            Problem::Unreadable => "remote-segment-unreadable",
             Problem::Overdue => "remote-deletion-overdue",
-            Problem::Orphaned => "remote-segments-orphaned",
+            Problem::Orphaned | Problem::Unrecorded => "remote-segments-orphaned",
         }
     }
 }
@@ -63,14 +66,12 @@ impl Notices {
         self.0.lock().get(&(problem, key)).map(|notice| notice.first_offset)
     }
 
-    /// Returns the notices, without those that another one explains.
+    pub(super) fn has(&self, problem: Problem, key: PartitionKey) -> bool {
+        self.0.lock().contains_key(&(problem, key))
+    }
+
     pub(super) fn list(&self) -> Vec<StorageNotice> {
-        let all = self.0.lock();
-        let is_wrong_bucket = all.contains_key(&(Problem::WrongBucket, WHOLE_BROKER));
-        let is_repeated = |problem, key| {
-            problem == Problem::Unconfirmed && (is_wrong_bucket || all.contains_key(&(Problem::Unreadable, key)))
-        };
-        all.iter().filter(|((problem, key), _)| !is_repeated(*problem, *key)).map(|(_, one)| one.clone()).collect()
+        self.0.lock().values().cloned().collect()
     }
 }
 

@@ -30,13 +30,8 @@ impl Tiering {
                 }
                 tokio::time::sleep(BACKOFF).await;
             };
-            loop {
-                let advanced = self.metadata.advanced.notified();
-                if self.metadata.read().positions.get(index as usize).is_some_and(|next| *next > offset) {
-                    return Ok(());
-                }
-                advanced.await;
-            }
+            self.reach(index, offset.next()).await;
+            Ok(())
         };
         let outcome = tokio::time::timeout(TIMEOUT, commit).await;
         let outcome = outcome.unwrap_or_else(|_| Err(last_error.unwrap_or_else(|| "timed out".to_owned())));

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::notices::Problem;
 use super::{Tiering, duration, remote_name};
 use crate::runtime::log_limit::limited;
 use crate::runtime::partition::{Partition, ReadRequest, ReadResult, RemoteRange, run_blocking};
@@ -51,7 +50,7 @@ impl RemoteView for View<'_> {
 
     fn segment_at(&self, offset: Offset) -> Option<(RemoteSegment, Offset)> {
         let state = self.tiering.metadata.read();
-        let piece = state.log(self.name.key())?.contiguous(self.range.history(), offset).next()?;
+        let piece = state.log(self.name.key())?.piece_at(self.range.history(), offset)?;
         Some((piece.segment.clone(), piece.to))
     }
 }
@@ -136,7 +135,7 @@ impl Tiering {
             let range = partition.lock().remote_range();
             let view = View { tiering: self, name: remote_name(partition), range: &range };
             if let Some((segment, _)) = view.segment_at(offset) {
-                self.note_unreadable(Problem::Unreadable, &view.name, &segment, error);
+                self.note_unreadable(&view.name, &segment, error);
             }
         }
         match error {

@@ -8,28 +8,28 @@ use std::time::{Duration, Instant};
 use tracing::info;
 
 use super::notices::{MIN_FAILURES, Problem};
-use super::{StepError, Tiering, TieringMetrics, duration, lost_disk, remote_name, snapshots};
+use super::{StepError, Tiering, TieringMetrics, duration, remote_name, resume, snapshots};
 use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
 use logbus_model::{Offset, TimestampMs, Uuid};
-use logbus_tiering::{Gap, LocalLog, Plan, RemoteLog, RemoteSegment, Rules, plan};
+use logbus_tiering::{Gap, LocalSegment, Plan, Rules, plan};
 
 /// The least time between two rounds, however often one is requested.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after a failure doubles up to this. Each failed copy leaves a record in the metadata topic.
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
-/// Number of copies that are confirmed before the partition is planned again.
-const CONFIRMED_PER_PLAN: usize = 16;
 
-/// The kinds of requests to the bucket. They have separate tasks, so that a slow copy does not delay retention.
+/// The kinds of work that need requests. They have separate tasks, so that a slow copy does not delay retention.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Work {
     Copy,
     Delete,
-    Confirm,
+    DeleteLocal,
     Bridge,
+    Resume,
+    Complete,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,29 +42,14 @@ struct TaskState {
 /// What a replica has left to do for a partition.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    tasks: [TaskState; 4],
-    /// Whether the replica serves reads from the bucket.
-    pub(super) serves: bool,
-    /// The copies of local segments that this broker has read from its bucket.
-    pub(super) confirmed: HashSet<Uuid>,
+    tasks: [TaskState; 6],
+    pub(super) is_tiered: bool,
     metrics: TieringMetrics,
     /// The unfinished copies that are due for deletion, and since when.
     pub(super) obsolete_attempts: HashMap<Uuid, Instant>,
 }
 
 impl Progress {
-    /// Keeps the local segments whose copies are not confirmed, and returns the first of those copies.
-    fn keep_unconfirmed(&mut self, plan: &mut Plan, local: &LocalLog, remote: &RemoteLog) -> Vec<RemoteSegment> {
-        let (from, to) = (local.local_start().max(plan.log_start), plan.deletable_end);
-        self.confirmed.retain(|id| remote.get(*id).is_some_and(|segment| segment.end > from));
-        let pieces = remote.contiguous(local.history(), from).take_while(|piece| piece.from < to);
-        let mut unconfirmed = pieces.filter(|piece| !self.confirmed.contains(&piece.segment.id)).peekable();
-        if let Some(first) = unconfirmed.peek() {
-            plan.keep_from(first.from, local);
-        }
-        unconfirmed.take(CONFIRMED_PER_PLAN).map(|piece| piece.segment.clone()).collect()
-    }
-
     pub(super) const fn add_to(&self, total: &mut TieringMetrics) {
         total.copy_lag_bytes += self.metrics.copy_lag_bytes;
         total.copy_lag_segments += self.metrics.copy_lag_segments;
@@ -74,14 +59,20 @@ impl Progress {
     }
 }
 
-/// A plan whose local steps are done.
+/// A plan whose local steps are done, except for local retention.
 pub(super) struct Planned {
     pub(super) rules: Rules,
     pub(super) log: PlannedLog,
     pub(super) plan: Plan,
-    /// The next copies that this broker must find in its bucket before it deletes their local segments.
-    pub(super) unconfirmed: Vec<RemoteSegment>,
     pub(super) gap: Option<Gap>,
+}
+
+impl Planned {
+    /// Returns the local segments that are past local retention. Their copies must be confirmed before they are deleted.
+    pub(super) fn expired(&self) -> impl Iterator<Item = &LocalSegment> {
+        let closed = self.log.local.closed().iter();
+        closed.filter(|segment| self.plan.log_start < segment.end && segment.end <= self.plan.local_start)
+    }
 }
 
 impl Tiering {
@@ -101,22 +92,25 @@ impl Tiering {
             self.metadata.read().catalog.partitions().map(|(name, _)| name.topic_id).collect();
         let (image, mut rules, mut work_due) = (broker.metadata.image(), HashMap::new(), HashMap::new());
         for partition in broker.replicas.all() {
+            if partition.is_resuming() {
+                self.start_task(broker, &partition, Work::Resume);
+            } else if partition.has_left_tiering() {
+                self.start_task(broker, &partition, Work::Complete);
+            }
             let topic_id = partition.topic_id();
             if !broker.replicas.is_tiered(topic_id) && !with_segments.contains(&topic_id) {
                 continue;
             }
             let Some(topic) = image.topic_by_id(topic_id) else { continue };
             let rules = *rules.entry(topic_id).or_insert_with(|| self.rules_of(broker, &image, topic));
-            let Some(Planned { log, plan, unconfirmed, gap, .. }) = self.plan_with(broker, &partition, rules) else {
-                continue;
-            };
-            let (deletes, confirms) = (!plan.delete.is_empty(), !unconfirmed.is_empty());
-            work_due.insert(partition.key(), (log.local.leads.is_some() && rules.is_enabled, deletes, confirms));
+            let Some(planned) = self.plan_with(broker, &partition, rules) else { continue };
+            let (leads, deletes) = (planned.log.local.leads.is_some(), !planned.plan.delete.is_empty());
+            work_due.insert(partition.key(), (leads, deletes));
             for (work, is_due) in [
-                (Work::Copy, !plan.copy.is_empty()),
+                (Work::Copy, !planned.plan.copy.is_empty()),
                 (Work::Delete, deletes),
-                (Work::Confirm, confirms),
-                (Work::Bridge, gap.is_some()),
+                (Work::DeleteLocal, planned.expired().next().is_some()),
+                (Work::Bridge, planned.gap.is_some()),
             ] {
                 if is_due {
                     self.start_task(broker, &partition, work);
@@ -127,12 +121,12 @@ impl Tiering {
             .lock()
             .retain(|key, progress| work_due.contains_key(key) || progress.tasks.iter().any(|task| task.is_running));
         self.notices.retain(|problem, key| {
-            let (serves, deletes, confirms) = work_due.get(&key).copied().unwrap_or_default();
+            let (leads, deletes) = work_due.get(&key).copied().unwrap_or_default();
             match problem {
-                Problem::Unreadable => serves,
-                Problem::Unconfirmed => confirms,
+                Problem::Unreadable => work_due.contains_key(&key) && broker.replicas.is_tiered(key.0),
+                Problem::Unrecorded => leads && broker.replicas.is_tiered(key.0),
                 Problem::Overdue => deletes || image.topic_by_id(key.0).is_none(),
-                Problem::WrongBucket | Problem::Orphaned => true,
+                Problem::WrongBucket | Problem::Unreachable | Problem::Orphaned => true,
             }
         });
     }
@@ -146,21 +140,17 @@ impl Tiering {
 
     fn plan_with(&self, broker: &Broker, partition: &Arc<Partition>, rules: Rules) -> Option<Planned> {
         let attempt = || {
-            self.resume_if_empty(broker, partition)?;
             let now = TimestampMs::now();
             let Some(log) = partition.planned_log(rules.is_enabled, now)? else { return Ok(None) };
             let state = self.metadata.read();
             let remote = state.log(partition.key());
             let mut plan = plan(&rules, &log.local, remote, now);
             let gap =
-                remote.filter(|_| rules.is_enabled).and_then(|remote| lost_disk::gap_of(partition, &log.local, remote));
+                remote.filter(|_| rules.is_enabled).and_then(|remote| resume::gap_of(partition, &log.local, remote));
             let mut all_progress = self.progress.lock();
             let progress = all_progress.entry(partition.key()).or_default();
-            let unconfirmed =
-                remote.map_or_else(Vec::new, |remote| progress.keep_unconfirmed(&mut plan, &log.local, remote));
-            let leads = log.local.leads.is_some();
-            (progress.serves, progress.metrics) = (leads && rules.is_enabled, TieringMetrics::default());
-            if leads {
+            (progress.is_tiered, progress.metrics) = (rules.is_enabled, TieringMetrics::default());
+            if log.local.leads.is_some() {
                 // Without the metadata, no closed segment is known to have a copy.
                 let waiting = if remote.is_some() || !rules.is_enabled { &plan.copy } else { log.local.closed() };
                 progress.metrics = TieringMetrics {
@@ -182,18 +172,18 @@ impl Tiering {
                 limited!(warn, partition = %partition.name(), %error, "copied segments stay on disk");
                 (plan.local_start, plan.deletable_end) = (Offset::ZERO, Offset::ZERO);
             }
-            let Some(deleted) = partition.apply_plan(&log, &plan, now)? else { return Ok(None) };
+            let without_deletions = Plan { local_start: Offset::ZERO, ..plan.clone() };
+            if partition.apply_plan(&log, &without_deletions, now)?.is_none() {
+                return Ok(None);
+            }
             if plan.log_start > start {
                 broker.replicas.note_log_starts([&**partition]);
                 info!(partition = %partition.name(), from = %start, to = %plan.log_start, "advanced the log start offset");
             }
-            for (base, bytes) in deleted {
-                info!(partition = %partition.name(), base_offset = %base, bytes, reason = "local retention", "deleted segment");
-            }
             if rules.is_enabled {
                 crate::runtime::housekeeping::retain(partition, now)?;
             }
-            Ok(Some(Planned { rules, log, plan, unconfirmed, gap }))
+            Ok(Some(Planned { rules, log, plan, gap }))
         };
         attempt().unwrap_or_else(|error| {
             broker.replicas.handle_log_error(partition, &error);
@@ -213,10 +203,16 @@ impl Tiering {
             let result = match work {
                 Work::Copy => tiering.copy_segments(&broker, &partition).await,
                 Work::Delete => tiering.delete_segments(&broker, &partition).await,
-                Work::Confirm => tiering.confirm_copies(&broker, &partition).await,
+                Work::DeleteLocal => tiering.delete_local_segments(&broker, &partition).await,
                 Work::Bridge => tiering.bridge_gap(&broker, &partition).await,
+                Work::Resume => tiering.resume(&broker, &partition).await,
+                Work::Complete => tiering.complete_replica(&broker, &partition).await,
             };
             tiering.end_task(&broker, &partition, work, result);
+            if matches!(work, Work::Resume) {
+                // The leader may have a gap to bridge, or may have been elected again while this task ended.
+                tiering.next_round.notify_one();
+            }
         });
     }
 
@@ -243,7 +239,9 @@ impl Tiering {
         }
         let partition = partition.name();
         match work {
-            Work::Confirm => {
+            // These retry by themselves.
+            Work::Resume | Work::Complete => {}
+            Work::DeleteLocal => {
                 limited!(warn, %partition, failures, %error, "cannot read the copy of a local segment; it stays on disk");
             }
             Work::Bridge => {

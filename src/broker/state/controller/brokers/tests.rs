@@ -202,14 +202,15 @@ fn leader(cluster: &Cluster) -> i32 {
 }
 
 #[test]
-fn the_last_leader_is_elected_after_a_crash_of_all_nodes_in_any_start_order() {
+fn the_last_leader_is_known_after_a_crash_of_all_nodes_in_any_start_order() {
     for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
         let (mut cluster, replicas) = after_a_controller_failover();
         for index in order {
             restart(&mut cluster, replicas[index]);
             assert!([replicas[0], -1].contains(&leader(&cluster)), "{order:?}");
         }
-        assert_eq!(leader(&cluster), replicas[0], "{order:?}");
+        let partition = cluster.image.partition("orders", 0).unwrap();
+        assert_eq!((leader(&cluster), partition.last_known_elr()), (-1, &[BrokerId(replicas[0])][..]), "{order:?}");
     }
 }
 

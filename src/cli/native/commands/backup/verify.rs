@@ -7,7 +7,7 @@ use crate::output::Output;
 use crate::progress::PercentBar;
 use crate::{display, note};
 use logbus_model::plural;
-use logbus_transfer::backup::Backup;
+use logbus_transfer::backup::{Backup, store_outage};
 
 /// Check that a backup is intact and complete
 #[derive(Debug, clap::Args)]
@@ -17,7 +17,8 @@ Examples:
   gunzip < clicks.backup.gz | logbus backup verify -
 
 The exit code is 1 if the backup is damaged, 3 if its store is unreachable,
-and 5 if its last run or the backup of a topic did not finish.")]
+4 if it was pruned meanwhile, and 5 if its last run or the backup of a topic
+did not finish.")]
 pub struct Args {
     #[command(flatten)]
     source: Source,
@@ -29,7 +30,10 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let backup = self.source.open(Backup::open_unchecked, None)?;
         let bar = PercentBar::new("verifying");
-        backup.verify(&mut |done, total| bar.show(done, total)).map_err(failure)?;
+        backup.verify(&mut |done, total| bar.show(done, total)).map_err(|error| {
+            let is_outdated = store_outage(&error).is_none() && backup.was_pruned();
+            if is_outdated { failure(error).with_exit(Exit::Partly) } else { failure(error) }
+        })?;
         drop(bar);
         let summary = Summary::of(backup.manifest());
         self.output.show_pages(

@@ -1,5 +1,6 @@
 //! `logbus storage set-aside`.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -9,7 +10,7 @@ use crate::output::{Listing, print_out};
 use crate::table::Table;
 use crate::{confirm, display, watch};
 use logbus_log::files::META_PROPERTIES_FILE;
-use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, TimestampMs, format, plural};
+use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, TimestampMs, TopicPartition, format, plural};
 use logbus_removal::{DiskUsage, Order};
 use logbus_set_aside::{Entry, Error, Restored, list, preview_restore, restore};
 
@@ -23,7 +24,7 @@ pub struct Args {
     /// Log directories; with --restore, give all directories of the node
     #[arg(value_name = "DIR", default_value = "./logbus-data")]
     dirs: Vec<PathBuf>,
-    /// Put these records back on a stopped node, and set aside what is in their way
+    /// Put these records back on a stopped node that has the partition's only replica, and set aside what is in their way
     #[arg(long, value_name = "ID", group = "change", conflicts_with = watch::OPTION)]
     restore: Option<String>,
     /// Delete these records, and end the report of their loss; the broker may be running
@@ -238,7 +239,10 @@ impl Args {
         if *replaced_bytes > 0 && is_nearly_full {
             note!("warning: the disk is so full that the broker will delete what is set aside");
         }
-        note!("{NEXT_START}");
+        let source = if self.dry_run { &entry.path } else { path };
+        // A whole replica also has the records that its leader has kept.
+        let first = entry.lost().filter(|_| entry.is_replica).map_or(offsets.start, |lost| lost.first);
+        note!("{}", next_steps(partition, source, first..offsets.end));
         if self.dry_run {
             return Ok(());
         }
@@ -259,14 +263,28 @@ fn describe(entries: &[&Entry]) -> String {
     }
 }
 
-const NEXT_START: &str = "
-The records stay only if this broker leads the partition after its next start:
-  - A follower truncates to its leader, and sets them aside again.
-  - A replica that is not assigned to this broker is set aside again.
-  - An old copy of a compacted topic can bring back deleted keys.
-To keep them, stop the other replicas and start this broker first. If it is not
-elected, run `logbus partitions elect TOPIC:PARTITION --unclean`, which drops
-what only the others have. To only read them, use `logbus dump-log`.";
+/// Explains when restored records stay, and how to write them back otherwise. The log directories do not show whether
+/// the partition has other replicas.
+fn next_steps(partition: &TopicPartition, source: &Path, offsets: Range<i64>) -> String {
+    let dump = SuggestedCommand::new("dump-log")
+        .arg(source.display())
+        .flag("-p -o json")
+        .option("--from-offset", offsets.start)
+        .option("--to-offset", offsets.end - 1);
+    let produce = SuggestedCommand::new("produce")
+        .arg(&partition.topic)
+        .option("--partition", partition.partition)
+        .flag("--input-format json -f rescue.jsonl");
+    format!(
+        "
+Restored records stay only if this broker has the only replica of {partition}.
+Otherwise it sets them aside again when it starts. In that case, save the offsets
+that the leader lacks before you start it, and write them back with new offsets:
+  {dump} > rescue.jsonl
+  {produce}
+In a compacted topic, old records can overwrite newer values or bring back deleted keys."
+    )
+}
 
 fn check_is_log_dir(dir: &Path) -> Result<(), CliError> {
     let problem = match dir.join(META_PROPERTIES_FILE).try_exists() {

@@ -221,6 +221,7 @@ fn a_reader_tells_a_pruned_file_from_a_lost_one() {
         let outdated = Backup::open_at(&location).unwrap();
         prune_before(&location, 50, true).unwrap();
         assert!(error(&outdated).ends_with("00000000.records was pruned while the backup was being read"));
+        assert!(outdated.was_pruned() && !Backup::open_unchecked(&location).unwrap().was_pruned());
 
         let current = Backup::open_at(&location).unwrap();
         let (lost, _) = current.manifest().named_files().last().unwrap();

@@ -1,0 +1,146 @@
+//! When a partition without a leader gets one, and which.
+
+use super::is_known_complete;
+use super::logs::most_complete;
+use crate::controller::edits::TopicEdits;
+use crate::controller::elections::{Election, PartitionEdit};
+use crate::metadata::{PartitionImage, TopicImage};
+use logbus_model::{BrokerId, PartitionId, TimestampMs};
+use logbus_wire::messages::describe_recoveries::{self, ReplicaRecovery};
+use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
+use logbus_wire::records::metadata::PartitionChangeRecord;
+
+/// What the controller knows about a replica.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Replica<'a> {
+    /// Its broker is unregistered, or its log cannot be read.
+    Offline,
+    /// Its broker is fenced.
+    Down,
+    /// Its broker is fenced, but in contact with the controller.
+    Starting,
+    /// Its broker is active, and has not reported the log yet.
+    Recovering,
+    /// Its broker is active, and runs a release that does not report logs.
+    CannotReport,
+    /// Its broker is active, and has reported the log.
+    Reported(&'a ReplicaLogInfo),
+}
+
+impl<'a> Replica<'a> {
+    const fn log(self) -> Option<&'a ReplicaLogInfo> {
+        match self {
+            Replica::Reported(log) => Some(log),
+            _ => None,
+        }
+    }
+
+    const fn has_responded(self) -> bool {
+        matches!(self, Replica::CannotReport | Replica::Reported(_))
+    }
+
+    const fn may_still_respond(self) -> bool {
+        matches!(self, Replica::Down | Replica::Starting | Replica::Recovering)
+    }
+}
+
+/// A partition without a leader.
+pub(super) struct PartitionRecovery<'a> {
+    pub(super) topic: &'a TopicImage,
+    pub(super) index: PartitionId,
+    pub(super) partition: &'a PartitionImage,
+    /// In the order of the assignment.
+    pub(super) replicas: Vec<(BrokerId, Replica<'a>)>,
+    /// When the last of the running replicas returned, or saw the partition lose its leader.
+    pub(super) last_return: Option<TimestampMs>,
+}
+
+impl PartitionRecovery<'_> {
+    /// Returns whether any replica meets a condition.
+    pub(super) fn has(&self, condition: impl Fn(Replica<'_>) -> bool) -> bool {
+        self.replicas.iter().any(|(_, replica)| condition(*replica))
+    }
+
+    /// Returns the time until the controller elects a leader by itself, or `None` if it does not.
+    ///
+    /// With `unclean.leader.election.enable`, it waits only for running brokers (the KIP's strategy Aggressive).
+    /// Otherwise it waits without a limit for the ISR, the ELR and the last known leader, and for a limited time for the
+    /// other replicas (Balanced).
+    pub(super) fn remaining_ms(&self, edits: &TopicEdits, timeout_ms: i64, now: TimestampMs) -> Option<i64> {
+        let is_aggressive = edits.allows_unclean();
+        let may_elect =
+            if is_aggressive { self.has(|replica| replica.has_responded()) } else { self.is_left_to_last_leader() };
+        if !may_elect {
+            return None;
+        }
+        let awaits_fenced_brokers = !is_aggressive && self.can_compare_logs();
+        let is_awaited = |replica: Replica<'_>| match replica {
+            Replica::Down => awaits_fenced_brokers,
+            other => other.may_still_respond(),
+        };
+        let waited_ms = self.last_return.map_or(0, |since| now - since);
+        Some(if self.has(is_awaited) { (timeout_ms - waited_ms).max(0) } else { 0 })
+    }
+
+    /// Returns the record that elects the most complete of the replicas that have reported. Without reports to compare,
+    /// Kafka's order applies: the last known leader, and then the assignment.
+    pub(super) fn elect(&self, edits: &TopicEdits) -> Option<PartitionChangeRecord> {
+        let logs = Vec::from_iter(self.replicas.iter().filter_map(|(id, replica)| Some((*id, replica.log()?))));
+        let best = most_complete(&logs, self.last_known_leader()).filter(|_| self.can_compare_logs());
+        let has_responses = self.has(|replica| replica.has_responded());
+        let acceptable = |partition: &PartitionImage, id: BrokerId| match self.replica(id) {
+            Some(Replica::Reported(_)) => best.is_none_or(|best| best == id),
+            Some(Replica::CannotReport) => true,
+            // `PartitionEdit` prefers a replica that is known to be complete.
+            Some(Replica::Recovering) => !has_responses || is_known_complete(partition, id),
+            _ => false,
+        };
+        let edit = PartitionEdit { election: Election::Unclean, ..edits.edit(self.index, self.partition, &acceptable) };
+        edit.record(self.partition.isr.clone()).filter(|record| record.leader >= 0)
+    }
+
+    /// Describes the replicas, and what an election would do now.
+    pub(super) fn describe(
+        &self,
+        edits: &TopicEdits,
+        timeout_ms: i64,
+        now: TimestampMs,
+    ) -> describe_recoveries::PartitionRecovery {
+        let describe = |(id, replica): &(BrokerId, Replica<'_>)| ReplicaRecovery {
+            broker_id: id.get(),
+            is_awaited: replica.may_still_respond(),
+            last_leader_epoch: replica.log().and_then(|log| log.leader_epochs.last()).map_or(-1, |last| last.epoch),
+            log_end_offset: replica.log().map_or(-1, |log| log.log_end_offset),
+        };
+        describe_recoveries::PartitionRecovery {
+            topic: self.topic.name.to_string(),
+            partition: self.index,
+            candidate: self.elect(edits).map_or(-1, |record| record.leader),
+            remaining_ms: self.remaining_ms(edits, timeout_ms, now).unwrap_or(-1),
+            replicas: self.replicas.iter().map(describe).collect(),
+        }
+    }
+
+    /// Returns whether Kafka would elect the last known leader now, although unclean elections are disabled.
+    fn is_left_to_last_leader(&self) -> bool {
+        let last_leader = self.last_known_leader().and_then(|id| self.replica(id));
+        self.partition.isr.is_empty()
+            && self.partition.elr().is_empty()
+            && last_leader.is_some_and(Replica::has_responded)
+    }
+
+    fn can_compare_logs(&self) -> bool {
+        !self.has(|replica| matches!(replica, Replica::CannotReport))
+    }
+
+    fn last_known_leader(&self) -> Option<BrokerId> {
+        match *self.partition.last_known_elr() {
+            [id] => Some(id),
+            _ => None,
+        }
+    }
+
+    fn replica(&self, id: BrokerId) -> Option<Replica<'_>> {
+        self.replicas.iter().find(|(other, _)| *other == id).map(|(_, replica)| *replica)
+    }
+}

@@ -1,0 +1,205 @@
+//! Tests of unclean recovery, on `orders-0` with replicas 1, 2 and 3, which broker 1 has led.
+
+use super::super::testing::*;
+use super::super::{fence_broker, register_broker, unregister_broker};
+use super::*;
+use crate::metadata::RecoveryState;
+use logbus_model::{LeaderEpoch, Offset, Uuid};
+
+const TIMEOUT_MS: i64 = 60_000;
+
+struct Outage {
+    cluster: Cluster,
+    manager: UncleanRecoveryManager,
+    now: TimestampMs,
+    /// The end offset of each running broker's log, or `None` if it cannot report it.
+    running: BTreeMap<i32, Option<i64>>,
+}
+
+impl Outage {
+    /// Returns a cluster in which all brokers were fenced: first 3, and then 2 and 1, which are in the ELR.
+    fn new() -> Outage {
+        let mut cluster = Cluster::with_brokers(3);
+        cluster.create("orders", 1, 3);
+        cluster.set_topic_config("orders", "min.insync.replicas", "2");
+        cluster.apply(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
+            topic_id: cluster.image.topic_id("orders").unwrap(),
+            partition_id: 0,
+            replicas: Some(vec![1, 2, 3]),
+            directories: Some(vec![Uuid(801), Uuid(802), Uuid(803)]),
+            leader: 1,
+            ..PartitionChangeRecord::default()
+        })]);
+        for id in [3, 2, 1] {
+            let records = fence_broker(&cluster.ctx(), BrokerId(id)).records;
+            cluster.apply(&records);
+        }
+        let manager = UncleanRecoveryManager::new(TIMEOUT_MS);
+        Outage { cluster, manager, now: TimestampMs(0), running: BTreeMap::new() }
+    }
+
+    fn allow_unclean_elections(&mut self) {
+        self.cluster.set_topic_config("orders", "unclean.leader.election.enable", "true");
+    }
+
+    fn register(&mut self, id: i32) {
+        let request = registration(id, 9_000 + id as u128);
+        let next = self.cluster.next_offset();
+        let cluster = &mut self.cluster;
+        let decision = register_broker(&cluster.ctx(), &cluster.sessions, CLUSTER, &request, next, self.now).unwrap();
+        cluster.commit(&decision.records);
+        cluster.sessions.touch(BrokerId(id), true, Offset::NONE, self.now);
+    }
+
+    /// Starts a broker after an unclean shutdown, and returns the leader.
+    fn start(&mut self, id: i32, end: Option<i64>) -> i32 {
+        self.register(id);
+        self.running.insert(id, end);
+        self.pass(0)
+    }
+
+    fn log(&self, end: i64) -> ReplicaLogInfo {
+        ReplicaLogInfo {
+            topic_id: self.cluster.image.topic_id("orders").unwrap(),
+            partition_epoch: self.partition().partition_epoch,
+            ..log_info(Offset(end), &[(LeaderEpoch(0), Offset(0))])
+        }
+    }
+
+    fn heartbeat(&mut self, id: i32, logs: Option<Vec<ReplicaLogInfo>>) {
+        let epoch = self.cluster.image.broker(BrokerId(id)).unwrap().epoch;
+        self.manager.report(&self.cluster.image, BrokerId(id), epoch, logs, self.now);
+        self.cluster.unfence(id);
+        let records = self.manager.recover(&self.cluster.ctx(), &self.cluster.sessions, self.now);
+        self.cluster.apply(&records);
+    }
+
+    /// Lets time pass, sends a heartbeat of each running broker, and returns the leader.
+    fn pass(&mut self, ms: i64) -> i32 {
+        self.now = self.now + ms;
+        for (id, end) in self.running.clone() {
+            self.heartbeat(id, end.map(|end| vec![self.log(end)]));
+        }
+        self.partition().leader.get()
+    }
+
+    fn request_election(&mut self) -> i32 {
+        let request = ElectLeadersRequest { election_type: 1, topic_partitions: None, ..Default::default() };
+        let records = self.manager.elect_leaders(&self.cluster.ctx(), &request).unwrap().records;
+        self.cluster.apply(&records);
+        self.partition().leader.get()
+    }
+
+    fn partition(&self) -> &PartitionImage {
+        self.cluster.image.partition("orders", 0).unwrap()
+    }
+}
+
+#[test]
+fn the_longest_replica_leads_in_any_start_order() {
+    for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
+        for longest in 1..=3 {
+            let mut outage = Outage::new();
+            let leaders = order.map(|id| outage.start(id, Some(if id == longest { 300 } else { 100 })));
+            assert_eq!(leaders, [-1, -1, longest], "{order:?}");
+            assert_eq!(outage.partition().isr.as_slice(), [BrokerId(longest)]);
+            assert_eq!(outage.partition().recovery, RecoveryState::Recovering);
+        }
+    }
+}
+
+#[test]
+fn a_replica_outside_the_elr_is_awaited_until_the_timeout() {
+    let mut outage = Outage::new();
+    outage.start(1, Some(100));
+    outage.start(2, Some(200));
+    assert_eq!([outage.pass(TIMEOUT_MS - 1), outage.pass(1)], [-1, 2]);
+}
+
+#[test]
+fn an_unregistered_broker_is_not_awaited() {
+    let mut outage = Outage::new();
+    let records = unregister_broker(&outage.cluster.ctx(), BrokerId(3)).unwrap().records;
+    outage.cluster.apply(&records);
+    assert_eq!([outage.start(1, Some(100)), outage.start(2, Some(200))], [-1, 2]);
+}
+
+#[test]
+fn an_eligible_replica_is_awaited_until_an_election_is_requested() {
+    let mut outage = Outage::new();
+    outage.start(1, Some(100));
+    outage.start(3, Some(200));
+    assert_eq!(outage.pass(10 * TIMEOUT_MS), -1);
+    let described = outage.manager.describe(&outage.cluster.ctx(), outage.now);
+    let replicas = Vec::from_iter(described[0].replicas.iter().map(|each| (each.is_awaited, each.log_end_offset)));
+    assert_eq!((described[0].candidate, described[0].remaining_ms), (3, -1));
+    assert_eq!(replicas, [(false, 100), (true, -1), (false, 200)]);
+    assert_eq!(outage.request_election(), 3);
+}
+
+#[test]
+fn a_replica_that_returns_after_a_long_wait_has_time_to_recover_its_log() {
+    let mut outage = Outage::new();
+    outage.start(1, Some(100));
+    outage.start(3, Some(100));
+    outage.pass(10 * TIMEOUT_MS);
+    outage.register(2);
+    assert_eq!(outage.pass(0), -1);
+    let recovering = ReplicaLogInfo { error_code: ErrorCode::ReplicaNotAvailable.code(), ..outage.log(0) };
+    outage.heartbeat(2, Some(vec![recovering]));
+    assert!(outage.manager.expects_reports(&outage.cluster.image));
+    assert_eq!(outage.pass(TIMEOUT_MS - 1), -1);
+    outage.running.insert(2, Some(300));
+    assert_eq!(outage.pass(0), 2);
+}
+
+#[test]
+fn no_other_replica_leads_without_consent_if_the_last_leader_has_lost_its_log() {
+    let mut outage = Outage::new();
+    outage.start(2, Some(100));
+    outage.start(3, Some(200));
+    outage.register(1);
+    let offline = ReplicaLogInfo { error_code: ErrorCode::KafkaStorageError.code(), ..outage.log(0) };
+    outage.heartbeat(1, Some(vec![offline]));
+    assert_eq!([outage.pass(0), outage.pass(10 * TIMEOUT_MS)], [-1, -1]);
+    assert_eq!(outage.request_election(), 3);
+}
+
+#[test]
+fn with_unclean_elections_enabled_only_running_brokers_are_awaited() {
+    let mut outage = Outage::new();
+    outage.allow_unclean_elections();
+    outage.register(3);
+    assert_eq!(outage.start(2, Some(100)), -1, "broker 3 is starting");
+    outage.running.insert(3, Some(200));
+    assert_eq!(outage.pass(0), 3);
+}
+
+#[test]
+fn enabling_unclean_elections_takes_effect_with_the_next_heartbeat() {
+    for end in [Some(100), None] {
+        let mut outage = Outage::new();
+        assert_eq!(outage.start(3, end), -1);
+        outage.allow_unclean_elections();
+        assert_eq!(outage.pass(0), 3);
+    }
+}
+
+#[test]
+fn the_last_leader_is_elected_at_once_if_a_broker_cannot_report_its_log() {
+    for ends in [[None, Some(300)], [Some(100), None]] {
+        let mut outage = Outage::new();
+        assert_eq!([outage.start(2, ends[1]), outage.start(1, ends[0])], [-1, 1]);
+    }
+}
+
+#[test]
+fn a_report_from_an_earlier_partition_epoch_does_not_count() {
+    let mut outage = Outage::new();
+    let stale = outage.log(900);
+    outage.start(1, Some(100));
+    outage.start(2, Some(200));
+    outage.register(3);
+    outage.heartbeat(3, Some(vec![stale]));
+    assert_eq!([outage.pass(0), outage.request_election()], [-1, 2]);
+}

@@ -1,0 +1,83 @@
+//! Offline partitions that have a running replica, and whose controller waits for others that may have more records.
+
+use super::checks::{MAX_NAMED, id_list};
+use super::{Check, CheckId, Facts, Level, Unit};
+use crate::recoveries;
+use logbus_client::Cluster;
+use logbus_model::{CollectRows as _, SuggestedCommand, format};
+use logbus_wire::messages::describe_recoveries::PartitionRecovery;
+
+/// Returns a failed check while the controller waits. The offline partitions fail their own check in any case, so a
+/// failed request adds nothing.
+pub(super) async fn check(cluster: &Cluster, facts: &Facts) -> Option<Check> {
+    if facts.offline.is_empty() || !facts.evidence.has_controller() {
+        return None;
+    }
+    evaluate(&recoveries::describe(cluster).await.ok()??)
+}
+
+fn evaluate(recoveries: &[PartitionRecovery]) -> Option<Check> {
+    let is_waiting = |recovery: &&PartitionRecovery| {
+        recovery.candidate >= 0 && recovery.replicas.iter().any(|replica| replica.is_awaited)
+    };
+    let waiting = Vec::from_iter(recoveries.iter().filter(is_waiting));
+    let replicas = waiting.iter().flat_map(|recovery| &recovery.replicas);
+    let awaited = replicas.filter(|replica| replica.is_awaited).map(|replica| replica.broker_id).to_set();
+    let brokers = match awaited.len() {
+        0 => return None,
+        1 => format!("broker {}", id_list(&awaited)),
+        _ => format!("brokers {}", id_list(&awaited)),
+    };
+    let is_limited = waiting.iter().all(|recovery| recovery.remaining_ms >= 0);
+    let limit = match waiting.iter().map(|recovery| recovery.remaining_ms).max() {
+        Some(ms) if is_limited => format!(" up to {}", format::millis(ms)),
+        _ => String::new(),
+    };
+    let command = SuggestedCommand::new("partitions elect");
+    let command = if waiting.len() > MAX_NAMED {
+        command.flag("--all")
+    } else {
+        waiting
+            .iter()
+            .fold(command, |command, recovery| command.arg(format!("{}:{}", recovery.topic, recovery.partition)))
+    };
+    Some(Check {
+        check: CheckId::UncleanRecovery.title(),
+        level: Level::Fail,
+        value: Some(waiting.len() as f64),
+        limit: 0.0,
+        unit: Unit::Count,
+        detail: format!(
+            "the controller waits{limit} for {brokers}, which may have more records; an unclean election would end \
+             the wait and lose them"
+        ),
+        next: Some(command.flag("--unclean --dry-run").into()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_wire::messages::describe_recoveries::ReplicaRecovery;
+
+    fn awaiting(broker_id: i32, candidate: i32, remaining_ms: i64) -> PartitionRecovery {
+        let replicas = vec![ReplicaRecovery { broker_id, is_awaited: true, ..ReplicaRecovery::default() }];
+        PartitionRecovery { topic: "t".to_owned(), partition: 0, candidate, remaining_ms, replicas }
+    }
+
+    #[test]
+    fn a_partition_without_a_running_replica_gets_no_advice() {
+        assert!(evaluate(&[awaiting(3, -1, -1)]).is_none());
+    }
+
+    #[test]
+    fn the_check_names_the_awaited_brokers_and_a_limit_only_if_every_wait_has_one() {
+        let limited = evaluate(&[awaiting(3, 1, 20_000)]).unwrap();
+        assert!(
+            limited.detail.starts_with(&format!("the controller waits up to {} for broker 3,", format::millis(20_000)))
+        );
+        assert_eq!(limited.next.as_deref(), Some("logbus partitions elect t:0 --unclean --dry-run"));
+        let unlimited = evaluate(&[awaiting(3, 1, 20_000), awaiting(2, 1, -1)]).unwrap();
+        assert!(unlimited.detail.starts_with("the controller waits for brokers 2"), "{}", unlimited.detail);
+    }
+}
