@@ -13,23 +13,18 @@ use super::in_sync;
 use super::log_dirs::{self, LogDirDescription};
 use super::quorum::{self, Quorum};
 use super::reassign::requests::moving;
+use super::replica_offsets::ReplicaOffsets;
 use super::topics::{self, DescribedTopic};
 use crate::Result;
-use logbus_client::{At, Cluster, Target, Topics};
+use logbus_client::{Cluster, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
-use logbus_tasks::JoinSet;
-use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 pub use crate::compat::isr::*;
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
-/// The replica ID that may request offsets from a follower (`ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
-const DEBUGGING_REPLICA: i32 = -2;
 /// Timeout for DescribeQuorum, which gives the time of each broker's last fetch.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
-/// The ListOffsets timestamp for the log end offset.
-const LATEST: i64 = -1;
 
 /// A replica that is not in sync.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -166,18 +161,15 @@ async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOf
         found.iter().flat_map(|f| f.leader.into_iter().chain([f.replica])).filter(|id| live.contains(id)).to_set();
     let involved: Vec<i32> = involved.into_iter().collect();
     let sizes = log_dirs::describe(cluster, &involved).await;
-    let mut requests = JoinSet::new();
-    for &broker in &involved {
-        let on_broker = |f: &&OutOfSync| f.leader == Some(broker) || f.replica == broker;
-        let wanted: BTreeSet<At> = found.iter().filter(on_broker).map(|f| (f.topic.clone(), f.partition)).to_set();
-        let cluster = cluster.clone();
-        requests.spawn(async move { (broker, log_ends(&cluster, broker, &wanted).await) });
-    }
-    let ends: BTreeMap<i32, BTreeMap<At, i64>> = requests.join_all().await.into_iter().to_map();
+    let replicas = found.iter().flat_map(|f| {
+        let brokers = f.leader.into_iter().chain([f.replica]).filter(|id| live.contains(id));
+        brokers.map(|id| (id, (f.topic.clone(), f.partition)))
+    });
+    let ends = ReplicaOffsets::read(cluster, replicas.collect(), OffsetAt::Latest).await;
     for f in found {
         let Some(leader) = f.leader else { continue };
         let at = (f.topic.clone(), f.partition);
-        let end = |broker: i32| ends.get(&broker).and_then(|ends| ends.get(&at)).copied();
+        let end = |broker: i32| ends.get(broker, &at);
         f.behind_records = end(leader).zip(end(f.replica)).map(|(ahead, behind)| (ahead - behind).max(0));
         let size = |broker: i32| {
             let dirs = sizes.get(&broker)?.as_ref().ok()?;
@@ -197,32 +189,6 @@ fn contains_replica(dir: &LogDirDescription, topic: &str, partition: i32) -> boo
 fn replica_size(dirs: &[LogDirDescription], topic: &str, partition: i32) -> Option<i64> {
     let mut replicas = dirs.iter().flat_map(|dir| &dir.replicas);
     replicas.find(|r| !r.is_future && r.partition == partition && r.topic == topic).map(|r| r.size)
-}
-
-/// Returns the log end offsets of one broker's replicas, including followers. Omits those that the broker does not
-/// report.
-async fn log_ends(cluster: &Cluster, broker: i32, partitions: &BTreeSet<At>) -> BTreeMap<At, i64> {
-    let mut by_topic: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for (topic, partition) in partitions {
-        let wanted = ListOffsetsPartition { partition_index: *partition, timestamp: LATEST, current_leader_epoch: -1 };
-        by_topic.entry(topic.as_str()).or_default().push(wanted);
-    }
-    let topic =
-        |(name, partitions): (&str, Vec<ListOffsetsPartition>)| ListOffsetsTopic { name: name.to_owned(), partitions };
-    let request = ListOffsetsRequest {
-        replica_id: DEBUGGING_REPLICA,
-        topics: by_topic.into_iter().map(topic).collect(),
-        ..Default::default()
-    };
-    let Ok(connection) = cluster.connection(Target::Broker(broker)).await else { return BTreeMap::new() };
-    let Ok(response) = connection.send(&request).await else { return BTreeMap::new() };
-    let mut ends = BTreeMap::new();
-    for topic in response.topics {
-        for p in topic.partitions.into_iter().filter(|p| p.error_code == 0 && p.offset >= 0) {
-            ends.insert((topic.name.clone(), p.partition_index), p.offset);
-        }
-    }
-    ends
 }
 
 #[cfg(test)]

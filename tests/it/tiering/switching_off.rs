@@ -69,6 +69,14 @@ fn the_preview_counts_the_records_that_are_only_in_the_bucket() {
 }
 
 #[test]
+fn the_preview_counts_the_records_that_a_follower_lacks() {
+    let result = with_short_follower().run(&format!("{SWITCH_OFF} --dry-run"));
+    let preview = result.out + &result.err;
+    assert!(preview.contains("t: up to 20 records on the leaders' disks"), "{preview}");
+    assert!(!preview.contains("deletes no records"), "{preview}");
+}
+
+#[test]
 fn the_objects_of_a_partition_that_was_offline_are_deleted_although_the_config_is_unset_again() {
     let mut tiered = Tiered::start(3, "");
     tiered.cluster.tool("topics create __remote_log_metadata --assignment 0");

@@ -2,6 +2,7 @@
 //! values that a topic cannot meet. Uses only requests that every Kafka cluster serves.
 
 mod one_topic;
+mod tiering_off;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -144,7 +145,7 @@ pub async fn preview(cluster: &Cluster, proposed: &[Proposal]) -> Result<Impact>
     {
         impact.uncounted.push(format!("cannot count the records: {error}"));
     }
-    Box::pin(count_remote_records(cluster, &mut impact)).await;
+    Box::pin(tiering_off::count_remote_records(cluster, &mut impact)).await;
     Ok(impact)
 }
 
@@ -173,37 +174,6 @@ fn uncountable_removal(change: &ValueChange) -> Option<String> {
             Some(format!("{}: if it is tiered, its remote records are deleted", change.resource.name))
         }
         _ => None,
-    }
-}
-
-/// Counts the records that are deleted because tiered storage is switched off.
-async fn count_remote_records(cluster: &Cluster, impact: &mut Impact) {
-    let is =
-        |value: &Option<Effective>, flag| value.as_ref().is_some_and(|one| one.value.trim().eq_ignore_ascii_case(flag));
-    let switches_off = |change: &&ValueChange| {
-        change.name == "remote.storage.enable" && is(&change.old, "true") && is(&change.new, "false")
-    };
-    let names: Vec<String> =
-        impact.values.iter().filter(switches_off).map(|change| change.resource.name.clone()).collect();
-    if names.is_empty() {
-        return;
-    }
-    let mut exposed = Vec::new();
-    if let Ok(metadata) = cluster.metadata(Topics::Named(&names)).await {
-        let partitions = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index)));
-        exposed.extend(partitions.map(|at| (at, Cause::RemoteStorageDisabled)));
-    }
-    let has_counts = count(cluster, &exposed, &[], impact).await.is_ok();
-    for name in names {
-        if !has_counts || !exposed.iter().any(|((topic, _), _)| *topic == name) {
-            impact
-                .uncounted
-                .push(format!("{name}: the records that are only in remote storage, which cannot be counted now"));
-        } else if !impact.at_risk.iter().any(|risk| risk.topic == name && risk.cause == Cause::RemoteStorageDisabled) {
-            impact.notes.push(format!(
-                "{name}: switching tiered storage off deletes no records; the leaders have all of them on disk"
-            ));
-        }
     }
 }
 

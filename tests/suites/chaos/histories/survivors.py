@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -10,7 +11,7 @@ from tests.suites.chaos.segments import Batch, CorruptBatch, Record, batches, co
 
 from .oracle import Expected
 from .servers import Server
-from .world import World, data, disks_with
+from .world import REMOTE_METADATA, World, data, disks_with
 
 
 def _intact_batches(paths: Iterable[Path]) -> Iterator[Batch]:
@@ -31,10 +32,21 @@ def on_disk(node: Server, partition: Expected) -> list[Batch]:
     return list(_intact_batches(segment_paths(node, partition)))
 
 
+def _recorded(world: World, segments: list[Path]) -> list[Path]:
+    """Returns the uploads whose end is recorded. The manual states that the others are no copies."""
+    metadata = world.internal.get(REMOTE_METADATA)
+    if metadata is None or world.options.on_kafka:
+        return segments
+    logs = [b"".join(batch.body for batch in on_disk(node, metadata)) for node in world.brokers]
+    # An object's name ends with its segment's ID, which is in the records of the upload's start and end.
+    ids = {path: base64.urlsafe_b64decode(f"{path.stem[-22:]}==") for path in segments}
+    return [path for path in segments if any(log.count(ids[path]) > 1 for log in logs)]
+
+
 def in_bucket(world: World, partition: Expected) -> list[Batch]:
     if partition.is_internal or world.topics[partition.topic].kind != "tiered":
         return []
-    return list(_intact_batches(world.server.uploaded_segments(world.bucket, *partition.key)))
+    return list(_intact_batches(_recorded(world, world.server.uploaded_segments(world.bucket, *partition.key))))
 
 
 def records_of(log: Iterable[Batch]) -> set[Record]:
