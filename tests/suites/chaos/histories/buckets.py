@@ -138,7 +138,7 @@ def lose_bucket(world: World) -> None:
 
 
 def _follow_new_start(world: World, partition: Expected, min_start: int, max_start: int) -> None:
-    """Waits until the log starts on disk. It must keep at least what its leader had there."""
+    """Waits until the log starts on disk. It must keep the records from `max_start` on."""
 
     def new_start() -> int:
         if (start := wire.log_start(world.leader(partition.key), partition.key)) < min_start:
@@ -146,6 +146,16 @@ def _follow_new_start(world: World, partition: Expected, min_start: int, max_sta
         return start
 
     partition.trim(min(world.retry("ListOffsets", new_start), max_start))
+
+
+def _wait_until_complete(world: World, partition: Expected) -> None:
+    def check() -> None:
+        start = wire.log_start(world.leader(partition.key), partition.key)
+        for node in _replicas(world, partition):
+            if (first := survivors.local_start(node, partition)) > start:
+                raise Violation("stuck", f"{partition} starts at {start}, but its replica on {node.id} at {first}")
+
+    world.retry("all replicas are complete", check)
 
 
 def disable_tiering(world: World) -> None:
@@ -156,6 +166,7 @@ def disable_tiering(world: World) -> None:
     topic = world.topics[chosen.topic]
     leaders = {partition: world.node(world.leader(partition.key)) for partition in topic.partitions}
     starts = {p: (_first_local_offset(world, p), survivors.local_start(leader, p)) for p, leader in leaders.items()}
+    latest_starts = {p: max(survivors.local_start(node, p) for node in _replicas(world, p)) for p in leaders}
     followers = [n for n in _replicas(world, chosen) if n not in leaders.values() and world.has_quorum_without(n)]
     absent = world.dice.choice(followers) if followers and world.dice.random() < 0.3 else None
     if absent:
@@ -167,8 +178,17 @@ def disable_tiering(world: World) -> None:
         _follow_new_start(world, partition, min_start, max_start)
     if absent:
         bring_up(world, absent)
-    elif world.dice.random() < 0.6:
+    elif world.dice.random() < 0.3:
         outages.restart(world, leaders[chosen], is_idle=True)
+        # As the manual and the preview say, a follower that is elected this early starts the log at its first segment.
+        for partition, (min_start, _) in starts.items():
+            if leaders[partition] is leaders[chosen]:
+                _follow_new_start(world, partition, min_start, latest_starts[partition])
+    for partition in topic.partitions:
+        _wait_until_complete(world, partition)
+    if world.dice.random() < 0.5:
+        world.settle()
+        outages.restart(world, world.node(world.leader(chosen.key)), is_idle=True)
 
     def check_bucket_is_empty() -> None:
         if any(world.server.uploaded_segments(world.bucket, *partition.key) for partition in topic.partitions):
