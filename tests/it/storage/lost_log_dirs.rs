@@ -173,6 +173,18 @@ fn an_unclean_election_after_the_leaders_disk_was_replaced_is_reported_as_a_loss
 }
 
 #[test]
+fn a_replica_whose_directory_is_missing_reports_what_an_idle_new_leader_lacks() {
+    let mut cluster = stopped_with_a_lagging_follower("--config unclean.leader.election.enable=true");
+    fs::remove_dir_all(cluster.nodes[2].path("data/orders-0")).unwrap();
+    cluster.nodes[1].restart();
+    cluster.wait_for_isr("orders", &[1]);
+    cluster.nodes[2].restart();
+    cluster.wait_for_isr("orders", &[1, 2]);
+    let is_reported = || cluster.nodes[2].log().contains("committed records were lost at offsets 1 to 1");
+    assert!(wait_until(is_reported), "{}", cluster.nodes[2].log());
+}
+
+#[test]
 fn a_leader_that_returns_without_its_disk_reports_an_automatic_unclean_election_once() {
     let mut cluster = stopped_with_a_lagging_follower("--config unclean.leader.election.enable=true");
     cluster.nodes[1].restart();

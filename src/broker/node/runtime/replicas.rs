@@ -247,7 +247,12 @@ impl Replicas {
                 if self.tiering().is_some() && self.is_tiered(topic_id) {
                     existing.prepare_tiered_election(&assignment);
                 }
-                return existing.assign(assignment).unwrap_or_else(|error| self.handle_log_error(&existing, &error));
+                // Until this process has registered, a place in the ISR is that of the previous one.
+                let joins_isr =
+                    assignment.isr.contains(&self.broker_id) && !existing.is_in_isr() && self.dirs.allows_writes();
+                let result = existing.assign(assignment);
+                let result = result.and_then(|()| if joins_isr { existing.settle_as_follower() } else { Ok(()) });
+                return result.unwrap_or_else(|error| self.handle_log_error(&existing, &error));
             }
             warn!(partition = %name, "recreating the replica with an empty log in another directory: its log directory failed and its \
                  records were declared lost");

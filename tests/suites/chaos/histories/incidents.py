@@ -82,6 +82,7 @@ def _shortest_end(world: World, partition: Expected, node: Server) -> int:
 
 def _note_lost_replica(world: World, partition: Expected, node: Server) -> None:
     if _is_served_without(world, partition, node):
+        partition.has_lost_disk = True
         return
     if partition.replicas == [node.id]:
         allow_loss(world, partition, [])
@@ -185,6 +186,9 @@ def converge(world: World) -> None:
     for partition in reversed(world.all_partitions()):
         if partition.at_risk_from is not None and set(partition.replicas) & set(world.healthy()):
             _end_risk(world, partition, partition.at_risk_from)
+        elif partition.has_lost_disk and elect_unclean(world, partition):
+            partition.looks_lost = True
+        partition.has_lost_disk = False
     if world.dead and any(world.dead.id in partition.replicas for partition in world.all_partitions()):
         _replace_dead_broker(world, world.dead)
     for partition in reversed(world.all_partitions()):

@@ -126,6 +126,8 @@ class Expected:
     commits: dict[str, Commits] = field(default_factory=dict)
     # Set while the partition may need an unclean election: the end of the most complete remaining copy.
     at_risk_from: int | None = None
+    # Whether a replica that the cluster did not rely on has lost its disk. After a crash, the controller waits for it.
+    has_lost_disk: bool = False
     flip: Flip | None = None
 
     @property

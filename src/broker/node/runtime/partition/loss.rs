@@ -7,7 +7,7 @@ use tracing::{error, info, warn};
 use super::{Inner, Partition};
 use logbus_log::files::stray_dir_name;
 use logbus_log::{Log, LogError};
-use logbus_model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use logbus_removal::set_aside::{self, Manifest, Offsets};
 use logbus_removal::{Conclusion, Order};
 use logbus_state::divergence::Divergence;
@@ -21,6 +21,16 @@ impl Partition {
             self.note_set_aside(log);
         }
         Ok(())
+    }
+
+    /// Does the same for a follower that has just joined the ISR. If the partition is idle, no fetch response follows.
+    pub(crate) fn settle_as_follower(&self) -> Result<(), LogError> {
+        let inner = &mut *self.inner.lock();
+        let follows = !inner.state.is_leader() && inner.state.assignment().leader != BrokerId::NONE;
+        if !follows || inner.unopened.is_some() || self.is_offline() {
+            return Ok(());
+        }
+        self.settle_missing_records(inner, Conclusion::Missing)
     }
 
     /// Records the holes of a log as lost. Call it if no other replica is in sync.

@@ -13,9 +13,9 @@ use logbus_wire::records::metadata::PartitionChangeRecord;
 /// What the controller knows about a replica.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Replica<'a> {
-    /// Its broker is unregistered, or its log cannot be read.
-    Offline,
-    /// Its broker is fenced.
+    /// Its broker is unregistered, or has reported the replica as lost.
+    Gone,
+    /// Its broker is fenced, or cannot read the log. A disk may return, as a broker may.
     Down,
     /// Its broker is fenced, but in contact with the controller.
     Starting,
@@ -73,9 +73,9 @@ impl PartitionRecovery<'_> {
         if !may_elect {
             return None;
         }
-        let awaits_fenced_brokers = !is_aggressive && self.can_compare_logs();
+        let awaits_down_replicas = !is_aggressive && self.can_compare_logs();
         let is_awaited = |replica: Replica<'_>| match replica {
-            Replica::Down => awaits_fenced_brokers,
+            Replica::Down => awaits_down_replicas,
             other => other.may_still_respond(),
         };
         let waited_ms = self.last_return.map_or(0, |since| now - since);

@@ -117,6 +117,34 @@ fn a_replica_outside_the_elr_is_awaited_until_the_timeout() {
 }
 
 #[test]
+fn a_replica_whose_disk_is_offline_is_awaited_like_a_broker_that_is_down() {
+    for (directory, leader) in [(Uuid(999), -1), (DirectoryId::LOST, 2)] {
+        let mut outage = Outage::new();
+        outage.cluster.apply(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
+            topic_id: outage.cluster.image.topic_id("orders").unwrap(),
+            partition_id: 0,
+            directories: Some(vec![Uuid(801), Uuid(802), directory]),
+            ..PartitionChangeRecord::default()
+        })]);
+        outage.start(3, Some(0));
+        outage.start(1, Some(100));
+        assert_eq!(outage.start(2, Some(200)), leader);
+        assert_eq!(outage.pass(TIMEOUT_MS), 2);
+    }
+}
+
+#[test]
+fn a_log_that_cannot_be_opened_is_awaited_until_the_timeout() {
+    let mut outage = Outage::new();
+    outage.start(1, Some(100));
+    outage.start(2, Some(200));
+    outage.register(3);
+    let offline = ReplicaLogInfo { error_code: ErrorCode::KafkaStorageError.code(), ..outage.log(0) };
+    outage.heartbeat(3, Some(vec![offline]));
+    assert_eq!([outage.pass(TIMEOUT_MS - 1), outage.pass(1)], [-1, 2]);
+}
+
+#[test]
 fn an_unregistered_broker_is_not_awaited() {
     let mut outage = Outage::new();
     let records = unregister_broker(&outage.cluster.ctx(), BrokerId(3)).unwrap().records;
