@@ -89,6 +89,25 @@ fn a_missing_or_damaged_object_is_an_error_that_names_it() {
 }
 
 #[test]
+fn a_damaged_object_is_a_finding_from_a_failed_read_until_it_is_restored() {
+    let (tiered, client) = Tiered::filled();
+    let object = tiered.objects().remove(2);
+    let intact = fs::read(&object).unwrap();
+    let mut damaged = intact.clone();
+    damaged[100] ^= 1;
+    fs::write(&object, damaged).unwrap();
+    assert_eq!(fetch(&client, &fetch_request(&[(0, 10)]))[0].error_code, ErrorCode::CorruptMessage.code());
+    // An audit that has seen the later problem has also checked the earlier one again.
+    tiered.set_bucket_down(true);
+    tiered.wait_for_finding("bucket-unreachable");
+    tiered.set_bucket_down(false);
+    tiered.wait_for_no_finding("bucket-unreachable");
+    assert_eq!(tiered.finding("remote-segment-unreadable").unwrap()["evidence"]["first_offset"], 10);
+    fs::write(&object, intact).unwrap();
+    tiered.wait_for_no_finding("remote-segment-unreadable");
+}
+
+#[test]
 fn a_corrupt_local_segment_is_not_copied() {
     let tiered = Tiered::start(1, "");
     tiered.create("t", "-p 1 -c remote.log.copy.disable=true");

@@ -86,8 +86,6 @@ fn the_objects_of_a_partition_that_was_offline_are_deleted_although_the_config_i
     tiered.cluster.nodes[1].stop();
     tiered.cluster.tool(SWITCH_OFF);
     tiered.cluster.tool("configs unset --topic t remote.log.delete.on.disable --yes");
-    // Each segment has a record for the start and the end of its copy, and then one for the start of its deletion.
-    assert!(wait_until(|| tiered.cluster.client(0).fetch("__remote_log_metadata", 0, 0).high_watermark == 6));
     tiered.cluster.nodes[1].restart();
     assert!(wait_until(|| files(&tiered.bucket()).is_empty()));
 }

@@ -15,7 +15,7 @@ use super::decision::{Context, Decision, Refusal};
 use super::edits::TopicEdits;
 use super::leaders::elect_with;
 use super::sessions::BrokerSessions;
-use crate::metadata::{DirectoryId, MetadataImage, PartitionImage, TopicImage};
+use crate::metadata::{MetadataImage, PartitionImage, TopicImage};
 use crate::replication::ReplicaKey;
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, PartitionId, TimestampMs};
 use logbus_wire::messages::describe_recoveries;
@@ -171,8 +171,8 @@ impl UncleanRecoveryManager {
         let partition: &PartitionImage = topic.partition(index).filter(|p| p.leader == BrokerId::NONE)?;
         let mut recovery = PartitionRecovery { topic, index, partition, replicas: Vec::new(), last_return: None };
         for &id in &partition.replicas {
-            let replica = if image.broker(id).is_none() || partition.directory_of(id) == Some(DirectoryId::LOST) {
-                Replica::Gone
+            let replica = if image.broker(id).is_none() {
+                Replica::Unregistered
             } else if !image.is_replica_online(partition, id) {
                 Replica::Down
             } else if !image.is_active(id) {

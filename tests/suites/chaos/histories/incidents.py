@@ -186,7 +186,7 @@ def converge(world: World) -> None:
     for partition in reversed(world.all_partitions()):
         if partition.at_risk_from is not None and set(partition.replicas) & set(world.healthy()):
             _end_risk(world, partition, partition.at_risk_from)
-        elif partition.has_lost_disk and elect_unclean(world, partition):
+        elif (partition.has_lost_disk or partition.flip) and elect_unclean(world, partition):
             partition.looks_lost = True
         partition.has_lost_disk = False
     if world.dead and any(world.dead.id in partition.replicas for partition in world.all_partitions()):

@@ -125,7 +125,7 @@ impl Tiering {
                 if error.is_outage() {
                     return Err(error);
                 }
-                self.note_unreadable(name, segment, &error);
+                self.note_unreadable(name, segment, segment.start, &error);
             }
         }
         if partition.leader().0 == broker.id {
@@ -174,25 +174,29 @@ impl Tiering {
         let reported = self.notices.first_offset(Problem::Unreadable, name.key());
         let mut suspect = reported.map(|offset| Offset(offset).max(range.start));
         loop {
-            let (missing, segment) = {
+            let (missing, found) = {
                 let state = self.metadata.read();
                 let remote = state.catalog.log(name.key());
                 let missing = remote.missing_offsets(range.history(), range.start).into_iter().next();
                 let offset = missing.as_ref().map(|offsets| offsets.start).or_else(|| suspect.take());
                 let piece = offset.and_then(|offset| remote.piece_at(range.history(), offset));
-                (missing, piece.map(|piece| piece.segment.clone()))
+                (missing, offset.zip(piece.map(|piece| piece.segment.clone())))
             };
-            let Some(segment) = segment else {
+            let Some((offset, segment)) = found else {
                 self.notices.clear(Problem::Unreadable, name.key());
                 return Ok(());
             };
-            match (self.check_copy(name, &segment).await, missing) {
+            let mut checked = self.check_copy(name, &segment).await;
+            if checked.is_ok() && missing.is_none() {
+                checked = self.read_again(name, range, offset).await;
+            }
+            match (checked, missing) {
                 (Ok(()), _) => {}
                 (Err(error), _) if error.is_outage() => return Err(error),
                 // Another copy may have the records.
                 (Err(error), None) if error.is_missing() => {}
                 (Err(error), missing) => {
-                    let offsets = missing.unwrap_or(segment.start..segment.end);
+                    let offsets = missing.unwrap_or(offset..segment.end);
                     let notice = StorageNotice {
                         first_offset: offsets.start.get(),
                         end_offset: offsets.end.get(),
@@ -207,13 +211,19 @@ impl Tiering {
         }
     }
 
-    /// Reports a segment that a request has failed on, unless the store is down or the segment was deleted meanwhile. The
-    /// next audit checks it again.
-    pub(super) fn note_unreadable(&self, name: &RemotePartition, segment: &RemoteSegment, error: &ObjectError) {
+    /// Reports a segment in which a request has failed at `offset`, unless the store is down or the segment was deleted
+    /// meanwhile. The next audit checks it again.
+    pub(super) fn note_unreadable(
+        &self,
+        name: &RemotePartition,
+        segment: &RemoteSegment,
+        offset: Offset,
+        error: &ObjectError,
+    ) {
         let is_live = self.metadata.read().catalog.log(name.key()).get(segment.id) == Some(segment);
         if is_live && !error.is_outage() && !self.notices.has(Problem::Unreadable, name.key()) {
             let notice = notices::about(name, [segment], self.store.url_of(name, segment), error.to_string());
-            self.notices.raise(Problem::Unreadable, name.key(), notice);
+            self.notices.raise(Problem::Unreadable, name.key(), StorageNotice { first_offset: offset.get(), ..notice });
             self.next_audit.notify_one();
         }
     }

@@ -55,7 +55,7 @@ impl Tiering {
                 // Another copy may have the records.
                 Err(error) if error.is_missing() && !was_missing => {}
                 Err(error) => {
-                    self.note_unreadable(name, &segment, &error);
+                    self.note_unreadable(name, &segment, segment.start, &error);
                     return Err(error.into());
                 }
             }

@@ -18,13 +18,13 @@ use super::{StepError, Tiering, duration};
 use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::pending_maintenance::PartitionKey;
-use logbus_model::{BrokerId, Offset, Uuid};
+use logbus_model::{Offset, Uuid};
 use logbus_removal::Order;
 use logbus_tiering::{RemotePartition, RemoteSegment, SegmentState};
 
 /// The longest interval between checks for deleted topics.
 const MAX_INTERVAL: Duration = Duration::from_secs(2);
-/// How long the other brokers leave the marking of segments to the leader of the metadata partition.
+/// How long the other brokers leave the marking of segments to the leader of the partition, or of its metadata.
 const LEADER_TIME: Duration = Duration::from_secs(3);
 /// How long segments may be unmarked before they are reported.
 const ORPHANED_AFTER: Duration = Duration::from_secs(5);
@@ -110,14 +110,13 @@ impl Tiering {
                 self.notices.clear(Problem::Overdue, name.key());
             }
         }
-        // The partition's leader deletes the segments of a topic that exists, but one that is down may never see the order.
-        let leader = topic.and_then(|topic| topic.partition(name.partition)).map(|state| state.leader);
+        // The partition's leader deletes the segments of a topic that exists, but one that was down may never see the order.
         if is_ordered
-            && leader == Some(BrokerId::NONE)
-            && (leads || leftover.since.elapsed() >= LEADER_TIME)
+            && topic.is_some()
+            && leftover.since.elapsed() >= LEADER_TIME
             && let Err(error) = self.mark_switched_off(broker, name).await
         {
-            limited!(warn, partition = %name, %error, "cannot record the deletion of an offline partition's remote segments; retrying");
+            limited!(warn, partition = %name, %error, "cannot record the deletion of the remote segments; retrying");
         }
         let interval = duration(&broker.config, "remote.log.manager.task.interval.ms");
         if is_ordered {

@@ -12,7 +12,7 @@ use crate::runtime::partition::{Partition, ReadRequest, ReadResult, RemoteRange,
 use logbus_bucket::BucketErrorKind;
 use logbus_log::TimestampOffset;
 use logbus_model::{ErrorCode, Offset, TimestampMs};
-use logbus_remote_reader::{Loading, Read, ReadLimits, RemoteError, RemoteView, Stall};
+use logbus_remote_reader::{Loading, Read, ReadLimits, RemoteError, RemoteView, Stall, until_ready};
 use logbus_segment_objects::ObjectError;
 use logbus_state::partition::Isolation;
 use logbus_tiering::{RemotePartition, RemoteSegment};
@@ -116,6 +116,22 @@ impl Tiering {
         Ok(RemoteRead { records: batches.bytes, end: batches.end.max(request.offset), ..read })
     }
 
+    /// Repeats a read that has failed. Only that shows damage inside an object.
+    pub(super) async fn read_again(
+        &self,
+        name: &RemotePartition,
+        range: &RemoteRange,
+        offset: Offset,
+    ) -> Result<(), ObjectError> {
+        let view = View { tiering: self, name: name.clone(), range };
+        let limits =
+            ReadLimits { offset, end: range.local_start, max_bytes: 1, at_least_one: true, lists_aborted: true };
+        match until_ready(|| self.reader.read(&view, limits)).await {
+            Err(RemoteError::Object(error)) => Err(error),
+            Ok(_) | Err(RemoteError::Hole(_)) => Ok(()),
+        }
+    }
+
     /// Logs a failed read, and returns the error for the client, which cannot carry a message.
     fn report(&self, partition: &Partition, offset: Offset, error: &RemoteError) -> ErrorCode {
         if offset < partition.log_start() {
@@ -131,11 +147,11 @@ impl Tiering {
         }
         self.counters.fetch_errors.fetch_add(1, Ordering::Relaxed);
         limited!(error, partition = %partition.name(), %offset, %error, "cannot read from tiered storage");
-        if let RemoteError::Object(error @ ObjectError::Bucket(_)) = error {
+        if let RemoteError::Object(error) = error {
             let range = partition.lock().remote_range();
             let view = View { tiering: self, name: remote_name(partition), range: &range };
             if let Some((segment, _)) = view.segment_at(offset) {
-                self.note_unreadable(&view.name, &segment, error);
+                self.note_unreadable(&view.name, &segment, offset, error);
             }
         }
         match error {

@@ -13,8 +13,8 @@ use logbus_wire::records::metadata::PartitionChangeRecord;
 /// What the controller knows about a replica.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Replica<'a> {
-    /// Its broker is unregistered, or has reported the replica as lost.
-    Gone,
+    /// Its broker is not registered.
+    Unregistered,
     /// Its broker is fenced, or cannot read the log. A disk may return, as a broker may.
     Down,
     /// Its broker is fenced, but in contact with the controller.
@@ -85,6 +85,15 @@ impl PartitionRecovery<'_> {
     /// Returns the record that elects the most complete of the replicas that have reported. Without reports to compare,
     /// Kafka's order applies: the last known leader, and then the assignment.
     pub(super) fn elect(&self, edits: &TopicEdits) -> Option<PartitionChangeRecord> {
+        self.elect_with(edits, is_known_complete)
+    }
+
+    /// `may_be_silent` returns whether a replica can lead although others have reported and it has not.
+    fn elect_with(
+        &self,
+        edits: &TopicEdits,
+        may_be_silent: fn(&PartitionImage, BrokerId) -> bool,
+    ) -> Option<PartitionChangeRecord> {
         let logs = Vec::from_iter(self.replicas.iter().filter_map(|(id, replica)| Some((*id, replica.log()?))));
         let best = most_complete(&logs, self.last_known_leader()).filter(|_| self.can_compare_logs());
         let has_responses = self.has(|replica| replica.has_responded());
@@ -92,7 +101,7 @@ impl PartitionRecovery<'_> {
             Some(Replica::Reported(_)) => best.is_none_or(|best| best == id),
             Some(Replica::CannotReport) => true,
             // `PartitionEdit` prefers a replica that is known to be complete.
-            Some(Replica::Recovering) => !has_responses || is_known_complete(partition, id),
+            Some(Replica::Recovering) => !has_responses || may_be_silent(partition, id),
             _ => false,
         };
         let edit = PartitionEdit { election: Election::Unclean, ..edits.edit(self.index, self.partition, &acceptable) };
@@ -115,7 +124,8 @@ impl PartitionRecovery<'_> {
         describe_recoveries::PartitionRecovery {
             topic: self.topic.name.to_string(),
             partition: self.index,
-            candidate: self.elect(edits).map_or(-1, |record| record.leader),
+            // A silent member of the ISR may be dead and not yet fenced, so a preview does not count on it.
+            candidate: self.elect_with(edits, |_, _| false).map_or(-1, |record| record.leader),
             remaining_ms: self.remaining_ms(edits, timeout_ms, now).unwrap_or(-1),
             replicas: self.replicas.iter().map(describe).collect(),
         }

@@ -3,8 +3,9 @@
 use super::super::testing::*;
 use super::super::{fence_broker, register_broker, unregister_broker};
 use super::*;
-use crate::metadata::RecoveryState;
+use crate::metadata::{DirectoryId, RecoveryState};
 use logbus_model::{LeaderEpoch, Offset, Uuid};
+use logbus_wire::records::metadata::UnfenceBrokerRecord;
 
 const TIMEOUT_MS: i64 = 60_000;
 
@@ -118,7 +119,7 @@ fn a_replica_outside_the_elr_is_awaited_until_the_timeout() {
 
 #[test]
 fn a_replica_whose_disk_is_offline_is_awaited_like_a_broker_that_is_down() {
-    for (directory, leader) in [(Uuid(999), -1), (DirectoryId::LOST, 2)] {
+    for directory in [Uuid(999), DirectoryId::LOST] {
         let mut outage = Outage::new();
         outage.cluster.apply(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
             topic_id: outage.cluster.image.topic_id("orders").unwrap(),
@@ -128,7 +129,7 @@ fn a_replica_whose_disk_is_offline_is_awaited_like_a_broker_that_is_down() {
         })]);
         outage.start(3, Some(0));
         outage.start(1, Some(100));
-        assert_eq!(outage.start(2, Some(200)), leader);
+        assert_eq!(outage.start(2, Some(200)), -1);
         assert_eq!(outage.pass(TIMEOUT_MS), 2);
     }
 }
@@ -163,6 +164,17 @@ fn an_eligible_replica_is_awaited_until_an_election_is_requested() {
     assert_eq!((described[0].candidate, described[0].remaining_ms), (3, -1));
     assert_eq!(replicas, [(false, 100), (true, -1), (false, 200)]);
     assert_eq!(outage.request_election(), 3);
+}
+
+#[test]
+fn a_preview_does_not_count_on_an_eligible_replica_that_is_silent() {
+    let mut outage = Outage::new();
+    outage.start(1, Some(100));
+    outage.start(3, Some(200));
+    let broker_epoch = outage.cluster.image.broker(BrokerId(2)).unwrap().epoch;
+    let unfence = UnfenceBrokerRecord { id: 2, epoch: broker_epoch };
+    outage.cluster.apply(&[MetadataRecord::UnfenceBrokerRecord(unfence)]);
+    assert_eq!(outage.manager.describe(&outage.cluster.ctx(), outage.now)[0].candidate, 3);
 }
 
 #[test]
