@@ -92,7 +92,7 @@ fn finding(kind: Kind, notices: &Notices) -> Option<(Finding, usize)> {
         ),
         Kind::RemoteSegmentUnreadable => (
             format!("broker {broker} cannot read the remote segment with {offsets}"),
-            vec![reason.clone(), format!("{affected} affected"), "a replica that has missing records uploads them again; otherwise restore the objects, or trim the topic past them".to_owned()],
+            vec![reason.clone(), format!("{affected} affected"), "a replica that has the records uploads them again once the object is missing, so move a damaged one out of the bucket".to_owned(), "if no replica has them, restore the objects, or trim the topic past them".to_owned()],
             describe,
         ),
         Kind::RemoteDeletionOverdue => (

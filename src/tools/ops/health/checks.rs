@@ -170,7 +170,7 @@ fn leader_imbalance(facts: &Facts, limits: &Limits) -> Check {
         format!("broker {id} does not lead {other} of its {}", plural(own, "preferred partition"))
     };
     warn_only(above(NAME, percent, limits.imbalance_percent, Unit::Percent, detail))
-        .with_next("logbus partitions elect")
+        .with_next("logbus partitions elect --all")
 }
 
 fn brokers(facts: &Facts) -> Check {
