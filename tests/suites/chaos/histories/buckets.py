@@ -125,7 +125,8 @@ def lose_bucket(world: World) -> None:
         world.stop_all()
     uploaded = {other: _remote_records(world, other) for other in _tiered(world)}
     for directory in world.bucket.iterdir():
-        shutil.rmtree(directory)
+        # An upload may be writing to the directory.
+        shutil.rmtree(directory, ignore_errors=not is_stopped)
     world.did("lose the bucket", "while all nodes are stopped" if is_stopped else "")
     starts = {other: _first_local_offset(world, other) for other in uploaded}
     if is_stopped:

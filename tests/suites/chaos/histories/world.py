@@ -328,7 +328,8 @@ class World:
         if partition.is_internal or self.topics[partition.topic].kind != "tiered":
             return False
         leader = self.state(partition.key).leader
-        if leader < 0 or self.state((REMOTE_METADATA, 0)).leader > 0:
+        remote_metadata = self.state((REMOTE_METADATA, 0))
+        if leader < 0 or (remote_metadata.leader > 0 and len(remote_metadata.isr) >= self.min_isr):
             return False
         try:
             log_end(leader, partition.key)
