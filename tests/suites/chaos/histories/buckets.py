@@ -181,9 +181,10 @@ def disable_tiering(world: World) -> None:
         bring_up(world, absent)
     elif world.dice.random() < 0.3:
         outages.restart(world, leaders[chosen], is_idle=True)
-        # As the manual and the preview say, a follower that is elected this early starts the log at its first segment.
+        # As the manual says, a follower that is elected this early starts the log at its own first segment.
         for partition, (min_start, _) in starts.items():
             if leaders[partition] is leaders[chosen]:
+                partition.forget_trims()
                 _follow_new_start(world, partition, min_start, latest_starts[partition])
     for partition in topic.partitions:
         _wait_until_complete(world, partition)
