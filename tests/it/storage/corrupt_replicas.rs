@@ -86,8 +86,8 @@ fn single_broker_logs_corrupt_batches_and_serves_the_rest() {
     assert!(!health.status.success() && String::from_utf8_lossy(&health.stdout).contains("segment-corrupt:orders-0"));
 }
 
-#[test]
-fn recovery_does_not_truncate_valid_batches_after_a_corrupt_one() {
+/// Returns a killed broker whose only partition has 20 records, and the partition's segment.
+fn killed_with_20_records() -> (Broker, PathBuf) {
     let mut broker = Broker::start();
     let client = TestClient::connect(&broker.bootstrap());
     client.create("orders", 1, &[]);
@@ -97,6 +97,28 @@ fn recovery_does_not_truncate_valid_batches_after_a_corrupt_one() {
     }
     broker.kill();
     let segment = segments(&broker.data().join("orders-0")).remove(0);
+    (broker, segment)
+}
+
+#[test]
+fn a_log_that_cannot_be_opened_is_a_finding_and_an_unclean_election_serves_its_valid_start() {
+    let (mut broker, segment) = killed_with_20_records();
+    flip(&segment, batch_positions(&segment)[7] + 100, 3);
+    broker.restart();
+    let run = |line: &str| {
+        let output = logbus(line.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap();
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    assert!(wait_until(|| run("health --sample 0 -o json").contains("segment-corrupt:orders-0")));
+    assert!(wait_until(|| run("partitions elect orders:0 --unclean --yes").contains("new leader")));
+    broker.wait_for_log("reopened the log");
+    assert_eq!(TestClient::connect(&broker.bootstrap()).read("orders", 0, 7).len(), 7);
+    assert!(wait_until(|| run("health --sample 0 -o json").contains("records-lost:orders-0")));
+}
+
+#[test]
+fn recovery_does_not_truncate_valid_batches_after_a_corrupt_one() {
+    let (mut broker, segment) = killed_with_20_records();
     let positions = batch_positions(&segment);
     let size = fs::metadata(&segment).unwrap().len();
     flip(&segment, positions[7] + 100, 3);

@@ -74,6 +74,24 @@ fn a_leader_that_lost_its_tail_uploads_what_only_it_has_and_continues_after_the_
 }
 
 #[test]
+fn a_leader_continues_after_the_bucket_although_the_last_remote_segment_is_missing() {
+    let mut tiered = Tiered::start(1, "");
+    tiered.create("t", "-p 1");
+    produce(&tiered.cluster.client(0), 0, 0..23);
+    wait_for_offset(&tiered.cluster.client(0), LATEST_TIERED, 19);
+    tiered.cluster.nodes[0].kill();
+    lose_tail(&tiered.cluster.nodes[0].path("data/t-0"));
+    let last = files(&tiered.bucket()).into_iter().filter(|path| base_offset(path) == 15);
+    last.for_each(|path| fs::remove_file(path).unwrap());
+    tiered.cluster.nodes[0].restart();
+    tiered.cluster.nodes[0].wait_for_status("ready");
+    let leader = tiered.cluster.client(0);
+    produce(&leader, 0, 21..22);
+    tiered.cluster.nodes[0].wait_for_log("consumers now skip them");
+    assert_eq!(offsets_in(&fetch(&leader, &fetch_request(&[(0, 21)]))[0]), [21]);
+}
+
+#[test]
 fn a_restarted_leader_serves_nothing_until_it_can_read_the_remote_metadata() {
     let mut tiered = Tiered::start(3, "");
     tiered.cluster.tool("topics create __remote_log_metadata --assignment 2");

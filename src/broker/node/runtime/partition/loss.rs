@@ -57,12 +57,12 @@ impl Partition {
 
     /// Returns whether the open log has a part that is corrupt or missing.
     pub(crate) fn has_damage(&self) -> bool {
-        self.first_corrupt_segment().is_some()
+        !self.is_offline() && self.first_corrupt_segment().is_some()
     }
 
-    /// Returns the base offset of the first segment of the open log that is corrupt, or is followed by a hole.
+    /// Returns the base offset of the first segment that is corrupt, or is followed by a hole. That may keep the log from opening.
     pub(crate) fn first_corrupt_segment(&self) -> Option<Offset> {
-        self.inner.lock().log.made().and_then(Log::damaged).filter(|_| !self.is_offline())
+        self.inner.lock().log.made().and_then(Log::damaged).filter(|_| !self.is_offline() || self.is_broken())
     }
 
     /// Returns whether the replica has a directory.

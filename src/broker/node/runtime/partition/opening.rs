@@ -51,6 +51,9 @@ impl Partition {
             Err(failure) => {
                 error!(partition = %self.name, error = %failure, "cannot open the log");
                 inner.log.install(Log::broken(&path, Arc::clone(&inner.config.log), &failure, now));
+                if let Some(segment) = Log::segment_damaged_by(&failure) {
+                    inner.log.found_damaged(segment, &failure);
+                }
                 match failure {
                     LogError::Corrupt { .. } => drop(self.condition.apply(Event::Corrupted)),
                     _ => self.fail_log_dir(&failure),
@@ -148,10 +151,19 @@ impl Partition {
     /// This is safe only if other replicas have the records, so this broker must be a follower outside the ISR. Returns
     /// whether the log is now open.
     pub fn reopen(&self) -> bool {
+        self.reopen_if(|inner| !inner.state.is_leader() && !inner.state.is_in_sync())
+    }
+
+    /// Does the same for a replica that an operator has elected although it was offline, which accepts the loss.
+    pub(crate) fn reopen_as_given_up(&self) {
+        self.reopen_if(|_| true);
+    }
+
+    fn reopen_if(&self, is_safe: fn(&Inner) -> bool) -> bool {
         let _guard = self.opening.lock();
         let (path, config, log_start_offset) = {
             let inner = self.inner.lock();
-            if self.is_gone() || !self.is_broken() || inner.state.is_leader() || inner.state.is_in_sync() {
+            if self.is_gone() || !self.is_broken() || !is_safe(&inner) {
                 return false;
             }
             (inner.log.path(), Arc::clone(&inner.config.log), inner.log.start_offset())
@@ -174,8 +186,7 @@ impl Partition {
         };
         match run_blocking(open) {
             Ok(log) => {
-                warn!(partition = %self.name, end = %log.end_offset(), "reopened the log and set aside what follows its last valid batch; the rest will be fetched from the \
-                     leader");
+                warn!(partition = %self.name, end = %log.end_offset(), "reopened the log and set aside what follows its last valid batch");
                 // No sync of the old log may complete after this point, and its failed syncs no longer count.
                 let _no_syncs = self.syncing.lock();
                 let inner = &mut *self.inner.lock();

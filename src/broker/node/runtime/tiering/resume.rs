@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tracing::error;
+use tracing::{error, warn};
 
 use super::{StepError, Tiering, remote_name, snapshots};
 use crate::runtime::broker::Broker;
@@ -106,7 +106,14 @@ impl Tiering {
         let earlier = history.epochs.iter().copied().filter(|(earlier, _)| *earlier < epoch);
         let epochs: Vec<_> = earlier.chain([(epoch, gap.offsets.start)]).collect();
         let name = remote_name(partition);
-        let aborted = self.interrupted_transactions(&name, &gap).await?;
+        let aborted = match self.interrupted_transactions(&name, &gap).await {
+            // Followers cannot start without the new segment, so it does not wait for objects that may never return.
+            Err(StepError::Object(error)) if error.is_missing() => {
+                warn!(partition = %name, %error, "cannot tell which transactions were open before the lost offsets; none counts as aborted");
+                Vec::new()
+            }
+            aborted => aborted?,
+        };
         let batch = empty_batch(&gap, epoch).map_err(|error| StepError::Other(error.to_string()))?;
         let segment = RemoteSegment {
             id: Uuid::random(),
