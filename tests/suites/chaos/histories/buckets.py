@@ -153,7 +153,8 @@ def _wait_until_complete(world: World, partition: Expected) -> None:
     def check() -> None:
         start = wire.log_start(world.leader(partition.key), partition.key)
         for node in _replicas(world, partition):
-            if (first := survivors.local_start(node, partition)) > start:
+            first = max(survivors.local_start(node, partition), wire.log_start(node.id, partition.key))
+            if first != start:
                 raise Violation("stuck", f"{partition} starts at {start}, but its replica on {node.id} at {first}")
 
     world.retry("all replicas are complete", check)
