@@ -239,8 +239,8 @@ impl Replicas {
         let mut lost_end = Offset::ZERO;
         if let Ok(existing) = self.by_id(topic_id, name.partition) {
             if !is_given_up || !self.can_leave_failed_dir(&existing, directory) {
-                if is_given_up {
-                    existing.reopen_as_given_up();
+                if is_given_up && let Err(error) = existing.reopen_as_given_up() {
+                    self.handle_log_error(&existing, &error);
                 }
                 let becomes_leader = assignment.leader == self.broker_id && existing.leader().0 != self.broker_id;
                 if becomes_leader && !existing.is_unopened() && !existing.is_offline() {

@@ -155,8 +155,12 @@ impl Partition {
     }
 
     /// Does the same for a replica that an operator has elected although it was offline, which accepts the loss.
-    pub(crate) fn reopen_as_given_up(&self) {
-        self.reopen_if(|_| true);
+    pub(crate) fn reopen_as_given_up(&self) -> Result<(), LogError> {
+        // A leader reports the missing offsets by itself if it knows that they were committed.
+        if !self.reopen_if(|_| true) || self.inner.lock().log.made().and_then(Log::committed_to).is_some() {
+            return Ok(());
+        }
+        self.report_unknown_loss("an unclean election has given up the records from the first corrupt batch on")
     }
 
     fn reopen_if(&self, is_safe: fn(&Inner) -> bool) -> bool {
