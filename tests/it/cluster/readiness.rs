@@ -37,6 +37,8 @@ fn a_node_without_a_quorum_is_degraded_and_a_cluster_starts_from_all_down() {
     cluster.nodes[1..].iter().for_each(|node| node.wait_for_status("ready"));
     cluster.nodes[0].restart();
     cluster.nodes[0].wait_for_status("ready");
+    // The election follows the broker's report of its log, which can take one more heartbeat.
+    cluster.wait_for_isr("t", &[0, 1]);
     assert_eq!(cluster.client(0).read("t", 0, 1), [b"only on broker 0"]);
 }
 
