@@ -77,7 +77,7 @@ impl MetadataCache {
             }
             // A controller that switches between voter and observer replays the log from its last snapshot.
             if update.old.offset() < current.offset() {
-                (update.changes, update.old) = (MetadataChanges::between(&current, &update.new), current);
+                (update.changes, update.old) = (MetadataChanges::skipped(&current, &update.new), current);
             }
             let update = Arc::new(update);
             self.image.store(Arc::clone(&update.new));

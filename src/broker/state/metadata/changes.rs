@@ -13,7 +13,7 @@ pub struct MetadataChanges {
     topics: BTreeMap<Uuid, (Option<TopicName>, BTreeSet<PartitionId>)>,
     /// The epoch and the log directories that each broker had before its latest registration.
     pub(super) replaced: BTreeMap<BrokerId, (i64, Vec<Uuid>)>,
-    /// The leader epoch of each partition's latest unclean election.
+    /// The leader epoch of each partition's latest election that was unclean, or that a snapshot hides.
     unclean_elections: BTreeMap<(Uuid, PartitionId), LeaderEpoch>,
     /// `true` for a replica that an unclean election has passed over, and `false` once it has joined the ISR.
     passed_over: BTreeMap<(Uuid, PartitionId, BrokerId), bool>,
@@ -92,7 +92,7 @@ impl MetadataChanges {
         }
     }
 
-    /// Returns the leader epoch of a partition's latest unclean election, if these changes show one.
+    /// Returns the leader epoch of a partition's latest election that may have been unclean.
     #[doc(hidden)]
     pub fn unclean_election(&self, id: Uuid, partition: PartitionId) -> Option<LeaderEpoch> {
         self.unclean_elections.get(&(id, partition)).copied()
@@ -152,7 +152,23 @@ impl MetadataChanges {
         self.credentials |= later.credentials;
     }
 
-    /// Computes all differences between two images, for a broker that loads a snapshot.
+    /// Computes the changes for a node that skips the records between two images, because it has fetched a snapshot.
+    /// A snapshot does not show how a leader was elected, so any of those elections may have been unclean.
+    #[doc(hidden)]
+    pub fn skipped(old: &MetadataImage, new: &MetadataImage) -> MetadataChanges {
+        let mut changes = MetadataChanges::between(old, new);
+        for (id, (_, partitions)) in &changes.topics {
+            for index in partitions {
+                let epoch_in = |image: &MetadataImage| Some(image.topics.get(id)?.partition(*index)?.leader_epoch);
+                if let Some(epoch) = epoch_in(new).filter(|epoch| Some(*epoch) != epoch_in(old)) {
+                    changes.unclean_elections.insert((*id, *index), epoch);
+                }
+            }
+        }
+        changes
+    }
+
+    /// Computes all differences between two images.
     pub fn between(old: &MetadataImage, new: &MetadataImage) -> MetadataChanges {
         let mut changes = MetadataChanges::default();
         for (id, topic) in new.topics.differences(&old.topics).chain(old.topics.differences(&new.topics)) {
@@ -300,6 +316,29 @@ mod tests {
         assert_eq!(passed_over(&changes), [true, false, false]);
         changes.merge(step(&mut loader, &[change(3, &[1, 2, 3], RecoveryState::Recovered)]).changes);
         assert_eq!(passed_over(&changes), [false; 3]);
+    }
+
+    #[test]
+    fn an_election_that_a_snapshot_hides_may_have_been_unclean() {
+        let topic_id = Uuid(1001);
+        let partition = PartitionRecord {
+            topic_id,
+            partition_id: 0,
+            replicas: vec![1, 2],
+            isr: vec![1, 2],
+            leader: 1,
+            ..Default::default()
+        };
+        let election = PartitionChangeRecord { topic_id, partition_id: 0, leader: 2, ..Default::default() };
+        let mut running = MetadataLoader::default();
+        let before = step(&mut running, &[created("t", 1001), MetadataRecord::PartitionRecord(partition)]).new;
+        let replayed = step(&mut running, &[MetadataRecord::PartitionChangeRecord(election)]);
+        assert_eq!(replayed.changes.unclean_election(topic_id, 0), None);
+
+        for known in [MetadataImage::default(), MetadataImage::clone(&before)] {
+            let fetched = MetadataLoader::new(known).replace(MetadataImage::clone(&replayed.new));
+            assert_eq!(fetched.changes.unclean_election(topic_id, 0), Some(LeaderEpoch(1)));
+        }
     }
 
     #[test]

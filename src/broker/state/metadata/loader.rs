@@ -164,7 +164,7 @@ impl MetadataLoader {
         let old = Arc::clone(&self.published);
         *self = MetadataLoader::new(image);
         let new = Arc::clone(&self.published);
-        let changes = MetadataChanges::between(&old, &new);
+        let changes = MetadataChanges::skipped(&old, &new);
         MetadataUpdate { old, new, changes }
     }
 }

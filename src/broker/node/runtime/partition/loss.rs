@@ -83,7 +83,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Records the leader epoch of an unclean election, which may have discarded committed records of earlier epochs.
+    /// Records the leader epoch of an election that may have been unclean, and lost committed records of earlier epochs.
     pub(crate) fn note_unclean_election(&self, epoch: LeaderEpoch) {
         self.inner.lock().unclean_election = epoch;
     }
