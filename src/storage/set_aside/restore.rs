@@ -17,9 +17,12 @@ use logbus_log::files::{DirKind, DirLock, distrust_checkpoints, read_partition_m
 use logbus_model::{Offset, TimestampMs};
 use logbus_removal::set_aside::{self, MANIFEST_FILE, Manifest};
 use logbus_removal::{Conclusion, Owner, remove_derived, rename, sync_dir};
+use logbus_tiering::{SNAPSHOT_FILE, Snapshot};
 
 /// The start of the name of a marker of `logbus-log`.
 const START_MARKER: &str = "logbus-starts-at-";
+/// The same for the marker of a log that has records only in the bucket.
+const TIERED_MARKER: &str = "logbus-tiered-from-";
 
 /// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,6 +83,7 @@ impl Restore<'_> {
         let Entry { partition, path: stray, log_dir, .. } = self.entry;
         let in_the_way = self.live_logs()?;
         in_the_way.iter().try_for_each(|log| self.check_topic_id(log))?;
+        in_the_way.iter().try_for_each(|log| self.refuse_tiered(log))?;
         let log_start = self.log_start(self.log_dirs)?;
         let mut end = None;
         for segment in self.entry.segments.iter().rev() {
@@ -152,6 +156,32 @@ impl Restore<'_> {
             _ => return Ok(()),
         };
         Err(refuse(problem, format!("`logbus dump-log {} -p` prints the records", path.display())))
+    }
+
+    /// Refuses to replace records of a tiered log. The bucket would keep them, and the leader would continue after them.
+    fn refuse_tiered(&self, log: &Path) -> Result<(), Error> {
+        let Entry { id, partition, path, .. } = self.entry;
+        let topic_id = read_partition_metadata(log).ok().flatten();
+        let lists_uploads = |log_dir: &PathBuf| {
+            let snapshot =
+                std::fs::read(log_dir.join(SNAPSHOT_FILE)).ok().and_then(|file| Snapshot::decode(&file).ok());
+            snapshot.is_some_and(|snapshot| {
+                let mut uploaded = snapshot.catalog.partitions().map(|(remote, _)| remote);
+                uploaded.any(|remote| Some(remote.topic_id) == topic_id && remote.partition == partition.partition)
+            })
+        };
+        let mut files = std::fs::read_dir(log).at("list", log)?.flatten();
+        let has_marker = files.any(|file| file.file_name().as_encoded_bytes().starts_with(TIERED_MARKER.as_bytes()));
+        if !has_marker && !self.log_dirs.iter().any(lists_uploads) {
+            return Ok(());
+        }
+        let problem =
+            format!("{id} would replace records of {partition}, but a restore cannot replace them in its bucket");
+        let hint = format!(
+            "`logbus dump-log {} -p` prints the records, and `logbus produce` writes them back",
+            path.display()
+        );
+        Err(refuse(problem, hint))
     }
 
     /// Returns the offset below which the partition's records were deleted by order.

@@ -150,3 +150,18 @@ fn a_tail_is_not_restored_across_a_gap_that_may_have_had_a_transactions_marker()
     assert!(matches!(refused, Err(Error::Refused { problem, .. }) if problem.contains("has transactions")));
     assert!(segment(&aside, 2).exists());
 }
+
+#[test]
+fn a_tail_does_not_replace_records_of_a_tiered_log() {
+    let root = tempfile::tempdir().unwrap();
+    let log = root.path().join("t-0");
+    fs::create_dir(&log).unwrap();
+    let manifest = Manifest { truncated_to: Some(5), ..Manifest::new(Conclusion::Diverged, Offset(0), TimestampMs(1)) };
+    let aside = Tail::begin(&log, &manifest).unwrap().dir().unwrap().to_owned();
+    fs::write(segment(&aside, 5), batches(5..8, 0)).unwrap();
+    fs::write(segment(&log, 20), batches(20..22, 1)).unwrap();
+    fs::write(log.join("logbus-tiered-from-0"), "").unwrap();
+    let refused = restore(&Entry::read(&aside).unwrap().unwrap(), &[root.path().to_owned()], TimestampMs(2));
+    assert!(matches!(refused, Err(Error::Refused { problem, .. }) if problem.contains("bucket")));
+    assert!(segment(&aside, 5).exists() && segment(&log, 20).exists());
+}

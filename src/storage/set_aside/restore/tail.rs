@@ -95,6 +95,9 @@ impl Restore<'_> {
             restored.gap = gap;
             let from_cut = &live[cut.kept.saturating_sub(1)..];
             restored.replaced_bytes = from_cut.iter().map(|segment| segment.bytes).sum::<u64>() - cut.position;
+            if restored.replaced_bytes > 0 || cut.kept < live.len() {
+                self.refuse_tiered(&log)?;
+            }
             if self.is_preview {
                 return Ok(restored);
             }

@@ -13,10 +13,10 @@ pub(super) async fn check(cluster: &Cluster, facts: &Facts) -> Option<Check> {
     if facts.offline.is_empty() || !facts.evidence.has_controller() {
         return None;
     }
-    evaluate(&recoveries::describe(cluster).await.ok()??)
+    evaluate(&recoveries::describe(cluster).await.ok()??, |id| facts.live.contains(&id))
 }
 
-fn evaluate(recoveries: &[PartitionRecovery]) -> Option<Check> {
+fn evaluate(recoveries: &[PartitionRecovery], is_running: impl Fn(i32) -> bool) -> Option<Check> {
     let is_waiting = |recovery: &&PartitionRecovery| {
         recovery.candidate >= 0 && recovery.replicas.iter().any(|replica| replica.is_awaited)
     };
@@ -33,6 +33,9 @@ fn evaluate(recoveries: &[PartitionRecovery]) -> Option<Check> {
         Some(ms) if is_limited => format!(" up to {}", format::millis(ms)),
         _ => String::new(),
     };
+    let running = awaited.iter().find(|id| is_running(**id));
+    let remark = running
+        .map(|id| format!(". Broker {id} is running: if the wait lasts, its log says why it cannot open the replica"));
     let command = SuggestedCommand::new("partitions elect");
     let command = if waiting.len() > MAX_NAMED {
         command.flag("--all")
@@ -49,7 +52,8 @@ fn evaluate(recoveries: &[PartitionRecovery]) -> Option<Check> {
         unit: Unit::Count,
         detail: format!(
             "the controller waits{limit} for {brokers}, which may have more records; an unclean election would end \
-             the wait and lose them"
+             the wait and lose them{}",
+            remark.unwrap_or_default()
         ),
         next: Some(command.flag("--unclean --dry-run").into()),
     })
@@ -67,17 +71,18 @@ mod tests {
 
     #[test]
     fn a_partition_without_a_running_replica_gets_no_advice() {
-        assert!(evaluate(&[awaiting(3, -1, -1)]).is_none());
+        assert!(evaluate(&[awaiting(3, -1, -1)], |_| false).is_none());
     }
 
     #[test]
     fn the_check_names_the_awaited_brokers_and_a_limit_only_if_every_wait_has_one() {
-        let limited = evaluate(&[awaiting(3, 1, 20_000)]).unwrap();
+        let limited = evaluate(&[awaiting(3, 1, 20_000)], |_| false).unwrap();
         assert!(
             limited.detail.starts_with(&format!("the controller waits up to {} for broker 3,", format::millis(20_000)))
         );
         assert_eq!(limited.next.as_deref(), Some("logbus partitions elect t:0 --unclean --dry-run"));
-        let unlimited = evaluate(&[awaiting(3, 1, 20_000), awaiting(2, 1, -1)]).unwrap();
+        let unlimited = evaluate(&[awaiting(3, 1, 20_000), awaiting(2, 1, -1)], |id| id == 2).unwrap();
+        assert!(unlimited.detail.contains("Broker 2 is running") && !limited.detail.contains("is running"));
         assert!(unlimited.detail.starts_with("the controller waits for brokers 2"), "{}", unlimited.detail);
     }
 }
