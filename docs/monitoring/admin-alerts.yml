@@ -26,7 +26,8 @@ groups:
           next: logbus brokers describe {{ $labels.broker }}
       # The detail is looked up, because as a label it would restart `for` whenever it changes.
       - alert: HealthCheckFails
-        expr: logbus_health_check_level{level="fail"} == 1
+        # A harmless burst can exceed the limit in records. GroupNotKeepingUp covers the groups.
+        expr: logbus_health_check_level{level="fail", check!="consumer lag"} == 1
         for: 5m
         labels: {severity: critical}
         annotations: &health
@@ -63,7 +64,7 @@ groups:
         # The verdict is dropped, so that a change from one failing verdict to another does not restart `for`.
         expr: max by (cluster, group) (logbus_group_verdict{level="fail"})
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: critical}
         annotations:
           summary: >-
             Group {{ $labels.group }} in {{ $labels.cluster }}:

@@ -6,7 +6,7 @@ use crate::cause::family;
 use crate::problem::Problem;
 use logbus_connect::{State as ConnectorState, connector_id};
 use logbus_findings::connectors::health::Outage;
-use logbus_findings::{CheckId, Evidence as Measured, Finding, Impact, Kind, Severity, Subject, sampled};
+use logbus_findings::{CheckId, Finding, Impact, Kind, Severity, Subject, sampled};
 use logbus_lag::{Condition, Status};
 use logbus_model::{OFFSETS_TOPIC, partition_for_coordinator};
 use logbus_ops::health::{Check, Level};
@@ -47,7 +47,7 @@ fn connect_outages(cluster: &ClusterSnapshot) -> impl Iterator<Item = Finding> {
 impl<'a> Evidence<'a> {
     pub(crate) fn new(cluster: &'a ClusterSnapshot, mut findings: Vec<Finding>, checks: &'a [Check]) -> Evidence<'a> {
         findings.extend(connect_outages(cluster));
-        let impacts = findings.iter().filter_map(|found| Some((found.id.subject.clone(), impact(found)?))).collect();
+        let impacts = findings.iter().filter_map(|found| Some((found.id.subject.clone(), found.impact()?))).collect();
         let (trust, current, withheld) = (Trust::of(cluster), Vec::new(), BTreeSet::new());
         let mut evidence = Evidence { cluster, checks, trust, current, effects: Vec::new(), withheld, impacts };
         let unavailable =
@@ -194,7 +194,6 @@ impl<'a> Evidence<'a> {
                 group.untold.is_none() && group.offsets.iter().any(is_retained)
                     || self.cluster.has_recovered(group, partition)
             }
-            Kind::HighLag => self.cluster.has_recovered(group, None) && self.has_checked_lags(),
             _ => self.cluster.has_recovered(group, partition),
         }
     }
@@ -209,11 +208,6 @@ impl<'a> Evidence<'a> {
         };
         let exists = self.cluster.snapshot.topics.iter().any(|known| known.name == *topic);
         exists && !has_moved_on && !self.cluster.ignores_group(id)
-    }
-
-    /// A check that ran covers the groups that this principal sees, even if it is unknown for the others.
-    fn has_checked_lags(&self) -> bool {
-        self.was_measured(CheckId::Lag) || self.cluster.is_partial_view() && self.check(CheckId::Lag).is_some()
     }
 
     /// Returns whether a connector's own Connect cluster has responded recently.
@@ -299,16 +293,6 @@ impl Unavailable<'_> {
         let commits = (OFFSETS_TOPIC, partition_for_coordinator(&group.id, self.offsets_partitions));
         let consumed = group.offsets.iter().map(|offset| (offset.topic.as_str(), offset.partition));
         consumed.chain([commits]).any(|partition| self.partitions.contains(&partition))
-    }
-}
-
-const fn impact(finding: &Finding) -> Option<Impact> {
-    match &finding.evidence {
-        Measured::Broker { impact, .. }
-        | Measured::LogDirs { impact, .. }
-        | Measured::Disk { impact, .. }
-        | Measured::Partitions { impact } => Some(*impact),
-        _ => None,
     }
 }
 
@@ -403,7 +387,6 @@ mod tests {
         for (_, kind) in sampled::KINDS {
             assert!(!is_absent(&healthy(), kind, Subject::Cluster), "{kind:?}");
         }
-        assert!(!is_absent(&healthy(), Kind::HighLag, Subject::Group("a".into())));
         let degraded = |severity| problem(Kind::QuorumDegraded, Subject::Cluster, severity);
         let clears = |level| {
             let checks = [Check { level, ..Check::unknown(CheckId::Quorum, "") }];

@@ -60,9 +60,9 @@ impl Problem {
             is_uncommitted: matches!(finding.id.kind, Kind::GroupStalled | Kind::GroupStopped)
                 && matches!(finding.evidence, Evidence::Group { is_uncommitted: true, .. }),
             partition: match &finding.evidence {
-                Evidence::Group { topic, partition, .. } | Evidence::DeletedUnread { topic, partition, .. } => {
-                    Some((topic.clone(), *partition))
-                }
+                Evidence::Group { topic, partition, .. }
+                | Evidence::Late { topic, partition, .. }
+                | Evidence::DeletedUnread { topic, partition, .. } => Some((topic.clone(), *partition)),
                 _ => None,
             },
         }

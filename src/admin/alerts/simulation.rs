@@ -1,5 +1,5 @@
 //! Generates days of a consumer's life, runs them through the real verdicts, findings and alerts on simulated time, and
-//! compares the messages with the incidents that it planted.
+//! compares the pages with what really happened to the records.
 //!
 //! `LOGBUS_LAG_DAYS=FIRST..END` selects the seeds. Each seed is one day.
 
@@ -53,16 +53,28 @@ impl Day {
     fn new(seed: u64) -> Day {
         let mut dice = Dice(seed);
         let setup = Setup::choose(&mut dice);
-        Day { dice, world: World::new(setup), daemon: Daemon::new(setup), oracle: Oracle::default(), story: Vec::new() }
+        Day {
+            dice,
+            world: World::new(setup),
+            daemon: Daemon::new(setup),
+            oracle: Oracle::new(setup),
+            story: Vec::new(),
+        }
     }
 
     fn run(&mut self, seconds: i64) {
         for _ in 0..seconds {
-            self.world.step();
+            self.step();
             if self.world.now % self.world.setup.poll == 0 {
                 self.daemon.poll(&self.world);
             }
         }
+    }
+
+    fn step(&mut self) {
+        assert!(self.world.now < 3 * DAY, "a step does not end: {:?} {:?}", self.story.last(), self.world.setup);
+        self.world.step();
+        self.oracle.watch(&self.world);
     }
 
     fn note(&mut self, step: &'static str) {
@@ -71,7 +83,7 @@ impl Day {
 }
 
 #[test]
-fn every_incident_gives_one_start_and_one_end_and_healthy_consumers_give_none() {
+fn a_service_whose_records_wait_too_long_or_are_lost_pages_once_and_nothing_else_does() {
     let selected = std::env::var("LOGBUS_LAG_DAYS").ok().map(|text| {
         let (first, end) = text.split_once("..").expect("LOGBUS_LAG_DAYS is FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
@@ -82,6 +94,7 @@ fn every_incident_gives_one_start_and_one_end_and_healthy_consumers_give_none() 
         let mut day = Day::new(seed);
         day.live(length);
         day.story.iter().for_each(|(_, step)| *counts.entry(*step).or_insert(0) += 1);
+        *counts.entry("pages").or_insert(0) += day.daemon.messages.iter().filter(|sent| sent.is_page()).count();
         if let Err((at, mismatch)) = day.oracle.verify(&day.daemon.messages) {
             let story = &day.story[..day.story.partition_point(|(time, _)| *time <= at)];
             let (setup, story) = (day.world.setup, &story[story.len().saturating_sub(4)..]);

@@ -94,8 +94,9 @@ impl State {
     /// lack of evidence.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>, policy: &Policy, now: i64) -> Vec<FindingId> {
         self.mutes.retain(|mute| now < mute.ends_at);
-        let is_wanted =
-            |found: &Finding| policy.routes.iter().any(|(_, route)| route.matches(&found.id, found.severity));
+        let is_wanted = |found: &Finding| {
+            !found.is_presumed() && policy.routes.iter().any(|(_, route)| route.matches(&found.id, found.severity))
+        };
         let changes = self.tracker.observe(seen, &is_wanted, policy.delay_ms, now);
         self.revision += u64::from(changes.has_fired || !changes.resolved.is_empty() || !changes.forgotten.is_empty());
         for alert in changes.resolved {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cause::{self, Rated};
 use crate::problem::Problem;
-use logbus_findings::{Evidence, Finding, Kind, Severity, Subject};
+use logbus_findings::{Finding, Kind, Severity, Subject};
 use logbus_model::CollectRows as _;
 
 /// Maximum number of alerts of one family and severity, so that thousands of groups cannot crowd out a broker.
@@ -21,8 +21,6 @@ const MAX_RESOLVE_MS: i64 = 60_000;
 const MIN_IMBALANCE_MS: i64 = 600_000;
 /// The maximum delay for something that has already happened. Its finding lasts only minutes.
 const MAX_EVENT_DELAY_MS: i64 = 60_000;
-/// A presumed stall waits this many delays. With the default, that outlasts a consumer that commits every five minutes.
-const PRESUMED_DELAYS: i64 = 3;
 /// The time without evidence, on a reachable cluster, after which a pending alert is dropped.
 const FORGET_PENDING_MS: i64 = 600_000;
 /// The same for a firing alert. Its evidence may never return, for example if Connect was removed from the config.
@@ -255,7 +253,6 @@ impl Tracker {
             let held_ms = alert.read(found.is_some(), seen, step_ms, watched_ms);
             // A short recovery does not restart the delay, or a broker in a crash loop would never fire.
             match alert.reading {
-                Reading::Present if found.is_some_and(is_presumed) => alert.progress_ms += held_ms / PRESUMED_DELAYS,
                 Reading::Present => alert.progress_ms += held_ms,
                 Reading::Absent => alert.progress_ms -= held_ms,
                 Reading::Unknown => {}
@@ -288,13 +285,6 @@ impl Tracker {
             });
         }
     }
-}
-
-const fn is_presumed(finding: &Finding) -> bool {
-    matches!(
-        finding.evidence,
-        Evidence::Group { is_presumed: true, .. } | Evidence::DeletedUnread { is_presumed: true, .. }
-    )
 }
 
 fn key((id, severity): Rated<'_>) -> (Kind, Severity, Subject) {

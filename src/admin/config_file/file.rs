@@ -117,6 +117,12 @@ pub struct ClusterSection {
     /// Patterns of the groups that get no findings.
     #[serde(default, deserialize_with = "optional_list")]
     pub ignore_groups: Option<Vec<String>>,
+    /// Patterns of the groups that should always be running.
+    #[serde(default, deserialize_with = "optional_list")]
+    pub service_groups: Option<Vec<String>>,
+    /// Patterns of the groups that need not be running.
+    #[serde(default, deserialize_with = "optional_list")]
+    pub job_groups: Option<Vec<String>>,
     /// The limits of the lag in time, each as `TIME` or `PATTERN=TIME`.
     #[serde(default, deserialize_with = "optional_list")]
     pub max_lag_time: Option<Vec<String>>,

@@ -52,7 +52,7 @@ const JAVA_CONFIGS: &[&str] = &[
 ];
 
 /// Configs that only logbus has.
-const LOGBUS_CONFIGS: [&str; 12] = [
+const LOGBUS_CONFIGS: [&str; 14] = [
     logbus_route::PROXY_CONFIG,
     logbus_route::SSH_CONFIG,
     logbus_route::ADDRESS_MAP_CONFIG,
@@ -62,6 +62,8 @@ const LOGBUS_CONFIGS: [&str; 12] = [
     "logbus.oauth.token.command",
     "logbus.mask.fields",
     "logbus.groups.ignore",
+    "logbus.groups.services",
+    "logbus.groups.jobs",
     "logbus.lag.max.time",
     "logbus.key.formats",
     "logbus.value.formats",

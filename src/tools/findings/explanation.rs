@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use logbus_client::{Cluster, StartAt};
+use logbus_lag::Policy;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup};
@@ -92,13 +93,14 @@ pub async fn observe(
     cluster: &Cluster,
     name: &str,
     sample: Duration,
+    policy: &Policy,
     view: &View,
     has_schemas: bool,
 ) -> Result<Observed, OpsError> {
     let names = [name.to_owned()];
     // A group that does not exist is reported without waiting for the sample.
     describe(cluster, &names).await?;
-    let measured = lag::measure(cluster, Query::of(Some(&names), Sample::Fixed(sample))).await?;
+    let measured = lag::measure(cluster, Query { policy, ..Query::of(Some(&names), Sample::Fixed(sample)) }).await?;
     let deliveries = measured.deliveries(cluster).await;
     let remarks = Vec::from_iter(measured.rows.iter().filter_map(diagnosis::remark));
     let Lags { rows: lags, untold: mut failures } = measured.into();

@@ -77,6 +77,22 @@ impl Finding {
         matches!(self.evidence, Evidence::Broker { state, .. } if state != Outage::UnreachableFromHere)
     }
 
+    /// Returns the effects on partitions, if it is about a broker, a disk or partitions.
+    pub const fn impact(&self) -> Option<Impact> {
+        match &self.evidence {
+            Evidence::Broker { impact, .. }
+            | Evidence::LogDirs { impact, .. }
+            | Evidence::Disk { impact, .. }
+            | Evidence::Partitions { impact } => Some(*impact),
+            _ => None,
+        }
+    }
+
+    /// Returns whether it is about a group that may be healthy, and only between two rare commits.
+    pub const fn is_presumed(&self) -> bool {
+        matches!(self.evidence, Evidence::Group { is_presumed: true, .. } | Evidence::Late { is_presumed: true, .. })
+    }
+
     /// Returns whether the problem makes other data unavailable.
     pub const fn hides_data(&self) -> bool {
         match &self.evidence {
@@ -91,8 +107,12 @@ impl Finding {
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let colon = if self.effects.is_empty() { "" } else { ": " };
-        write!(f, "{}{colon}{}", self.cause, self.effects.join(", "))
+        let separator = match self.effects[..] {
+            [] => "",
+            _ if matches!(self.evidence, Evidence::Group { .. }) => "; ",
+            _ => ": ",
+        };
+        write!(f, "{}{separator}{}", self.cause, self.effects.join(", "))
     }
 }
 
@@ -185,6 +205,23 @@ pub enum Evidence {
         is_presumed: bool,
         /// Whether the group has no committed offset for the worst partition.
         is_uncommitted: bool,
+    },
+    /// A backlog that is older than its group's limit, and does not shrink.
+    Late {
+        /// The age of the oldest unread record.
+        value: f64,
+        /// The limit.
+        limit: f64,
+        /// The unit of both.
+        unit: Unit,
+        /// The unread records in the partitions that responded.
+        lag: u64,
+        /// The topic of the worst partition.
+        topic: String,
+        /// The worst partition.
+        partition: i32,
+        /// Whether polls have yet to confirm it.
+        is_presumed: bool,
     },
     /// Records that were deleted before a group read them.
     DeletedUnread {

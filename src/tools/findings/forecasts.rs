@@ -66,7 +66,7 @@ impl ExpiringBacklog {
 pub const fn is_stalled(condition: Condition) -> Option<bool> {
     match condition {
         Condition::Stopped | Condition::Stalled | Condition::HeldBack => Some(true),
-        Condition::FallingBehind | Condition::Rebalancing => Some(false),
+        Condition::CatchingUp | Condition::FallingBehind | Condition::Rebalancing => Some(false),
         _ => None,
     }
 }

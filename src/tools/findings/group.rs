@@ -3,17 +3,18 @@
 use serde::Serialize;
 
 use crate::cluster::count;
+use crate::group_lag::TopicVerdict;
 use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_lag::{Assessment, Policy, Status};
+use logbus_lag::{AgeSource, Assessment, Expectation, Failure, Policy, Status};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
-use logbus_ops::lag::{AssessedLag, Verdict};
+use logbus_ops::lag::{AssessedLag, Verdict, gap_hint};
 
 pub use logbus_lag::Condition;
 
-/// Returns the level of a condition.
-pub const fn level_of(condition: Condition) -> Level {
-    match condition.status() {
+/// Converts a status to the level of a health check.
+pub const fn level_of(status: Status) -> Level {
+    match status {
         Status::Ok => Level::Ok,
         Status::Unknown => Level::Unknown,
         Status::Warn => Level::Warn,
@@ -65,6 +66,15 @@ pub struct GroupVerdict {
     pub worst: Option<(String, i32)>,
     /// The number of partitions in this condition.
     pub partitions: usize,
+    /// The status of its worst partition.
+    #[serde(skip)]
+    pub status: Status,
+    /// The age of its oldest unread record, if one is known.
+    #[serde(skip)]
+    pub lag_ms: Option<i64>,
+    /// What the limits in records need to know of each topic.
+    #[serde(skip)]
+    pub topics: Vec<TopicVerdict>,
     /// Whether it has members, or that is unknown.
     #[serde(skip)]
     pub may_have_members: bool,
@@ -76,11 +86,14 @@ pub struct GroupVerdict {
     pub outage: Option<Finding>,
 }
 
-/// The partitions of a group that have the worst of some conditions.
+/// The partitions of a group that have the worst status and condition.
 struct Worst<'a> {
+    status: Status,
     condition: Condition,
     /// The one with the most lag.
     example: &'a PartitionState<'a>,
+    /// The one with the oldest unread record.
+    oldest: &'a Assessment,
     partitions: usize,
     is_presumed: bool,
     /// Their names, unless they are all of the group's.
@@ -88,53 +101,95 @@ struct Worst<'a> {
 }
 
 impl<'a> Worst<'a> {
-    fn of(states: &'a [PartitionState<'a>], rate: impl Fn(&Assessment) -> Option<Condition>) -> Option<Worst<'a>> {
-        let condition = states.iter().filter_map(|state| rate(&state.assessment)).max()?;
-        let alike = || states.iter().filter(|state| rate(&state.assessment) == Some(condition));
+    fn of(
+        states: &'a [PartitionState<'a>],
+        rate: impl Fn(&Assessment) -> Option<(Status, Condition)>,
+    ) -> Option<Worst<'a>> {
+        let (status, condition) = states.iter().filter_map(|state| rate(&state.assessment)).max()?;
+        let alike = || states.iter().filter(|state| rate(&state.assessment) == Some((status, condition)));
         let (example, partitions) = (alike().rev().max_by_key(|state| state.lag)?, alike().count());
+        let oldest = alike().map(|state| &state.assessment).max_by_key(|verdict| verdict.age.map(|age| age.ms))?;
         let places = match partitions {
-            _ if partitions == states.len() || condition.status() == Status::Ok => String::new(),
+            _ if partitions == states.len() || status == Status::Ok => String::new(),
             1 => format!(" ({}-{})", example.topic, example.partition),
             n => format!(" ({}-{} and {} more)", example.topic, example.partition, n - 1),
         };
-        let is_presumed = condition != Condition::Rewound && alike().all(|state| state.assessment.is_presumed);
-        Some(Worst { condition, example, partitions, is_presumed, places })
+        let is_presumed = condition != Condition::Rewound
+            && !condition.is_outage()
+            && alike().all(|state| state.assessment.is_presumed);
+        Some(Worst { status, condition, example, oldest, partitions, is_presumed, places })
     }
 
     fn text(&self) -> String {
-        let Worst { condition, example, partitions, places, .. } = self;
-        match condition {
-            _ if condition.status() == Status::Ok => condition.label().to_owned(),
-            Condition::Offline => format!("stalled: {} offline", count(*partitions, "partition")),
-            Condition::LeaderUnreachable => format!("stalled: {} unreachable", count(*partitions, "partition")),
-            Condition::Pending => format!("not known yet{places}"),
-            Condition::Rewound => {
+        let Worst { status, condition, example, partitions, places, .. } = self;
+        match (condition, example.assessment.gap) {
+            _ if *status == Status::Ok => condition.label().to_owned(),
+            (Condition::Offline, _) => format!("stalled: {} offline", count(*partitions, "partition")),
+            (Condition::LeaderUnreachable, _) => format!("stalled: {} unreachable", count(*partitions, "partition")),
+            (Condition::Pending, Some(gap)) => format!("not known yet{places}; {}", gap_hint(gap, example.topic)),
+            (Condition::Pending, None) => format!("not known yet{places}"),
+            (Condition::Rewound, _) => {
                 format!("{}{places}", Verdict::Rewound { records: example.assessment.rewound.unwrap_or(0) })
             }
             _ => format!("{}{places}", example.verdict),
         }
     }
 
-    fn finding(&self, group: &str, lag: u64) -> Option<Finding> {
-        let (kind, severity) = (kind_of(self.condition)?, Severity::of(level_of(self.condition))?);
+    fn finding(&self, group: &str, states: &[PartitionState<'_>], expectation: Expectation) -> Option<Finding> {
+        let (kind, severity) = (kind_of(self.condition)?, Severity::of(level_of(self.status))?);
         let Worst { example, partitions, is_presumed, .. } = *self;
-        let (topic, partition) = (example.topic.to_owned(), example.partition);
-        let evidence = Evidence::Group {
-            lag,
-            topic,
-            partition,
-            partitions,
-            is_presumed,
-            is_uncommitted: example.assessment.is_uncommitted,
+        let (topic, partition, lag) = (example.topic.to_owned(), example.partition, total_lag(states.iter()));
+        let effects = self.effects(states, expectation);
+        let late_ms = self.oldest.age.map(|age| age.ms).filter(|_| severity == Severity::Fail);
+        let (kind, cause, evidence) = match (kind, late_ms) {
+            (Kind::GroupFallingBehind, Some(ms)) => {
+                let cause = format!("group {group} lags by {} on {topic}", format::millis(ms));
+                let (value, limit, unit) = (ms as f64, expectation.limit_ms as f64, Unit::Ms);
+                (Kind::HighLag, cause, Evidence::Late { value, limit, unit, lag, topic, partition, is_presumed })
+            }
+            _ => {
+                let (cause, is_uncommitted) =
+                    (sentence(group, self.condition, &self.text()), example.assessment.is_uncommitted);
+                (kind, cause, Evidence::Group { lag, topic, partition, partitions, is_presumed, is_uncommitted })
+            }
         };
-        let doubt = "it is stuck on its first record, or skipped the old ones with auto.offset.reset=latest";
-        let effects = Vec::from_iter((kind == Kind::GroupNoCommits).then(|| doubt.to_owned()));
-        Some(Finding {
-            evidence,
-            effects,
-            ..about(group, kind, severity, sentence(group, self.condition, &self.text()))
-        })
+        Some(Finding { evidence, effects, ..about(group, kind, severity, cause) })
     }
+
+    /// Returns what a reader needs to judge the finding without a terminal.
+    fn effects(&self, states: &[PartitionState<'_>], expectation: Expectation) -> Vec<String> {
+        let PartitionState { topic, lag, assessment, verdict, .. } = self.example;
+        let unread = total_lag(states.iter().filter(|state| state.topic == *topic));
+        let mut effects =
+            Vec::from_iter((unread > 0).then(|| format!("{} on {topic}", count(unread as usize, "unread record"))));
+        effects.extend(self.oldest.age.filter(|_| unread > 0).map(|age| {
+            let source = match age.source {
+                AgeSource::Arrival => "",
+                AgeSource::Timestamp => " by timestamp",
+                AgeSource::Rate => " by rate",
+            };
+            format!("lag time {}{source}", format::millis(age.ms))
+        }));
+        effects.extend(assessment.failure.map(|_| format!("limit {}", format::millis(expectation.limit_ms))));
+        effects.extend(match (self.condition, assessment.failure) {
+            (Condition::FallingBehind, Some(_)) => Some(verdict.to_string()),
+            (Condition::NoCommits, _) => Some(
+                "it is stuck on its first record, or skipped the old ones with auto.offset.reset=latest".to_owned(),
+            ),
+            (Condition::Stalled, _) if *lag == 1 && !assessment.is_uncommitted => {
+                Some("it may commit the offset of its last record instead of the next one".to_owned())
+            }
+            (Condition::Stopped, Some(Failure::Stuck)) if expectation.role.is_none() => {
+                Some("if it need not run, declare it a job or ignore it".to_owned())
+            }
+            _ => None,
+        });
+        effects
+    }
+}
+
+fn total_lag<'a>(states: impl Iterator<Item = &'a PartitionState<'a>>) -> u64 {
+    states.fold(0, |sum, state| sum.saturating_add(state.lag))
 }
 
 fn about(group: &str, kind: Kind, severity: Severity, cause: String) -> Finding {
@@ -149,34 +204,35 @@ fn sentence(group: &str, condition: Condition, text: &str) -> String {
 
 /// Returns the finding about deleted records, and a short form of it.
 fn loss(group: &str, states: &[PartitionState<'_>]) -> Option<(Finding, String)> {
-    let affected = || states.iter().filter_map(|state| Some((state, state.assessment.loss?)));
-    let (example, _) = affected().rev().max_by_key(|(_, loss)| loss.records)?;
-    let (records, partitions) =
-        (affected().fold(0, |sum, (_, loss)| loss.records.saturating_add(sum)), affected().count());
-    // Abandoned groups are common, and no consumer needs their records.
-    let severity = if affected().any(|(_, loss)| loss.is_in_use) { Severity::Fail } else { Severity::Warn };
-    let (topic, partition, lost) = (example.topic.to_owned(), example.partition, count(records as usize, "record"));
+    let affected = || states.iter().filter_map(|state| Some((state, state.assessment.lost?)));
+    let (example, _) = affected().rev().max_by_key(|(_, records)| *records)?;
+    let records = affected().fold(0, |sum, (_, records)| records.saturating_add(sum));
+    let (topic, partition, partitions) = (example.topic.to_owned(), example.partition, affected().count());
+    let lost = count(records as usize, "record");
     let more = if partitions > 1 { format!(" and {} more", partitions - 1) } else { String::new() };
     let cause = format!("group {group} lost {lost} to deletion before it read them ({topic}-{partition}{more})");
     let is_presumed = affected().all(|(state, _)| state.assessment.is_presumed);
+    let unread = total_lag(states.iter().filter(|state| state.topic == topic));
+    let effects = vec![format!("{} left on {topic}", count(unread as usize, "unread record"))];
     let evidence = Evidence::DeletedUnread { records, topic, partition, partitions, is_presumed };
-    Some((Finding { evidence, ..about(group, Kind::UnreadDeleted, severity, cause) }, format!("{lost} deleted unread")))
+    let finding = Finding { evidence, effects, ..about(group, Kind::UnreadDeleted, Severity::Fail, cause) };
+    Some((finding, format!("{lost} deleted unread")))
 }
 
-/// Returns the finding about a lag above the group's limit in time, and a short form of it.
-fn excess(group: &str, states: &[PartitionState<'_>], limit_ms: i64) -> Option<(Finding, String)> {
-    let is_read = |state: &&PartitionState<'_>| {
-        !matches!(state.assessment.condition, Condition::Unsubscribed | Condition::Idle | Condition::NoCommits)
-    };
-    let oldest = states.iter().filter(is_read).max_by_key(|state| state.assessment.age_ms)?;
-    let age_ms = oldest.assessment.age_ms.filter(|ms| *ms > limit_ms)?;
-    let (age, limit) = (format::millis(age_ms), format::millis(limit_ms));
-    let cause = format!("group {group} lags by {age} on {}, and its limit is {limit}", oldest.topic);
-    let evidence = Evidence::Limit { value: Some(age_ms as f64), limit: limit_ms as f64, unit: Unit::Ms };
-    Some((
-        Finding { evidence, ..about(group, Kind::HighLag, Severity::Fail, cause) },
-        format!("over its limit of {limit}"),
-    ))
+/// Returns the remark on partitions of which one is stuck or late.
+pub fn over_limit<'a>(
+    mut partitions: impl Iterator<Item = &'a Assessment>,
+    expectation: Expectation,
+) -> Option<String> {
+    let fails = partitions.any(|verdict| verdict.failure.is_some());
+    fails.then(|| format!("over its limit of {}", format::millis(expectation.limit_ms)))
+}
+
+/// Returns the age of the oldest unread record, without those that a running consumer has skipped. It is zero only if
+/// every age is known.
+pub fn lag_ms<'a>(partitions: impl Iterator<Item = &'a Assessment> + Clone) -> Option<i64> {
+    let mut ages = partitions.map(|verdict| if verdict.is_skipped { Some(0) } else { verdict.age.map(|age| age.ms) });
+    ages.clone().flatten().max().filter(|ms| *ms > 0 || ages.all(|age| age.is_some()))
 }
 
 impl GroupVerdict {
@@ -190,6 +246,9 @@ impl GroupVerdict {
             lag: 0,
             worst: None,
             partitions: 0,
+            status: Status::Unknown,
+            lag_ms: None,
+            topics: Vec::new(),
             may_have_members: true,
             findings: Vec::new(),
             outage: None,
@@ -210,32 +269,41 @@ impl GroupVerdict {
 
     /// Evaluates a group from its partitions. There may be tens of thousands, so only the worst ones are formatted.
     pub fn of(group: &str, states: &[PartitionState<'_>], policy: &Policy) -> GroupVerdict {
-        let Some(worst) = Worst::of(states, |verdict| Some(verdict.shown())) else {
+        let Some(worst) = Worst::of(states, |verdict| Some((verdict.status(), verdict.shown()))) else {
             let text = Condition::Idle.label().to_owned();
-            return GroupVerdict { condition: Condition::Idle, ..GroupVerdict::unknown(group, text) };
+            return GroupVerdict {
+                condition: Condition::Idle,
+                status: Status::Ok,
+                ..GroupVerdict::unknown(group, text)
+            };
         };
-        let lag = states.iter().fold(0u64, |sum, state| sum.saturating_add(state.lag));
-        let finding = |rate: &dyn Fn(&Assessment) -> Option<Condition>| Worst::of(states, rate)?.finding(group, lag);
-        let own = finding(&|verdict| Some(verdict.condition).filter(|c| c.status() >= Status::Warn && !c.is_outage()));
-        let has_failure = own.as_ref().is_some_and(|found| found.severity == Severity::Fail);
-        let limit_ms = policy.max_lag_ms(group).filter(|_| !has_failure);
-        let (mut findings, mut text) = (Vec::from_iter(own), worst.text());
-        findings.extend(finding(&|verdict| verdict.rewound.map(|_| Condition::Rewound)));
-        for (found, remark) in loss(group, states).into_iter().chain(limit_ms.and_then(|ms| excess(group, states, ms)))
-        {
-            findings.push(found);
-            text = format!("{text}; {remark}");
-        }
+        let (expectation, assessments) = (policy.expectation(group), states.iter().map(|state| &state.assessment));
+        let finding = |rate: &dyn Fn(&Assessment) -> Option<(Status, Condition)>| {
+            Worst::of(states, rate)?.finding(group, states, expectation)
+        };
+        let own = finding(&|verdict| {
+            let is_own = kind_of(verdict.condition).is_some() && !verdict.condition.is_outage();
+            is_own.then(|| (verdict.status(), verdict.condition))
+        });
+        let rewound = finding(&|verdict| verdict.rewound.map(|_| (Status::Warn, Condition::Rewound)));
+        let outage = finding(&|verdict| {
+            (verdict.condition.is_outage() && verdict.should_run).then_some((Status::Fail, verdict.condition))
+        });
+        let (lost, lost_text) = loss(group, states).unzip();
+        let texts = [Some(worst.text()), over_limit(assessments.clone(), expectation), lost_text];
         GroupVerdict {
             group: group.to_owned(),
             condition: worst.condition,
-            text,
-            lag,
+            text: Vec::from_iter(texts.into_iter().flatten()).join("; "),
+            lag: total_lag(states.iter()),
             worst: Some((worst.example.topic.to_owned(), worst.example.partition)),
             partitions: worst.partitions,
+            status: worst.status,
+            lag_ms: lag_ms(assessments),
+            topics: states.chunk_by(|a, b| a.topic == b.topic).map(TopicVerdict::of).collect(),
             may_have_members: worst.example.assessment.has_members || worst.condition == Condition::Unknown,
-            findings,
-            outage: finding(&|verdict| Some(verdict.condition).filter(|condition| condition.is_outage())),
+            findings: [own, rewound, lost].into_iter().flatten().collect(),
+            outage,
         }
     }
 
@@ -246,7 +314,14 @@ impl GroupVerdict {
             return self;
         }
         let text = format!("ignored; {}", self.text);
-        GroupVerdict { condition: Condition::Ignored, text, findings: Vec::new(), outage: None, ..self }
+        GroupVerdict {
+            condition: Condition::Ignored,
+            status: Status::Ok,
+            text,
+            findings: Vec::new(),
+            outage: None,
+            ..self
+        }
     }
 
     /// Returns the finding for a group whose status has been unknown for too long.
@@ -254,18 +329,17 @@ impl GroupVerdict {
         about(&self.group, Kind::GroupUnknown, Severity::Warn, format!("the status of {}", self.sentence()))
     }
 
-    /// Returns the level of its condition, or that of its worst finding if that is worse.
+    /// Returns the level of its worst partition, or that of its worst finding if that is worse.
     pub fn level(&self) -> Level {
-        let (own, found) = (level_of(self.condition), self.findings.iter().map(|found| found.severity.level()).min());
+        let (own, found) = (level_of(self.status), self.findings.iter().map(|found| found.severity.level()).min());
         found.map_or(own, |found| found.min(own))
     }
 
     /// Returns a description for narrow screens.
     pub fn short(&self) -> String {
-        let has =
-            |kind| self.findings.iter().any(|found| found.id.kind == kind) && level_of(self.condition) > Level::Warn;
+        let has = |kind| self.findings.iter().any(|found| found.id.kind == kind);
         match self.condition {
-            _ if has(Kind::UnreadDeleted) => "records lost".to_owned(),
+            _ if has(Kind::UnreadDeleted) && self.status < Status::Warn => "records lost".to_owned(),
             _ if has(Kind::HighLag) => "over limit".to_owned(),
             Condition::Offline => format!("{} offline", self.partitions),
             Condition::LeaderUnreachable => format!("{} unreachable", self.partitions),
@@ -299,8 +373,8 @@ pub fn check(groups: &[GroupVerdict], is_complete: bool) -> Check {
         }
         (None, None) => (Level::Ok, Some(0.0), String::new(), None),
     };
-    if let ignored @ 1.. = count_ignored(groups) {
-        detail += &format!("{}{} ignored", if detail.is_empty() { "" } else { "; " }, count(ignored, "group"));
+    if let Some(left_out) = left_out(groups) {
+        detail = if detail.is_empty() { left_out } else { format!("{detail}; {left_out}") };
     }
     Check { check: CheckId::Groups.title(), level, value, limit: 0.0, unit: Unit::Count, detail, next }
 }
@@ -310,18 +384,26 @@ pub fn delete_offsets(group: &str, topic: &str) -> SuggestedCommand {
     SuggestedCommand::new("groups delete-offsets").arg(group).option("--topic", topic)
 }
 
-/// Returns the number of groups that the operator ignores.
-pub fn count_ignored(groups: &[GroupVerdict]) -> usize {
-    groups.iter().filter(|group| group.condition == Condition::Ignored).count()
+/// Counts the groups that can have no finding, as in `2 groups inactive, 1 group ignored`.
+pub fn left_out(groups: &[GroupVerdict]) -> Option<String> {
+    let inactive = groups.iter().filter(|group| group.condition.is_inactive()).count();
+    let ignored = groups.iter().filter(|group| group.condition == Condition::Ignored).count();
+    let counts = [(inactive, "inactive"), (ignored, "ignored")].into_iter().filter(|(groups, _)| *groups > 0);
+    counts.map(|(groups, state)| format!("{} {state}", count(groups, "group"))).reduce(|a, b| format!("{a}, {b}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_lag::Loss;
+    use logbus_lag::Age;
 
     fn of(condition: Condition) -> Assessment {
-        Assessment { condition, rates: Some((2.0, 1.0)), age_ms: Some(90_000), ..Assessment::default() }
+        let age = Some(Age { ms: 90_000, source: AgeSource::Arrival });
+        Assessment { condition, rates: Some((2.0, 1.0)), age, should_run: true, ..Assessment::default() }
+    }
+
+    fn failing(condition: Condition, failure: Failure) -> Assessment {
+        Assessment { failure: Some(failure), ..of(condition) }
     }
 
     fn group_with(config: (&str, &'static str), partitions: &[(u64, Assessment)]) -> GroupVerdict {
@@ -353,8 +435,7 @@ mod tests {
 
     #[test]
     fn an_offline_partition_hides_no_problem_of_another() {
-        let eventful =
-            Assessment { rewound: Some(5), loss: Some(Loss { records: 65, is_in_use: true }), ..of(Condition::Ok) };
+        let eventful = Assessment { rewound: Some(5), lost: Some(65), ..of(Condition::Ok) };
         let verdict = group(&[(0, of(Condition::Offline)), (1, of(Condition::Stalled)), (1, eventful)]);
         assert_eq!(verdict.text, "stalled: 1 partition offline; 65 records deleted unread");
         assert_eq!(ids(&verdict), ["group-stalled:g", "group-rewound:g", "unread-deleted:g"]);
@@ -367,7 +448,7 @@ mod tests {
         assert_eq!(level(Condition::Ok, true), Level::Ok);
         assert_eq!(level(Condition::Ok, false), Level::Unknown);
         assert_eq!(level(Condition::Pending, true), Level::Unknown);
-        assert_eq!(level(Condition::Stalled, false), Level::Fail);
+        assert_eq!(level(Condition::Stalled, false), Level::Warn);
     }
 
     #[test]
@@ -378,11 +459,26 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_in_time_applies_to_what_the_group_reads() {
-        let limited = |condition| group_with((Policy::MAX_TIME_CONFIG, "1m"), &[(1, of(condition))]);
-        assert_eq!(ids(&limited(Condition::Stopped)), ["group-stopped:g", "high-lag:g"]);
-        assert_eq!(limited(Condition::CatchingUp).level(), Level::Fail);
-        assert_eq!(limited(Condition::Unsubscribed).level(), Level::Ok);
+    fn an_inactive_group_is_counted_and_has_no_finding() {
+        let verdict = group(&[(120_000, Assessment { should_run: false, ..of(Condition::Inactive) })]);
+        let check = check(std::slice::from_ref(&verdict), true);
+        assert_eq!((ids(&verdict).len(), check.level, &*check.detail), (0, Level::Ok, "1 group inactive"));
+    }
+
+    #[test]
+    fn a_failure_outranks_any_warning_and_names_the_topic_the_lag_and_the_limit() {
+        let late = failing(Condition::FallingBehind, Failure::Late);
+        let verdict = group_with((Policy::MAX_TIME_CONFIG, "1m"), &[(9_000, late), (1, of(Condition::HeldBack))]);
+        assert_eq!((ids(&verdict), verdict.level()), (vec!["high-lag:g".to_owned()], Level::Fail));
+        assert_eq!(verdict.findings[0].cause, "group g lags by 1m30s on t");
+        assert_eq!(verdict.findings[0].effects[..3], ["9,001 unread records on t", "lag time 1m30s", "limit 1m"]);
+    }
+
+    #[test]
+    fn a_stuck_group_keeps_the_id_of_its_warning() {
+        let [warning, failure] = [of(Condition::Stopped), failing(Condition::Stopped, Failure::Stuck)]
+            .map(|assessment| group(&[(5, assessment)]).findings.remove(0));
+        assert_eq!((warning.id, warning.severity, failure.severity), (failure.id, Severity::Warn, Severity::Fail));
     }
 
     #[test]

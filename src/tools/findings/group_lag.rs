@@ -1,112 +1,192 @@
-//! Decides which lags the limit in records applies to. A fast consumer that commits rarely always has a large one.
+//! Derives the health checks of the groups from their verdicts, and applies the limits in records.
+//!
+//! Those limits are thresholds of `health`. They start no alert, because a harmless burst can exceed them.
 
-use logbus_lag::{Assessment, Condition, Policy, Status};
-use logbus_ops::health::{self, Check, CheckId, Facts, GroupLag, Level, Limits};
-use logbus_ops::lag::AssessedLag;
+use std::collections::BTreeMap;
 
-/// The lags that a limit in records applies to.
+use crate::cluster::count;
+use crate::group::{self, PartitionState};
+use crate::{Evidence, Finding, GroupVerdict, Kind, Severity, Subject};
+use logbus_lag::{Condition, Policy, Status};
+use logbus_model::{SortRows as _, SuggestedCommand};
+use logbus_ops::health::{self, Check, CheckId, GroupLag, Inspection, Level, Limits, Unit};
+
+/// The lags that the limits in records apply to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// The user chose the limit, so it applies to every topic that a group reads.
+    /// The user chose the limits, so they apply to every topic that a group reads.
     All,
-    /// Those of groups that are not known to keep up. A single run cannot wait for more evidence.
-    Unproven,
-    /// Those of groups that are known not to keep up.
-    Failing,
+    /// Those of groups that should be running, and are not known to keep up.
+    Default,
 }
 
-impl Reach {
-    /// Returns whether the limit does not apply to a group's lag on a topic with these partitions.
-    pub fn exempts<'a>(
-        self,
-        group: &str,
-        partitions: impl IntoIterator<Item = &'a Assessment>,
-        policy: &Policy,
-    ) -> bool {
-        let is_exempt = |verdict: &Assessment| match self {
-            Reach::All => verdict.condition == Condition::Unsubscribed,
-            // That has the finding about its broker.
-            _ if verdict.condition.is_outage() => true,
-            Reach::Unproven => verdict.condition.status() == Status::Ok,
-            Reach::Failing => verdict.condition.status() <= Status::Unknown || verdict.is_presumed,
+/// What the limits in records need to know of a group on one topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicVerdict {
+    topic: String,
+    is_subscribed: bool,
+    /// Whether the group should be running, and is not known to keep up.
+    is_behind: bool,
+    /// The unread records of partitions without a commit, which the measured lags leave out.
+    uncommitted: u64,
+    /// The same for records that the consumers may have skipped.
+    maybe_skipped: u64,
+}
+
+impl TopicVerdict {
+    /// Sums up the partitions of one topic.
+    pub(crate) fn of(states: &[PartitionState<'_>]) -> TopicVerdict {
+        let verdicts = || states.iter().map(|state| &state.assessment);
+        let uncommitted = |is_counted: fn(Condition) -> bool| {
+            let counted = states.iter().filter(|s| s.assessment.is_uncommitted && is_counted(s.assessment.condition));
+            counted.map(|state| state.lag).sum()
         };
-        let has_own_limit = self != Reach::All && policy.max_lag_ms(group).is_some();
-        let mut partitions = partitions.into_iter().peekable();
-        policy.ignores(group) || partitions.peek().is_some() && (has_own_limit || partitions.all(is_exempt))
-    }
-
-    /// Returns whether the records of a partition without a commit count. A consumer may have skipped old ones.
-    fn counts_uncommitted(self, verdict: &Assessment) -> bool {
-        let may_be_skipped = verdict.condition == Condition::NoCommits && self != Reach::All;
-        verdict.is_uncommitted && verdict.condition.status() >= Status::Warn && !may_be_skipped
+        TopicVerdict {
+            topic: states[0].topic.to_owned(),
+            is_subscribed: verdicts().any(|verdict| verdict.condition != Condition::Unsubscribed),
+            // An outage has the finding about its broker.
+            is_behind: verdicts().any(|v| v.should_run && v.status() != Status::Ok && !v.condition.is_outage()),
+            uncommitted: uncommitted(|condition| condition > Condition::NoCommits || condition.is_inactive()),
+            maybe_skipped: uncommitted(|condition| condition == Condition::NoCommits),
+        }
     }
 }
 
-/// Adds the unread records of partitions without a commit. The lag check starts from committed offsets, and misses them.
-pub fn add_uncommitted(facts: &mut Facts, checks: &mut [Check], limits: &Limits, rows: &[AssessedLag], reach: Reach) {
-    let check = checks.iter_mut().find(|check| check.id() == Some(CheckId::Lag));
-    let Some((check, lags)) = check.zip(facts.lags.as_mut()) else { return };
-    for row in rows {
-        let counted = row.assessed().filter(|(_, verdict)| reach.counts_uncommitted(verdict));
-        let lag @ 1.. = counted.filter_map(|(partition, _)| partition.lag).sum::<i64>().unsigned_abs() else {
-            continue;
-        };
-        match lags.iter_mut().find(|known| known.group == row.group && known.topic == row.topic) {
-            Some(known) => known.lag += lag,
-            None => lags.push(GroupLag { group: row.group.clone(), topic: row.topic.clone(), lag, is_past_end: false }),
+/// The limits in records, and the groups that they apply to.
+#[derive(Clone, Copy, Debug)]
+pub struct RecordLimits<'a> {
+    /// The thresholds.
+    pub limits: &'a Limits,
+    /// The lags that they apply to.
+    pub reach: Reach,
+    /// The ignored groups, and those with a limit in time, which replaces the default in records.
+    pub policy: &'a Policy,
+}
+
+impl RecordLimits<'_> {
+    /// Returns whether a lag is large enough that a limit could apply.
+    pub(crate) fn is_notable(&self, lag: &GroupLag) -> bool {
+        lag.lag > self.limits.lag_warn.min(self.limits.lag) || lag.is_past_end
+    }
+
+    /// Returns whether the limits apply to a lag, or `None` if that needs a verdict on its group.
+    fn apply_to(&self, lag: &GroupLag, groups: &BTreeMap<&str, &GroupVerdict>) -> Option<bool> {
+        let topic = groups.get(&*lag.group).and_then(|group| group.topics.iter().find(|t| t.topic == lag.topic));
+        match self.reach {
+            _ if self.policy.ignores(&lag.group) => Some(false),
+            Reach::All => Some(topic.is_none_or(|topic| topic.is_subscribed)),
+            Reach::Default if self.policy.has_limit(&lag.group) => Some(false),
+            Reach::Default => topic.map(|topic| topic.is_behind),
         }
     }
-    let revised = health::lag_check(Some(lags), limits);
-    if revised.level <= check.level.min(Level::Warn) && revised.value > check.value {
-        *check = revised;
+
+    /// Returns the measured lags, with the records of partitions without a commit.
+    fn lags(&self, measured: &[GroupLag], groups: &[GroupVerdict]) -> Vec<GroupLag> {
+        let mut lags = measured.to_vec();
+        for (group, topic) in groups.iter().flat_map(|group| group.topics.iter().map(|topic| (&group.group, topic))) {
+            let maybe_skipped = if self.reach == Reach::All { topic.maybe_skipped } else { 0 };
+            let lag @ 1.. = topic.uncommitted + maybe_skipped else { continue };
+            match lags.iter_mut().find(|known| known.group == *group && known.topic == topic.topic) {
+                Some(known) => known.lag += lag,
+                None => {
+                    lags.push(GroupLag { group: group.clone(), topic: topic.topic.clone(), lag, is_past_end: false })
+                }
+            }
+        }
+        lags
+    }
+
+    /// Returns the check of the lags in records, and a finding for each group that fails only this check.
+    pub fn evaluate(&self, inspection: &Inspection, groups: &[GroupVerdict]) -> (Check, Vec<Finding>) {
+        let Some(measured) = &inspection.facts.lags else { return (health::lag_check(None, self.limits), Vec::new()) };
+        let (check, findings) = self.compare(measured, groups);
+        (inspection.lag_coverage.qualify(check), findings)
+    }
+
+    fn compare(&self, measured: &[GroupLag], groups: &[GroupVerdict]) -> (Check, Vec<Finding>) {
+        let by_name = BTreeMap::from_iter(groups.iter().map(|group| (&*group.group, group)));
+        let is_limited = |lag: &GroupLag| !self.is_notable(lag) || self.apply_to(lag, &by_name) == Some(true);
+        let (limited, others): (Vec<_>, Vec<_>) = self.lags(measured, groups).into_iter().partition(is_limited);
+        let mut check = health::lag_check(Some(&limited), self.limits);
+        let undecided = others.iter().find(|lag| self.apply_to(lag, &by_name).is_none());
+        match (check.level, undecided, others.iter().max_by_key(|lag| lag.lag)) {
+            (Level::Ok, Some(lag), _) => {
+                check.detail = format!("it is unknown whether {} should be running", lag.group);
+                (check.level, check.value) = (Level::Unknown, None);
+            }
+            (Level::Ok, None, Some(largest)) => {
+                check.detail = format!("{} on {}, to which the limit does not apply", largest.group, largest.topic);
+                check.value = Some(largest.lag as f64);
+            }
+            _ => {}
+        }
+        let has_failure = |lag: &GroupLag| by_name.get(&*lag.group).is_some_and(|group| group.level() == Level::Fail);
+        let mut high = Vec::from_iter(limited.iter().filter(|lag| lag.lag > self.limits.lag && !has_failure(lag)));
+        high.sort_rows_by(|a, b| a.group.cmp(&b.group).then(b.lag.cmp(&a.lag)));
+        high.dedup_by(|a, b| a.group == b.group);
+        (check, high.into_iter().map(|lag| self.finding(lag)).collect())
+    }
+
+    fn finding(&self, GroupLag { group, topic, lag, .. }: &GroupLag) -> Finding {
+        let cause = format!("group {group} lags by {} on {topic}", count(*lag as usize, "record"));
+        let (subject, next) = (Subject::Group(group.clone()), SuggestedCommand::new("lag").arg(group));
+        let evidence = Evidence::Limit { value: Some(*lag as f64), limit: self.limits.lag as f64, unit: Unit::Count };
+        Finding { evidence, ..Finding::new(Kind::HighLag, subject, Severity::Fail, cause, next) }
     }
 }
 
-/// Takes the exempt lags out of the facts and the lag check. Unless `is_complete`, there may be lags that are unknown.
-pub fn exempt(
-    facts: &mut Facts,
-    checks: &mut [Check],
-    limits: &Limits,
-    is_complete: bool,
-    is_exempt: impl Fn(&GroupLag) -> bool,
-) {
-    let check = checks.iter_mut().find(|check| check.id() == Some(CheckId::Lag) && check.level <= Level::Warn);
-    let Some((check, lags)) = check.zip(facts.lags.as_mut()) else { return };
-    let is_notable = |lag: &GroupLag| lag.lag > limits.lag_warn.min(limits.lag) || lag.is_past_end;
-    let exempt = Vec::from_iter(lags.extract_if(.., |lag| is_notable(lag) && is_exempt(lag)));
-    let Some(largest) = exempt.iter().max_by_key(|lag| lag.lag) else { return };
-    *check = health::lag_check(Some(lags), limits);
-    match check.level {
-        Level::Ok if is_complete => {
-            check.detail = format!("{} on {}, to which the limit does not apply", largest.group, largest.topic);
-            check.value = Some(largest.lag as f64);
-        }
-        Level::Ok => {
-            (check.level, check.value, check.detail) = (Level::Unknown, None, "some lags are unknown".to_owned())
-        }
-        _ if is_complete => {}
-        _ => check.detail += "; this is a lower bound, because some lags are unknown",
-    }
-}
-
-/// Removes the check of rebalance loops unless a verdict agrees. It also counts jobs and ignored groups.
-pub fn confirm_loops(checks: &mut Vec<Check>, groups: &[crate::GroupVerdict]) {
-    let has_loop = groups.is_empty() || groups.iter().any(|group| group.condition == Condition::Rebalancing);
-    checks.retain(|check| has_loop || check.id() != Some(CheckId::RebalanceLoops));
+/// Returns the checks that sum up the verdicts. Unless `is_complete`, there may be other groups with a problem.
+pub fn checks(groups: &[GroupVerdict], is_complete: bool) -> impl Iterator<Item = Check> + use<> {
+    let rebalancing = Vec::from_iter(groups.iter().filter(|group| group.condition == Condition::Rebalancing));
+    let loops = rebalancing.first().map(|first| Check {
+        check: CheckId::RebalanceLoops.title(),
+        level: Level::Warn,
+        value: Some(rebalancing.len() as f64),
+        limit: 0.0,
+        unit: Unit::Count,
+        detail: first.sentence(),
+        next: Some(SuggestedCommand::new("lag").arg(&first.group).into()),
+    });
+    [group::check(groups, is_complete)].into_iter().chain(loops)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use logbus_lag::Assessment;
+    use logbus_ops::lag::Verdict;
+
+    /// Returns the level of the check for a lag of 120,000 records, by default and with an explicit limit.
+    fn levels(assessment: Option<Assessment>) -> [Level; 2] {
+        let state =
+            |assessment| PartitionState { topic: "t", partition: 0, lag: 120_000, assessment, verdict: Verdict::Ok };
+        let groups = Vec::from_iter(assessment.map(|each| GroupVerdict::of("g", &[state(each)], Policy::DEFAULT)));
+        let lag = GroupLag { group: "g".into(), topic: "t".into(), lag: 120_000, is_past_end: false };
+        let measured = Vec::from_iter(assessment.is_none_or(|each| !each.is_uncommitted).then_some(lag));
+        [Reach::Default, Reach::All].map(|reach| {
+            let limits = RecordLimits { limits: &Limits::default(), reach, policy: Policy::DEFAULT };
+            limits.compare(&measured, &groups).0.level
+        })
+    }
+
+    fn running(condition: Condition) -> Assessment {
+        Assessment { condition, should_run: true, ..Assessment::default() }
+    }
+
+    #[test]
+    fn the_default_limit_applies_only_to_a_group_that_should_be_running_and_does_not_keep_up() {
+        assert_eq!(levels(Some(running(Condition::Stopped))), [Level::Fail; 2]);
+        assert_eq!(levels(Some(running(Condition::CatchingUp))), [Level::Ok, Level::Fail]);
+        let inactive = Assessment { condition: Condition::Inactive, ..Assessment::default() };
+        assert_eq!(levels(Some(inactive)), [Level::Ok, Level::Fail]);
+        assert_eq!(levels(None), [Level::Unknown, Level::Fail]);
+    }
 
     #[test]
     fn records_without_a_commit_count_unless_the_consumer_may_have_skipped_them() {
-        let counts = |condition| {
-            let verdict = Assessment { condition, is_uncommitted: true, ..Assessment::default() };
-            [Reach::Unproven, Reach::All].map(|reach| reach.counts_uncommitted(&verdict))
-        };
-        assert_eq!([counts(Condition::Stopped), counts(Condition::Stalled)], [[true; 2]; 2]);
-        assert_eq!([counts(Condition::Idle), counts(Condition::Pending)], [[false; 2]; 2]);
-        assert_eq!(counts(Condition::NoCommits), [false, true]);
+        let uncommitted = |condition| levels(Some(Assessment { is_uncommitted: true, ..running(condition) }));
+        assert_eq!(uncommitted(Condition::Stalled), [Level::Fail; 2]);
+        assert_eq!(uncommitted(Condition::Idle), [Level::Ok; 2]);
+        assert_eq!(uncommitted(Condition::NoCommits), [Level::Ok, Level::Fail]);
     }
 }

@@ -61,7 +61,7 @@ kinds! {
     GroupUnknown = "group-unknown",
     /// A group has members and records to read, and has never committed. It may be healthy, so it starts no alert.
     GroupNoCommits = "group-no-commits",
-    /// A group has a lag and no consumer.
+    /// A group that should be running has a lag and no consumer.
     GroupStopped = "group-stopped",
     /// A group consumes more slowly than records arrive.
     GroupFallingBehind = "group-falling-behind",
@@ -85,7 +85,7 @@ kinds! {
     ConnectorNotRunning = "connector-not-running",
     /// A Connect cluster does not respond. Only alerts have this kind; the other frontends report missing data.
     ConnectUnreachable = "connect-unreachable",
-    /// A group's lag is above the limit.
+    /// A group's backlog is older than its limit and does not shrink, or is above the limit of `health` in records.
     HighLag = "high-lag",
     /// A transaction that no coordinator tracks blocks a partition.
     HangingTransaction = "hanging-transaction",

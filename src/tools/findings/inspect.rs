@@ -3,7 +3,7 @@
 mod retention;
 mod storage_notices;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -13,9 +13,9 @@ pub use self::storage_notices::{fetch_notices, notices_after_checks};
 
 use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
 use crate::forecasts::ExpiringBacklog;
-use crate::group_lag::{self, Reach};
+use crate::group_lag::{self, Reach, RecordLimits};
 use crate::{Finding, GroupVerdict, Outage, Report, Unknown};
-use crate::{connectors, group, notices, remote_metadata, sampled, uploads};
+use crate::{connectors, notices, remote_metadata, sampled, uploads};
 use logbus_client::{At, Cluster};
 use logbus_connect::ConnectClusters;
 use logbus_lag::Policy;
@@ -32,6 +32,22 @@ use logbus_ops::wait;
 /// interval of 5 s, so that every active consumer commits once.
 pub const GROUP_SAMPLE: Duration = Duration::from_secs(6);
 
+/// Where the verdicts on the groups come from.
+#[derive(Clone, Debug)]
+pub enum Groups {
+    /// A measurement, which can take up to [`GROUP_SAMPLE`].
+    Measure,
+    /// The groups are not evaluated.
+    Skip,
+    /// A poller, which has watched them for longer than a measurement would.
+    Polled {
+        /// The verdicts.
+        verdicts: Vec<GroupVerdict>,
+        /// The forecasts of records that will expire unread.
+        forecasts: Vec<Finding>,
+    },
+}
+
 /// The options of [`inspect`].
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -41,16 +57,16 @@ pub struct Options {
     pub limits: Limits,
     /// The lags that the limits in records apply to.
     pub lag_reach: Reach,
-    /// The groups to ignore, and the limits in time.
+    /// The groups to ignore, the services and jobs, and the limits in time.
     pub policy: Policy,
-    /// Whether to evaluate the groups. This can take up to [`GROUP_SAMPLE`] longer.
-    pub groups: bool,
+    /// The source of the verdicts on the groups.
+    pub groups: Groups,
 }
 
 impl Default for Options {
     fn default() -> Options {
-        let (sampling, lag_reach) = (Sampling { sample: Duration::from_millis(500), network: None }, Reach::Unproven);
-        Options { sampling, limits: Limits::default(), lag_reach, policy: Policy::default(), groups: true }
+        let (sampling, lag_reach) = (Sampling { sample: Duration::from_millis(500), network: None }, Reach::Default);
+        Options { sampling, limits: Limits::default(), lag_reach, policy: Policy::default(), groups: Groups::Measure }
     }
 }
 
@@ -59,10 +75,12 @@ impl Default for Options {
 /// # Errors
 /// [`logbus_ops::OpsError`] if the cluster is unreachable.
 pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, options: &Options) -> Result<Report> {
-    let mut inspection = Box::pin(health::inspect(cluster, options.sampling, &options.limits)).await?;
+    let inspection = Box::pin(health::inspect(cluster, options.sampling, &options.limits)).await?;
     let mut findings = of_cluster(&inspection, &options.limits);
-    let (groups, forecasts) = Box::pin(evaluate_groups(cluster, &mut inspection, options)).await;
+    let GroupReport { groups, checks: of_groups, findings: about_groups } =
+        Box::pin(evaluate_groups(cluster, &inspection, options)).await;
     let Inspection { facts, mut checks, .. } = inspection;
+    checks.extend(of_groups);
     let received = notices_after_checks(cluster, &facts).await;
     checks.extend(notices::checks(&received));
     findings.extend(notices::evaluate(&received));
@@ -84,7 +102,7 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
         checks.push(crate::connectors::health::check(all, &outages));
     }
     checks.sort_rows_by_key(|check| check.level);
-    findings.extend(groups.iter().flat_map(|group| group.findings.clone()).chain(forecasts));
+    findings.extend(about_groups);
     let findings = sampled::merge(findings, &sampled::evaluate(&facts, &checks, &options.limits));
     let unknown = checks.iter().filter(|check| check.level == Level::Unknown);
     let unknown = unknown.filter_map(|c| Some(Unknown { check: c.id()?, reason: c.detail.clone() })).collect();
@@ -146,36 +164,63 @@ async fn check_tiers(cluster: &Cluster, all_nodes_respond: bool, findings: &mut 
     }
 }
 
-/// Adds the check of the groups, and takes those that keep up out of the lag check. Returns the verdicts and forecasts.
-async fn evaluate_groups(
-    cluster: &Cluster,
-    inspection: &mut Inspection,
-    options: &Options,
-) -> (Vec<GroupVerdict>, Vec<Finding>) {
-    let (Inspection { facts, checks, covers_all_groups, .. }, policy) = (inspection, &options.policy);
-    let measured = if !options.groups || options.sampling.sample.is_zero() {
-        Err("requires --sample".to_owned())
-    } else if !facts.evidence.is_complete() {
-        // The requests would wait for the nodes that do not respond.
-        Err("not checked while nodes do not respond".to_owned())
-    } else {
-        lag::measure(cluster, Query::of(None, Sample::UntilDecided(GROUP_SAMPLE))).await.map_err(|e| e.to_string())
+/// The verdicts on the groups, and what follows from them.
+struct GroupReport {
+    groups: Vec<GroupVerdict>,
+    checks: Vec<Check>,
+    findings: Vec<Finding>,
+}
+
+async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, options: &Options) -> GroupReport {
+    let Options { limits, lag_reach: reach, policy, .. } = options;
+    let in_records = RecordLimits { limits, reach: *reach, policy };
+    let report = |groups: Vec<GroupVerdict>, is_complete: bool, forecasts: Vec<Finding>| {
+        let (lag_check, high_lags) = in_records.evaluate(inspection, &groups);
+        let is_complete = is_complete && inspection.lag_coverage.is_complete();
+        let checks = [lag_check].into_iter().chain(group_lag::checks(&groups, is_complete)).collect();
+        let findings =
+            groups.iter().flat_map(|group| group.findings.clone()).chain(high_lags).chain(forecasts).collect();
+        GroupReport { groups, checks, findings }
     };
-    let (measured, failure) = measured.map_or_else(|why| (Measurement::default(), Some(why)), |found| (found, None));
-    let groups = Vec::from_iter(measured.by_group().map(|rows| GroupVerdict::of_rows(&rows[0].group, rows, policy)));
-    let is_complete = *covers_all_groups && measured.failures.is_empty();
-    checks
-        .push(failure.map_or_else(|| group::check(&groups, is_complete), |why| Check::unknown(CheckId::Groups, &why)));
-    group_lag::add_uncommitted(facts, checks, &options.limits, &measured.rows, options.lag_reach);
-    let rows: HashMap<_, _> = measured.rows.iter().map(|row| ((&row.group, &row.topic), &row.assessments)).collect();
-    group_lag::exempt(facts, checks, &options.limits, *covers_all_groups, |lag| {
-        let partitions = rows.get(&(&lag.group, &lag.topic)).copied().into_iter().flatten();
-        options.lag_reach.exempts(&lag.group, partitions, policy)
-    });
-    group_lag::confirm_loops(checks, &groups);
-    let (backlogs, mut seen) = (expiring_backlogs(cluster, &measured).await, BTreeSet::new());
+    let unchecked = |why: &str, groups: &[GroupVerdict]| {
+        let (lag_check, findings) = in_records.evaluate(inspection, groups);
+        GroupReport { groups: Vec::new(), checks: vec![lag_check, Check::unknown(CheckId::Groups, why)], findings }
+    };
+    match &options.groups {
+        Groups::Polled { verdicts, forecasts } => report(verdicts.clone(), true, forecasts.clone()),
+        Groups::Skip => unchecked("not checked", &[]),
+        // The requests would wait for the nodes that do not respond.
+        Groups::Measure if !inspection.facts.evidence.is_complete() => {
+            unchecked("not checked while nodes do not respond", &[])
+        }
+        Groups::Measure if options.sampling.sample.is_zero() => {
+            let notable = inspection.facts.lags.iter().flatten().filter(|lag| in_records.is_notable(lag));
+            let names = Vec::from_iter(BTreeSet::from_iter(notable.map(|lag| lag.group.clone())));
+            let query = Query { policy, ..Query::of(Some(&names), Sample::Fixed(Duration::ZERO)) };
+            let measured = if names.is_empty() { None } else { lag::measure(cluster, query).await.ok() };
+            unchecked("requires --sample", &verdicts(&measured.unwrap_or_default(), policy))
+        }
+        Groups::Measure => {
+            match lag::measure(cluster, Query { policy, ..Query::of(None, Sample::UntilDecided(GROUP_SAMPLE)) }).await {
+                Ok(measured) => {
+                    let forecasts = forecasts(cluster, &measured, policy).await;
+                    report(verdicts(&measured, policy), measured.failures.is_empty(), forecasts)
+                }
+                Err(error) => unchecked(&error.to_string(), &[]),
+            }
+        }
+    }
+}
+
+fn verdicts(measured: &Measurement, policy: &Policy) -> Vec<GroupVerdict> {
+    measured.by_group().map(|rows| GroupVerdict::of_rows(&rows[0].group, rows, policy)).collect()
+}
+
+/// Returns the earliest forecast of each group.
+async fn forecasts(cluster: &Cluster, measured: &Measurement, policy: &Policy) -> Vec<Finding> {
+    let (backlogs, mut seen) = (expiring_backlogs(cluster, measured).await, BTreeSet::new());
     let earliest = backlogs.iter().filter(|backlog| !policy.ignores(&backlog.group) && seen.insert(&backlog.group));
-    (groups, earliest.map(ExpiringBacklog::finding).collect())
+    earliest.map(ExpiringBacklog::finding).collect()
 }
 
 fn of_cluster(Inspection { facts, unregistered, .. }: &Inspection, limits: &Limits) -> Vec<Finding> {

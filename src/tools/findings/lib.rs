@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`cluster`] | The controller, brokers, disks and partitions |
 //! | [`group`] | Groups, from the assessments of their partitions |
-//! | [`group_lag`] | The limit of a lag in records |
+//! | [`group_lag`] | The checks of the groups, and the limits in records |
 //! | [`explanation`] | One group in detail: its rebalances and its stuck partitions |
 //! | [`connectors`] | Kafka Connect |
 //! | [`forecasts`] | Disks that will be full, and unread records that retention will delete |
@@ -41,7 +41,7 @@ pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
 pub use inspect::{
-    GROUP_SAMPLE, HealthPoller, Options, expiring_backlogs, fetch_notices, inspect, notices_after_checks,
+    GROUP_SAMPLE, Groups, HealthPoller, Options, expiring_backlogs, fetch_notices, inspect, notices_after_checks,
 };
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};

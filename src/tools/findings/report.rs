@@ -45,6 +45,26 @@ impl Report {
         self.findings.iter().filter(move |finding| Some(check_of(finding)) == id)
     }
 
+    /// Returns whether a check only repeats the cause or the effects of a finding.
+    pub fn is_explained(&self, check: &Check) -> bool {
+        let has = |is_cause: fn(&Finding) -> bool| self.findings.iter().any(is_cause);
+        let has_outage = has(|finding| matches!(finding.id.kind, Kind::BrokerDown | Kind::NoController));
+        let has_impact = has(|finding| finding.impact().is_some());
+        match check.id() {
+            // That advice is in no finding.
+            Some(CheckId::Offline) if check.next.as_ref().is_some_and(|next| next.contains("--unclean")) => false,
+            _ if self.of_check(check).next().is_some() => true,
+            Some(CheckId::Offline | CheckId::UnderReplicated | CheckId::UnderMinIsr | CheckId::Tombstones) => {
+                has_impact && check.level != Level::Unknown
+            }
+            Some(CheckId::Quorum | CheckId::LeaderImbalance | CheckId::IsrChanges | CheckId::Latency) => has_outage,
+            Some(CheckId::Lag | CheckId::RebalanceLoops) => {
+                check.level != Level::Unknown && has(|finding| check_of(finding) == CheckId::Groups)
+            }
+            _ => false,
+        }
+    }
+
     /// Returns a check, if it applies to this cluster.
     pub fn check(&self, id: CheckId) -> Option<&Check> {
         self.checks.iter().find(|check| check.id() == Some(id))

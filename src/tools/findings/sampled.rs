@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cluster::{self, Storage, count};
 use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_model::{SortRows as _, SuggestedCommand, format};
+use logbus_model::{SortRows as _, format};
 use logbus_ops::health::{self, Check, CheckId, Facts, Limits, Unit};
 
 /// The checks that are a finding as a whole.
@@ -36,16 +36,13 @@ pub fn evaluate(facts: &Facts, checks: &[Check], limits: &Limits) -> Vec<Finding
     // A poller has only the total of a broker's disks, which hides a single full one.
     let mut disks = cluster::evaluate(&[], &Storage::of(facts), std::iter::empty(), limits.disk_percent);
     disks.retain(|finding| finding.id.kind == Kind::DiskFull);
-    of_checks.chain(disks).chain(transactions(facts, limits)).chain(high_lags(facts, limits)).collect()
+    of_checks.chain(disks).chain(transactions(facts, limits)).collect()
 }
 
-/// Adds the sampled findings that `found` does not already explain, and sorts all of them worst first.
+/// Adds the sampled findings that `found` does not already have, and sorts all of them worst first.
 pub fn merge(mut found: Vec<Finding>, sampled: &[Finding]) -> Vec<Finding> {
-    let is_explained = |new: &Finding| {
-        let explains = |known: &Finding| known.id.subject == new.id.subject && known.severity <= new.severity;
-        found.iter().any(|known| known.id == new.id || new.id.kind == Kind::HighLag && explains(known))
-    };
-    let more: Vec<Finding> = sampled.iter().filter(|new| !is_explained(new)).cloned().collect();
+    let more: Vec<Finding> =
+        sampled.iter().filter(|new| found.iter().all(|known| known.id != new.id)).cloned().collect();
     found.extend(more);
     found.sort_rows_by_key(Finding::urgency);
     found
@@ -99,18 +96,4 @@ fn transactions(facts: &Facts, limits: &Limits) -> impl Iterator<Item = Finding>
             ..Finding::new(kind, subject, Severity::Warn, cause, "logbus explain lso")
         }
     })
-}
-
-/// Reports only lag above the limit that fails the check. An ordinary burst exceeds the one that warns.
-fn high_lags(facts: &Facts, limits: &Limits) -> Vec<Finding> {
-    let mut high: Vec<_> = facts.lags.iter().flatten().filter(|row| row.lag > limits.lag).collect();
-    high.sort_rows_by(|a, b| a.group.cmp(&b.group).then(b.lag.cmp(&a.lag)));
-    high.dedup_by(|a, b| a.group == b.group);
-    let finding = |row: &health::GroupLag| {
-        let cause = format!("group {} lags by {} on {}", row.group, count(row.lag as usize, "record"), row.topic);
-        let (subject, next) = (Subject::Group(row.group.clone()), SuggestedCommand::new("lag").arg(&row.group));
-        let evidence = Evidence::Limit { value: Some(row.lag as f64), limit: limits.lag as f64, unit: Unit::Count };
-        Finding { evidence, ..Finding::new(Kind::HighLag, subject, Severity::Fail, cause, next) }
-    };
-    high.into_iter().map(finding).collect()
 }

@@ -1,8 +1,6 @@
-//! The result: the condition of a group in one partition.
+//! What a group is doing in one partition. Apart from a broker's outage, no condition is a failure by itself.
 
 use serde::{Serialize, Serializer};
-
-use crate::RebalanceLoop;
 
 /// What a condition means for an operator, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +34,7 @@ macro_rules! conditions {
                 match self { $(Condition::$variant => $label,)* }
             }
 
-            /// Returns what it means for an operator.
+            /// Returns what it means for an operator while the group is within its limit.
             pub const fn status(self) -> Status {
                 match self { $(Condition::$variant => Status::$status,)* }
             }
@@ -53,33 +51,35 @@ conditions! {
     Unsubscribed = "unsubscribed", "no longer subscribed", Ok;
     /// There is no committed offset, and no record that the group should have read.
     Idle = "idle", "no commits", Ok;
-    /// The group keeps up.
+    /// The group is within its limit, and its backlog does not grow.
     Ok = "ok", "ok", Ok;
-    /// The group is a job whose next run is not overdue.
+    /// The group has a lag and no consumer, and is not expected to have one.
+    Inactive = "inactive", "inactive", Ok;
+    /// The same, for a declared job, or for one that runs more often than its limit.
     BetweenRuns = "between-runs", "between runs", Ok;
-    /// The group is working off a backlog.
+    /// The group's backlog shrinks.
     CatchingUp = "catching-up", "catching up", Ok;
-    /// The group has not been observed for long enough. This ends when its next commit comes or is overdue.
+    /// The evidence is not sufficient yet.
     #[default]
     Pending = "pending", "unknown", Unknown;
     /// The offsets are unavailable or stale.
     Unknown = "unknown", "unknown", Unknown;
     /// The group has never committed. The records are older than its members, so they may have skipped them.
     NoCommits = "no-commits", "no commits", Warn;
-    /// The group has a lag and no consumer.
+    /// The group should be running, and has a lag and no consumer.
     Stopped = "stopped", "stopped", Warn;
-    /// The group consumes more slowly than records arrive.
-    FallingBehind = "falling-behind", "falling behind", Fail;
-    /// A committed offset moved back. No partition has this condition, only [`Assessment::rewound`].
-    Rewound = "rewound", "rewound", Fail;
+    /// The group's backlog grows, or is older than the limit and does not shrink.
+    FallingBehind = "falling-behind", "falling behind", Warn;
+    /// A committed offset moved back. No partition has this condition, only [`crate::Assessment::rewound`].
+    Rewound = "rewound", "rewound", Warn;
     /// The group has consumers and a lag, but does not advance.
-    Stalled = "stalled", "stalled", Fail;
+    Stalled = "stalled", "stalled", Warn;
     /// Rebalances keep the group from catching up.
-    Rebalancing = "rebalancing", "rebalancing", Fail;
+    Rebalancing = "rebalancing", "rebalancing", Warn;
     /// An open transaction blocks the group.
-    HeldBack = "held-back", "held back", Fail;
+    HeldBack = "held-back", "held back", Warn;
     /// A committed offset is past the log end offset.
-    PastEnd = "past-end", "past the log end", Fail;
+    PastEnd = "past-end", "past the log end", Warn;
     /// The partition's leader does not respond.
     LeaderUnreachable = "leader-unreachable", "stalled", Fail;
     /// The partition has no leader.
@@ -92,64 +92,14 @@ impl Condition {
         matches!(self, Condition::LeaderUnreachable | Condition::Offline)
     }
 
-    /// Returns whether the group's next commit is overdue.
-    pub(crate) const fn is_standstill(self) -> bool {
-        matches!(self, Condition::Stopped | Condition::Stalled | Condition::Rebalancing | Condition::HeldBack)
+    /// Returns whether the group has no consumer, and needs none.
+    pub const fn is_inactive(self) -> bool {
+        matches!(self, Condition::Inactive | Condition::BetweenRuns)
     }
 }
 
 impl Serialize for Condition {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.name())
-    }
-}
-
-/// Records that were deleted before the group read them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Loss {
-    /// Their number.
-    pub records: i64,
-    /// Whether the group is known to have had a consumer. Otherwise it was probably abandoned.
-    pub is_in_use: bool,
-}
-
-/// The verdict on a group in one partition.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Assessment {
-    /// The condition.
-    pub condition: Condition,
-    /// Whether a healthy consumer that commits rarely could still look the same.
-    pub is_presumed: bool,
-    /// Whether a few more seconds of polls are likely to change the condition.
-    pub needs_sample: bool,
-    /// Whether it shows that an earlier problem in this partition is over.
-    pub is_recovered: bool,
-    /// Whether the consumer is busy with a backlog in its other partitions.
-    pub awaits_turn: bool,
-    /// Whether the group has members.
-    pub has_members: bool,
-    /// Whether the partition is known to have no committed offset.
-    pub is_uncommitted: bool,
-    /// The time for which records are known to have waited without a commit.
-    pub observed_ms: i64,
-    /// The age of the oldest unread record, but no more than the time since it arrived, if that is known.
-    pub age_ms: Option<i64>,
-    /// Records produced and consumed per second, if a backlog was evaluated by them.
-    pub rates: Option<(f64, f64)>,
-    /// The rebalance loop that is to blame.
-    pub rebalance_loop: Option<RebalanceLoop>,
-    /// The distance of a recent move backward, while the group is reading those records again.
-    pub rewound: Option<i64>,
-    /// A current or recent loss.
-    pub loss: Option<Loss>,
-}
-
-impl Assessment {
-    /// Returns the condition to show. A rewind is shown unless the partition has a worse problem or no consumer.
-    pub fn shown(&self) -> Condition {
-        match self.condition {
-            condition if self.rewound.is_some() && condition != Condition::Stopped => condition.max(Condition::Rewound),
-            condition => condition,
-        }
     }
 }

@@ -4,10 +4,13 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::readers::DEPLOYMENT_MS;
-use crate::rhythm::{MAX_INTERVAL_MS, is_job};
-use crate::{Commits, FIRST_COMMIT_MS, Logged, RebalanceLoop, Subscription};
+use crate::rhythm::MAX_INTERVAL_MS;
+use crate::runs::{Runs, job_pause_ms};
+use crate::{ASSUMED_INTERVAL_MS, Commits, LastRun, Logged, RebalanceLoop, Subscription};
 use logbus_model::CollectRows;
 
+/// How far back the offsets topic is read, unless it has too many records.
+pub const HISTORY_MS: i64 = 3_600_000;
 /// How many of the latest intervals between commits are considered.
 const INTERVALS: usize = 5;
 /// Two commits further apart than this may be two manual resets, so they do not establish an interval.
@@ -45,6 +48,7 @@ struct Member {
 #[derive(Clone, Copy, Debug)]
 struct Departed {
     joined_ms: Option<i64>,
+    left_ms: i64,
     was_dedicated: bool,
 }
 
@@ -132,7 +136,7 @@ impl GroupHistory {
 
     /// Removes a member.
     pub fn leave(&mut self, time_ms: i64, member: &str) {
-        self.remove_members(|id| id == member);
+        self.remove_members(time_ms, |id| id == member);
         self.note_departure(time_ms);
     }
 
@@ -140,7 +144,7 @@ impl GroupHistory {
     pub fn set_members(&mut self, time_ms: i64, members: BTreeSet<String>) {
         let is_first = !std::mem::replace(&mut self.knows_members, true);
         if members.is_empty() || self.members.keys().any(|member| !members.contains(member)) {
-            self.remove_members(|id| !members.contains(id));
+            self.remove_members(time_ms, |id| !members.contains(id));
             self.note_departure(time_ms);
         }
         if !members.is_empty() {
@@ -156,14 +160,14 @@ impl GroupHistory {
         Subscription::of(topic, self.members.values().map(|member| &*member.topics))
     }
 
-    fn remove_members(&mut self, has_left: impl Fn(&str) -> bool) {
+    fn remove_members(&mut self, left_ms: i64, has_left: impl Fn(&str) -> bool) {
         let leaving = self.members.iter().filter(|(id, _)| has_left(id));
         let departed: Vec<_> = leaving
             .flat_map(|(_, member)| member.topics.iter().map(|topic| (topic, member.changed_ms)))
             .map(|(topic, joined_ms)| {
                 (
                     topic.clone(),
-                    Departed { joined_ms, was_dedicated: self.subscription(topic) == Subscription::Dedicated },
+                    Departed { joined_ms, left_ms, was_dedicated: self.subscription(topic) == Subscription::Dedicated },
                 )
             })
             .collect();
@@ -226,7 +230,7 @@ impl GroupHistory {
 
     /// Returns whether the last members stayed long enough to commit.
     pub fn had_time_to_commit(&self) -> bool {
-        self.runs.last().is_some_and(|(start, end)| end.is_some_and(|end| end - start >= FIRST_COMMIT_MS))
+        self.runs.last().is_some_and(|(start, end)| end.is_some_and(|end| end - start >= ASSUMED_INTERVAL_MS))
     }
 
     /// Returns the schedule on which the selected partitions were committed since the last member left, unless the next
@@ -290,19 +294,28 @@ impl GroupHistory {
         })
     }
 
-    /// Returns the evidence at `now_ms`.
-    pub fn summary(&self, now_ms: i64) -> Summary<'_> {
+    /// Returns the evidence at `now_ms`, for a group with this limit.
+    pub fn summary(&self, now_ms: i64, limit_ms: i64) -> Summary<'_> {
         let of_group = Logged {
             members_left: self.has_no_consumer(now_ms),
-            was_active: self.membership_changed_ms.is_some() || self.all_commits().any(|commits| commits.len() > 1),
+            covered_ms: self.covered_from_ms.map(|then| now_ms - then),
             rebalance_loop: self.rebalance_loop(now_ms),
-            job_period_ms: self.job_period_ms(),
+            job_period_ms: match self.runs[..] {
+                [.., (_, Some(paused)), (joined, Some(left))] => job_pause_ms(joined - paused, left - joined),
+                _ => None,
+            },
             ..Logged::default()
         };
         let longest_interval_ms = self.all_commits().filter_map(|all| intervals(since_reset(all)).pop()).max();
-        let topics = self.commits.keys().chain(self.departed.keys()).map(String::as_str);
-        let abandoned = topics.filter(|topic| self.is_abandoned(topic)).to_set();
-        Summary { abandoned, history: self, now_ms, of_group, longest_interval_ms }
+        let topics: BTreeSet<&str> =
+            self.commits.keys().chain(self.departed.keys()).chain(&self.topics).map(String::as_str).to_set();
+        let abandoned = topics.iter().copied().filter(|topic| self.is_abandoned(topic)).to_set();
+        let last_runs =
+            topics.iter().filter_map(|topic| Some((*topic, self.last_run(topic, now_ms, limit_ms)?))).to_map();
+        // Streams groups and regular expressions do not name their topics.
+        let reads_unnamed = self.topics.is_empty() && !self.members.is_empty();
+        let run_of_any_topic = self.last_run("", now_ms, limit_ms).filter(|_| reads_unnamed);
+        Summary { abandoned, last_runs, run_of_any_topic, history: self, now_ms, of_group, longest_interval_ms }
     }
 
     fn all_commits(&self) -> impl Iterator<Item = &[Commit]> {
@@ -323,12 +336,19 @@ impl GroupHistory {
         !self.all_commits().any(keeps_committing)
     }
 
-    fn job_period_ms(&self) -> Option<i64> {
-        let &[.., (_, Some(first_end)), (second, Some(second_end)), (third, Some(third_end))] = &self.runs[..] else {
-            return None;
-        };
-        let period_ms = (second - first_end).min(third - second_end);
-        is_job((second_end - second).max(third_end - third), period_ms).then_some(period_ms)
+    /// Returns the latest run on a topic, from its commits and from the times in which the group had members.
+    fn last_run(&self, topic: &str, now_ms: i64, limit_ms: i64) -> Option<LastRun> {
+        self.covered_from_ms?;
+        let departed = self.departed.get(topic).filter(|_| !self.subscription(topic).is_current());
+        let until_ms = departed.map_or(now_ms, |member| member.left_ms);
+        let with_members = self.runs.iter().map(|(start, end)| (*start, end.unwrap_or(now_ms).min(until_ms)));
+        let commits = self.commits.get(topic).into_iter().flat_map(BTreeMap::values).flatten();
+        let mut spans = Vec::from_iter(with_members.filter(|(start, end)| start <= end));
+        spans.extend(commits.map(|commit| (commit.time_ms, commit.time_ms)));
+        spans.sort_unstable();
+        let mut runs = Runs::default();
+        spans.into_iter().for_each(|(from, to)| runs.add(from, to, limit_ms));
+        runs.last(now_ms)
     }
 }
 
@@ -336,6 +356,8 @@ impl GroupHistory {
 #[derive(Clone, Debug)]
 pub struct Summary<'a> {
     abandoned: BTreeSet<&'a str>,
+    last_runs: BTreeMap<&'a str, LastRun>,
+    run_of_any_topic: Option<LastRun>,
     history: &'a GroupHistory,
     now_ms: i64,
     of_group: Logged,
@@ -346,7 +368,8 @@ impl Summary<'_> {
     /// Returns the evidence about a partition with this committed offset.
     pub fn of_partition(&self, topic: &str, partition: i32, committed: Option<i64>) -> Logged {
         let subscription = if self.abandoned.contains(topic) { Subscription::Abandoned } else { Subscription::None };
-        let of_topic = Logged { subscription, ..self.of_group };
+        let last_run = self.last_runs.get(topic).copied().or(self.run_of_any_topic);
+        let of_topic = Logged { subscription, last_run, ..self.of_group };
         let Some(committed) = committed else {
             return Logged { resumed_ms: self.assigned_ms().map(|time| self.now_ms - time), ..of_topic };
         };

@@ -1,5 +1,8 @@
 //! Decides whether a consumer group keeps up. Every frontend gets its verdicts here. This crate has no I/O and no clock.
 //!
+//! A group fails only for a measured symptom: it is stuck or late for longer than its limit, or it has lost records. Its
+//! [`Condition`] explains the symptom, and warns earlier.
+//!
 //! A [`GroupState`] is fed with polls, and returns an [`Assessment`] of each partition. `logbus lag` feeds it once, and
 //! again only if that was inconclusive. `top` and the admin daemon keep feeding it.
 //!
@@ -7,14 +10,20 @@
 //! |---|---|
 //! | `poll` | The input: offsets and members at one time |
 //! | `history`, `logged` | What `__consumer_offsets` shows of the time before and between polls |
-//! | `group`, `partition` | The state, and how a poll changes it |
+//! | `policy` | The operator's limits, services, jobs and ignored groups |
+//! | `group`, `topic`, `partition` | The state, and how a poll changes it |
+//! | `runs` | When a topic had a consumer, and whether that is a service |
 //! | `readers` | Whether the group has left a topic, or its consumer has stopped |
-//! | `rhythm` | How long the group takes to commit, and how often a job runs |
+//! | `arrivals` | When the unread records arrived |
+//! | `rhythm` | How long the group takes to commit |
 //! | `trend` | Whether a backlog grows |
-//! | `rules`, `condition` | The verdict that follows from the state |
-//! | `policy` | The groups that an operator ignores, and the limits of the others |
+//! | `evidence` | The measurements that follow from the state |
+//! | `rules`, `assessment`, `condition` | The verdict that follows from the measurements |
 
+mod arrivals;
+mod assessment;
 mod condition;
+mod evidence;
 mod group;
 mod history;
 mod logged;
@@ -24,17 +33,19 @@ mod poll;
 mod readers;
 mod rhythm;
 mod rules;
+mod runs;
+mod topic;
 mod trend;
 
-pub use condition::{Assessment, Condition, Loss, Status};
-pub use group::GroupState;
-pub use history::{CommitSchedule, GroupHistory, Summary};
-pub use logged::{Commits, Logged, RebalanceLoop};
-pub use policy::Policy;
+pub use assessment::{Age, AgeSource, Assessment, Failure, Gap};
+pub use condition::{Condition, Status};
+pub use group::{GroupState, SavedGroup};
+pub use history::{CommitSchedule, GroupHistory, HISTORY_MS, Summary};
+pub use logged::{Commits, LastRun, Logged, RebalanceLoop};
+pub use policy::{Expectation, Policy, Role};
 pub use poll::{GroupPoll, NextRecord, Offsets, Outage, PartitionPoll, is_rebalancing};
 pub use readers::Subscription;
-pub use rhythm::SavedRhythm;
-pub use rules::FIRST_COMMIT_MS;
+pub use rhythm::ASSUMED_INTERVAL_MS;
 
 #[cfg(test)]
 mod tests;

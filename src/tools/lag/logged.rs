@@ -13,8 +13,10 @@ pub struct Logged {
     pub subscription: Subscription,
     /// Whether the last member has left and no consumer has committed since. An offset reset does not count.
     pub members_left: bool,
-    /// Whether the group had members or commits in the time that was read.
-    pub was_active: bool,
+    /// How far back the offsets topic was read.
+    pub covered_ms: Option<i64>,
+    /// The latest run of the topic's consumers.
+    pub last_run: Option<LastRun>,
     /// The rebalance loop that the group is in.
     pub rebalance_loop: Option<RebalanceLoop>,
     /// The recent commits for the partition.
@@ -24,8 +26,20 @@ pub struct Logged {
     pub resumed_ms: Option<i64>,
     /// Without a commit: the age of the first record that was produced while the current members were there.
     pub new_record_ms: Option<i64>,
-    /// The time between the runs of a job.
+    /// The pause before the members' last stay, if they stayed only briefly.
     pub job_period_ms: Option<i64>,
+}
+
+/// The latest time in which a topic had consumers without a pause longer than the group's limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LastRun {
+    /// The time since it started.
+    pub started_ms: i64,
+    /// The time since a consumer was last seen.
+    pub seen_ms: i64,
+    /// Whether this run or an earlier one lasted longer than the limit.
+    pub is_service: bool,
 }
 
 /// Members that keep leaving a group and joining it again.

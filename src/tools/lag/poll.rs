@@ -1,6 +1,6 @@
 //! What one poll shows of a group.
 
-use crate::Logged;
+use crate::{Expectation, Logged};
 
 /// A group at one time.
 #[derive(Clone, Debug)]
@@ -13,6 +13,8 @@ pub struct GroupPoll<'a> {
     pub state: &'a str,
     /// Whether it is a share group, whose partitions have no single owner.
     pub is_share: bool,
+    /// Its limit, and what the operator has declared it to be.
+    pub expectation: Expectation,
     /// All partitions of the topics that it reads or has offsets for, sorted by topic.
     pub partitions: Vec<PartitionPoll<'a>>,
 }
@@ -73,8 +75,10 @@ pub enum Outage {
 /// The first record that a group has not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextRecord {
-    /// It could not be fetched, or has no usable timestamp.
+    /// It could not be fetched.
     Unknown,
+    /// Its timestamp is in the future.
+    Undated,
     /// There is none: at most transaction markers and aborted records are left.
     Nothing,
     /// Its timestamp is this many milliseconds old. A backfilled record is older than its arrival.
@@ -88,7 +92,7 @@ impl NextRecord {
     /// Classifies a record by its timestamp.
     pub fn written_at(timestamp: i64, now: i64) -> NextRecord {
         let age = now.saturating_sub(timestamp);
-        if age < -NextRecord::MAX_CLOCK_SKEW_MS { NextRecord::Unknown } else { NextRecord::Age(age.max(0)) }
+        if age < -NextRecord::MAX_CLOCK_SKEW_MS { NextRecord::Undated } else { NextRecord::Age(age.max(0)) }
     }
 }
 

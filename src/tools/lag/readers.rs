@@ -9,8 +9,6 @@ pub(crate) struct Membership {
     pub(crate) members: usize,
     /// The number of members outside of deployments.
     pub(crate) usual_members: usize,
-    /// Whether the group was empty at the previous poll, and has members now.
-    pub(crate) has_returned: bool,
     /// Whether the topic has a member. `None` while the assignment is not final or not known.
     pub(crate) reads_topic: Option<bool>,
 }

@@ -4,6 +4,7 @@ use super::*;
 use Condition::*;
 
 const HOUR: i64 = 3_600;
+const LIMIT: i64 = 900;
 const COMMITTED: i64 = 1_000_000;
 
 /// Returns a history with commits given as (seconds ago, offset). The time is 0 now.
@@ -13,9 +14,14 @@ fn history(commits: impl IntoIterator<Item = (i64, i64)>) -> GroupHistory {
     history
 }
 
-/// Returns four commits at `rate` records per second, the last of them `ago` seconds ago.
+/// Returns the commits of a run of `length` seconds at `rate` records per second, the last of them `ago` seconds ago.
+fn run(length: i64, interval: i64, ago: i64, rate: i64) -> GroupHistory {
+    history((0..=length / interval).rev().map(|n| (ago + n * interval, COMMITTED - n * interval * rate)))
+}
+
+/// Like [`run`], for a service.
 fn regular(interval: i64, ago: i64, rate: i64) -> GroupHistory {
-    history((0..4).rev().map(|n| (ago + n * interval, COMMITTED - n * interval * rate)))
+    run(2 * LIMIT, interval, ago, rate)
 }
 
 fn with_runs(mut history: GroupHistory, runs: &[(i64, i64)]) -> GroupHistory {
@@ -37,7 +43,7 @@ enum Group {
 
 /// Returns a partition that gets 100 records per second, whose first unread one is `age` seconds old.
 fn partition(group: Group, history: &GroupHistory, age: i64) -> PartitionPoll<'static> {
-    let logged = history.summary(0).of_partition("t", 0, Some(COMMITTED));
+    let logged = history.summary(0, LIMIT * 1000).of_partition("t", 0, Some(COMMITTED));
     PartitionPoll {
         topic: "t",
         partition: 0,
@@ -57,7 +63,8 @@ fn partition(group: Group, history: &GroupHistory, age: i64) -> PartitionPoll<'s
 
 fn poll(at: i64, partitions: Vec<PartitionPoll<'static>>) -> GroupPoll<'static> {
     let members = usize::from(partitions.iter().any(|p| p.owner.is_some()));
-    GroupPoll { at, members, state: if members > 0 { "Stable" } else { "Empty" }, is_share: false, partitions }
+    let state = if members > 0 { "Stable" } else { "Empty" };
+    GroupPoll { at, members, state, is_share: false, expectation: Expectation::default(), partitions }
 }
 
 fn at_once(group: Group, history: &GroupHistory, age: i64) -> Assessment {
@@ -88,40 +95,127 @@ fn a_consumer_that_commits_rarely_is_ok_at_once_between_its_commits() {
 }
 
 #[test]
-fn a_late_commit_is_unknown_until_it_is_overdue() {
-    assert!(is_final(at_once(Group::Member, &regular(30, 60, 100), 60), Pending));
-    assert!(is_final(at_once(Group::Standalone, &regular(30, 91, 100), 91), Stopped));
-    assert!(is_final(at_once(Group::Member, &regular(30, 91, 100), 91), Stalled));
-    assert!(is_final(at_once(Group::Standalone, &history([]), 400), Stopped));
-}
-
-#[test]
-fn a_backlog_needs_a_short_sample_that_agrees_with_the_timestamps() {
-    let backlog = |rate| partition(Group::Member, &regular(30, 20, rate), HOUR);
-    assert!(at_once(Group::Member, &regular(30, 20, 500), HOUR).needs_sample);
-    assert!(is_final(sampled(backlog(500), 250, 25), CatchingUp));
-    assert_eq!(sampled(backlog(40), 250, 25).rates, Some((100.0, 40.0)));
-    assert!(is_final(sampled(backlog(40), 250, 25), FallingBehind));
-    assert!(sampled(backlog(500), 250, 900).needs_sample, "a burst");
-    let backfill = PartitionPoll { estimated_in_rate: Some(0.0), ..backlog(40) };
-    assert!(sampled(backfill, 1_000, 100).needs_sample && is_final(sampled(backfill, 5_000, 500), FallingBehind));
-}
-
-#[test]
-fn a_new_record_for_a_group_without_a_known_consumer_is_neither_ok_nor_stopped() {
-    for resets in [history([]), history([(3, COMMITTED)]), history([(9, 2 * COMMITTED), (3, COMMITTED)])] {
-        assert!(is_final(at_once(Group::Standalone, &resets, 2), Pending));
+fn a_standstill_warns_after_three_commit_intervals_and_fails_after_the_limit() {
+    for (group, condition) in [(Group::Member, Stalled), (Group::Standalone, Stopped)] {
+        let after = |seconds| at_once(group, &regular(30, seconds, 100), seconds);
+        assert!(is_final(after(60), Ok) && is_final(after(91), condition) && is_final(after(LIMIT + 1), condition));
+        assert_eq!([after(91).status(), after(LIMIT - 1).status()], [Status::Warn; 2]);
+        assert_eq!(after(LIMIT + 1).failure, Some(Failure::Stuck));
     }
 }
 
 #[test]
-fn without_the_offsets_topic_old_records_count_only_for_groups_with_members() {
+fn only_a_group_that_ran_for_longer_than_the_limit_should_be_running() {
+    let after_run = |length: i64, role| {
+        let history = with_runs(run(length, 5, 1_000, 100), &[(1_000 + length, 1_000)]);
+        let expectation = Expectation { role, ..Expectation::default() };
+        let poll = GroupPoll { expectation, ..poll(0, vec![partition(Group::Empty, &history, 1_000)]) };
+        let verdict = GroupState::default().observe(&poll)[0];
+        (verdict.condition, verdict.status())
+    };
+    assert_eq!(after_run(LIMIT - 10, None), (Inactive, Status::Ok));
+    assert_eq!(after_run(LIMIT + 10, None), (Stopped, Status::Fail));
+    assert_eq!(after_run(LIMIT + 10, Some(Role::Job)), (BetweenRuns, Status::Ok));
+    assert_eq!(after_run(10, Some(Role::Service)), (Stopped, Status::Fail));
+}
+
+#[test]
+fn a_job_that_runs_every_minute_is_stopped_only_when_it_misses_two_runs() {
+    let job = |ago: i64| {
+        let runs = Vec::from_iter((0..30).rev().map(|n| (ago + 60 * n + 5, ago + 60 * n)));
+        at_once(Group::Empty, &with_runs(regular(60, ago, 100), &runs), ago)
+    };
+    assert_eq!([job(30).condition, job(200).condition], [BetweenRuns, Stopped]);
+    assert_eq!(job(LIMIT + 1).failure, Some(Failure::Stuck));
+}
+
+#[test]
+fn a_consumer_that_was_evicted_should_be_running_however_short_its_run() {
+    let left_after = |seconds: i64| {
+        let history = with_runs(run(20, 5, 1_000, 100), &[(1_020, 1_000 - seconds)]);
+        at_once(Group::Empty, &history, 1_000).failure
+    };
+    assert_eq!([left_after(60), left_after(300)], [None, Some(Failure::Stuck)]);
+}
+
+#[test]
+fn a_job_that_has_just_joined_is_not_stuck_on_the_records_of_last_night() {
+    let verdict = at_once(Group::Member, &with_runs(history([]), &[(2, -1)]), 24 * HOUR);
+    assert_eq!((verdict.condition, verdict.failure), (Pending, None));
+}
+
+#[test]
+fn a_backlog_is_late_only_if_it_is_older_than_the_limit_and_does_not_shrink() {
+    let verdict = |rate, age| {
+        let verdict = at_once(Group::Member, &regular(30, 20, rate), age);
+        assert!(!verdict.needs_sample);
+        (verdict.condition, verdict.failure)
+    };
+    assert_eq!(verdict(500, HOUR), (CatchingUp, None));
+    assert_eq!([verdict(97, HOUR), verdict(100, HOUR)], [(FallingBehind, Some(Failure::Late)); 2]);
+    assert_eq!([verdict(40, 240), verdict(100, 600)], [(FallingBehind, None), (Ok, None)]);
+}
+
+#[test]
+fn a_history_that_is_cut_short_does_not_hide_a_failure() {
+    let silent = history([]).covering(Some(-400_000));
+    assert_eq!(at_once(Group::Member, &silent, HOUR).failure, Some(Failure::Stuck));
+    let clipped = run(120, 5, 1, 97).covering(Some(-125_000));
+    assert_eq!(at_once(Group::Member, &clipped, HOUR).failure, Some(Failure::Late));
+}
+
+#[test]
+fn a_backfill_needs_a_sample_because_its_timestamps_show_no_traffic() {
+    let backfill =
+        PartitionPoll { estimated_in_rate: Some(0.0), ..partition(Group::Member, &regular(30, 20, 40), HOUR) };
+    assert!(sampled(backfill, 250, 25).needs_sample);
+    assert!(
+        is_final(sampled(backfill, 1_000, 100), FallingBehind) && is_final(sampled(backfill, 1_000, 0), CatchingUp)
+    );
+}
+
+#[test]
+fn the_event_time_of_a_group_that_keeps_up_is_not_its_lag_time() {
+    let seen =
+        PartitionPoll { next: NextRecord::Age(48 * HOUR * 1000), ..partition(Group::Member, &regular(5, 2, 100), 3) };
+    let verdict = GroupState::default().observe(&poll(0, vec![seen]))[0];
+    assert!(is_final(verdict, Ok));
+    assert_eq!(verdict.age, Some(Age { ms: 3_000, source: AgeSource::Rate }));
+}
+
+#[test]
+fn offset_resets_do_not_show_a_consumer() {
+    for resets in [history([]), history([(3, COMMITTED)])] {
+        assert!(is_final(at_once(Group::Standalone, &resets, 2), Inactive));
+    }
+}
+
+#[test]
+fn missing_evidence_is_named_and_never_healthy() {
     let unreadable = GroupHistory::default();
-    assert_eq!(sampled(partition(Group::Standalone, &unreadable, HOUR), 6_000, 0).condition, Pending);
-    assert_eq!(at_once(Group::Empty, &unreadable, HOUR).condition, Stopped);
+    for group in [Group::Standalone, Group::Empty] {
+        let verdict = at_once(group, &unreadable, HOUR);
+        assert_eq!((verdict.condition, verdict.gap), (Pending, Some(Gap::History)));
+    }
+    let blind = PartitionPoll { next: NextRecord::Unknown, ..partition(Group::Member, &unreadable, HOUR) };
+    assert_eq!((sampled(blind, 6_000, 600).condition, sampled(blind, 6_000, 600).gap), (Pending, Some(Gap::Record)));
+}
+
+#[test]
+fn without_the_offsets_topic_a_stall_is_presumed_from_an_old_record() {
+    let unreadable = GroupHistory::default();
     assert!(at_once(Group::Member, &unreadable, HOUR).needs_sample);
-    assert_eq!(sampled(partition(Group::Member, &unreadable, HOUR), 6_000, 0).condition, Stalled);
+    let verdict = sampled(partition(Group::Member, &unreadable, HOUR), 6_000, 0);
+    assert!(is_final(verdict, Stalled) && verdict.is_presumed && verdict.failure == Some(Failure::Stuck));
     assert!(is_final(at_once(Group::Member, &unreadable, 3), Ok));
+}
+
+#[test]
+fn one_offset_that_cannot_be_read_may_be_a_marker() {
+    let offsets = Result::Ok(Offsets { committed: Some(COMMITTED), start: 0, end: COMMITTED + 1, lag: 1 });
+    let seen = PartitionPoll { offsets, next: NextRecord::Unknown, ..partition(Group::Member, &history([]), 0) };
+    let verdict = sampled(seen, HOUR * 1000, 0);
+    assert_eq!((verdict.condition, verdict.failure, verdict.gap), (Pending, None, Some(Gap::Record)));
 }
 
 #[test]
@@ -136,11 +230,15 @@ fn a_group_is_stopped_as_soon_as_its_last_member_has_left() {
 }
 
 #[test]
-fn a_consumer_that_repeats_its_offset_is_stalled_and_one_that_has_just_joined_is_not() {
+fn a_consumer_that_repeats_its_offset_is_stalled() {
     let repeats = history((0..20).rev().map(|n| (n * 5, COMMITTED)));
     assert_eq!(at_once(Group::Standalone, &repeats, 100).condition, Stalled);
-    let joined = at_once(Group::Member, &with_runs(regular(5, 900, 100), &[(2, -1)]), 900);
-    assert!(joined.condition == Pending && joined.needs_sample);
+}
+
+#[test]
+fn a_restart_does_not_restart_the_clock_of_a_service() {
+    let joined = at_once(Group::Member, &with_runs(regular(5, 1_000, 100), &[(2, -1)]), 1_000);
+    assert!(joined.failure == Some(Failure::Stuck) && joined.needs_sample);
 }
 
 #[test]
@@ -149,70 +247,60 @@ fn old_records_on_an_idle_partition_may_have_just_arrived() {
 }
 
 #[test]
-fn a_rebalance_loop_is_named_whatever_state_the_group_is_in() {
-    for commits in [history([]), regular(10, 5, 1)] {
+fn a_rebalance_loop_explains_a_problem_but_is_none_by_itself() {
+    let in_loop =
+        |group, commits, left| at_once(group, &with_runs(commits, &[(35, 26), (25, 16), (15, 6), (5, left)]), 200);
+    for commits in [regular(5, 200, 100), regular(10, 5, 1)] {
         for (group, left) in [(Group::Member, -1), (Group::Empty, 1)] {
-            let history = with_runs(commits.clone(), &[(35, 26), (25, 16), (15, 6), (5, left)]);
-            let verdict = at_once(group, &history, 200);
+            let verdict = in_loop(group, commits.clone(), left);
             assert_eq!((verdict.condition, verdict.rebalance_loop.unwrap().rejoins), (Rebalancing, 3));
         }
     }
+    assert_eq!(in_loop(Group::Member, regular(10, 5, 500), -1).condition, CatchingUp);
 }
 
 #[test]
-fn scaling_out_a_restart_and_a_job_are_no_rebalance_loop() {
+fn scaling_out_and_a_restart_are_no_rebalance_loop() {
     let mut scaled = history([]);
     (0..9).for_each(|n| scaled.join(n * 1000 - 9_000, n.to_string()));
     assert_eq!(scaled.rebalance_loop(0), None);
     assert_eq!(with_runs(history([]), &[(90, 6), (5, -1)]).rebalance_loop(0), None);
-    let job = |ago: i64| with_runs(regular(60, ago, 100), &[125, 65, 5].map(|joined| (ago + joined, ago + joined - 5)));
-    assert_eq!(at_once(Group::Empty, &job(30), 30).condition, BetweenRuns);
-    assert_eq!(at_once(Group::Empty, &job(200), 200).condition, Stopped);
 }
 
 #[test]
 fn a_partition_without_a_commit_is_stalled_only_by_records_that_came_after_its_consumer() {
     let verdict = |new_record_ms, has_commits: bool| {
         let other = partition(Group::Member, &regular(5, 1, 100), 1);
-        let logged = Logged { resumed_ms: Some(600_000), new_record_ms, ..Logged::default() };
+        let logged = Logged { resumed_ms: Some(600_000), new_record_ms, ..other.logged };
+        let logged = Logged { commits: None, ..logged };
         let offsets = Result::Ok(Offsets { committed: None, start: 0, end: 20, lag: 20 });
         let seen = PartitionPoll { partition: 1, offsets, next: NextRecord::Age(HOUR * 1000), logged, ..other };
         let partitions = has_commits.then_some(other).into_iter().chain([seen]).collect();
         GroupState::default().observe(&poll(0, partitions)).pop().unwrap().condition
     };
     assert_eq!([verdict(None, true), verdict(None, false)], [Idle, NoCommits]);
-    assert_eq!([verdict(Some(90_000), true), verdict(Some(90_000), false)], [Stalled, Stalled]);
+    assert_eq!([verdict(Some(200_000), true), verdict(Some(200_000), false)], [Stalled, Stalled]);
 }
 
 #[test]
-fn a_group_that_never_committed_does_not_become_healthy_when_its_members_leave() {
-    let offsets = Result::Ok(Offsets { committed: None, start: 0, end: 20, lag: 20 });
-    let seen = |group, left| {
-        let history = with_runs(history([]), &[(90, left)]);
-        let logged = history.summary(0).of_partition("t", 0, None);
-        poll(0, vec![PartitionPoll { offsets, logged, ..partition(group, &history, HOUR) }])
-    };
-    let mut state = GroupState::default();
-    assert_eq!(state.observe(&seen(Group::Member, -1))[0].condition, NoCommits);
-    assert_eq!(state.observe(&seen(Group::Empty, 5))[0].condition, NoCommits);
-    assert_eq!(GroupState::default().observe(&seen(Group::Empty, 5))[0].condition, NoCommits);
-}
-
-#[test]
-fn a_share_group_is_presumed_stalled_by_a_record_that_outlasts_its_lock() {
+fn a_share_group_is_presumed_stalled_by_an_old_record() {
     let verdict = |age| {
         let (seen, mut state) = (partition(Group::Member, &GroupHistory::default(), age), GroupState::default());
         state.observe(&GroupPoll { is_share: true, ..poll(0, vec![seen]) });
         state.observe(&GroupPoll { is_share: true, ..poll(6_000, vec![seen]) })[0].condition
     };
-    assert_eq!([verdict(40), verdict(70)], [Pending, Stalled]);
+    assert_eq!([verdict(40), verdict(200)], [Ok, Stalled]);
 }
 
 #[test]
 fn a_topic_without_a_member_was_left_unless_its_member_is_missing() {
     let (read, unread) = (partition(Group::Member, &history([]), 1), partition(Group::Empty, &history([]), 900));
-    let with =
-        |members, owner| GroupPoll { members, ..poll(0, vec![read, PartitionPoll { topic: "u", owner, ..unread }]) };
+    let expectation = Expectation { role: Some(Role::Service), ..Expectation::default() };
+    let with = |members, owner| GroupPoll {
+        members,
+        expectation,
+        ..poll(0, vec![read, PartitionPoll { topic: "u", owner, ..unread }])
+    };
     assert_eq!(GroupState::default().observe(&with(1, None))[1].condition, Unsubscribed);
     let mut state = GroupState::default();
     state.observe(&with(2, Some(1)));
@@ -226,7 +314,7 @@ fn deleted_records_are_a_loss_unless_they_were_a_marker_or_the_group_keeps_up() 
         let (start, seen) = (COMMITTED + records, partition(Group::Member, history, 0));
         let offsets = Result::Ok(Offsets { committed: Some(COMMITTED), start, end: start, lag: 0 });
         let verdict = GroupState::default().observe(&poll(0, vec![PartitionPoll { offsets, ..seen }]))[0];
-        (verdict.condition, verdict.loss.map(|loss| loss.records))
+        (verdict.condition, verdict.lost)
     };
     assert_eq!(deleted(&regular(5, 200, 100), 65), (Stalled, Some(65)));
     assert_eq!(deleted(&regular(5, 200, 100), 1), (Ok, None));

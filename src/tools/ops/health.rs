@@ -24,7 +24,7 @@ use serde::Serialize;
 pub use checks::evaluate;
 pub use facts::{Facts, GroupLag, gather};
 #[doc(hidden)]
-pub use {checks::lag_check, checks::voters_not_following, id::CheckId, partial_view::hidden};
+pub use {checks::lag_check, checks::voters_not_following, consumers::LagCoverage, id::CheckId, partial_view::hidden};
 
 use crate::Result;
 use logbus_client::{Capability, Cluster};
@@ -143,10 +143,17 @@ pub struct Check {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable. A value that it does not report gives a check of level unknown.
 pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Vec<Check>> {
-    Ok(inspect(cluster, sampling, limits).await?.checks)
+    let Inspection { mut checks, facts, lag_coverage, .. } = inspect(cluster, sampling, limits).await?;
+    checks.push(lag_coverage.qualify(lag_check(facts.lags.as_deref(), limits)));
+    if !sampling.sample.is_zero() {
+        let lags = facts.lags.as_deref().unwrap_or_default();
+        checks.extend(consumers::rebalancing(cluster, lags, &lag_coverage.gaps, limits).await);
+    }
+    checks.sort_rows_by_key(|check| check.level);
+    Ok(checks)
 }
 
-/// The checks with the measurements behind them, from which `logbus-findings` derives its findings.
+/// The measurements, and the checks other than those of groups. `logbus-findings` derives these from its verdicts.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Inspection {
@@ -154,26 +161,20 @@ pub struct Inspection {
     pub facts: Facts,
     /// The brokers that only replica lists name.
     pub unregistered: Vec<i32>,
-    /// Whether the lag of every group is known.
-    pub covers_all_groups: bool,
+    pub lag_coverage: LagCoverage,
 }
 
-/// Like [`check`], and also returns the measurements.
+/// Runs the checks other than those of groups, and also returns the measurements.
 #[doc(hidden)]
 pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Inspection> {
     let (facts, gaps, unregistered, metadata) = facts::gather_with_gaps(cluster, sampling).await?;
     let visibility = cluster.visibility().await?;
     let mut checks = evaluate(&facts, limits);
-    if let Some(lag) = checks.iter_mut().find(|check| check.check == consumers::LAG_CHECK) {
-        consumers::qualify_lag(lag, &gaps);
-    }
+    checks.retain(|check| check.id() != Some(CheckId::Lag));
     checks.extend(placement::evaluate(&metadata, facts.moving.as_deref().unwrap_or_default()));
     match recovery::check(cluster, &facts).await {
         Some(waiting) => checks.push(waiting),
         None => unclean::advise(cluster, &facts, &mut checks).await,
-    }
-    if !sampling.sample.is_zero() {
-        checks.extend(consumers::rebalancing(cluster, facts.lags.as_deref().unwrap_or_default(), &gaps, limits).await);
     }
     if facts.evidence.has_controller() || facts.under_min_isr.is_some() {
         let responding = facts.live.iter().copied().filter(|id| facts.evidence.silent().all(|silent| silent != *id));
@@ -182,9 +183,8 @@ pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> 
     }
     partial_view::qualify(&mut checks, &facts, visibility, cluster.supports(Capability::FencedBrokers).await?);
     checks.sort_rows_by_key(|check| check.level);
-    let is_measured = facts.lags.is_some() && !gaps.has_unlisted && gaps.incomplete.is_empty();
-    let covers_all_groups = is_measured && visibility.all_groups && visibility.all_topics;
-    Ok(Inspection { checks, facts, unregistered, covers_all_groups })
+    let lag_coverage = LagCoverage::of(&facts, gaps, visibility);
+    Ok(Inspection { checks, facts, unregistered, lag_coverage })
 }
 
 /// Returns the worst level, ignoring unknown ones.

@@ -33,8 +33,9 @@ pub use verdict::Verdict;
 pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 #[doc(hidden)]
 pub use {
+    evidence::{Scan, scan_activities},
     measure::{Measurement, Query, Sample, measure},
-    rows::AssessedLag,
+    rows::{AssessedLag, gap_hint},
 };
 
 use crate::Result;

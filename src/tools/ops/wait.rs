@@ -1,17 +1,18 @@
 //! Conditions that a script can wait for. Each check runs once, and returns the reason if the condition does not hold.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::evidence::Evidence;
 use super::groups::{self, PartitionLag};
 use super::health::{self, Level, Limits, Sampling};
 use super::in_sync;
-use super::lag::{self, GroupPosition, Query, Sample, Verdict, discount_markers};
+use super::lag::{self, AssessedLag, GroupPosition, Query, Sample, Verdict, discount_markers};
 use super::reassign::progress;
 use super::restart;
 use crate::{OpsError, Result};
-use logbus_client::{ClientError, Cluster, ErrorKind, Topics};
-use logbus_lag::Status;
+use logbus_client::{At, ClientError, Cluster, ErrorKind, Topics};
+use logbus_lag::{Assessment, Status};
 use logbus_model::ErrorCode;
 use logbus_model::plural;
 
@@ -115,7 +116,8 @@ async fn healthy(cluster: &Cluster) -> Result<Result<(), String>> {
     let sampling = Sampling { sample: Duration::ZERO, network: None };
     let failed = failures(&health::check(cluster, sampling, &Limits::default()).await?)?;
     let groups = lag::measure(cluster, Query::of(None, Sample::Fixed(Duration::ZERO))).await?.rows;
-    let groups = groups.iter().filter(|row| row.condition.status() == Status::Fail);
+    let fails = |verdict: &Assessment| verdict.status() == Status::Fail || verdict.lost.is_some();
+    let groups = groups.iter().filter(|row| row.assessments.iter().any(fails));
     let groups = groups.map(|row| format!("group {}: {}", row.group, row.describe()));
     Ok(summarize(failed.into_iter().chain(groups).collect()))
 }
@@ -229,9 +231,25 @@ async fn lag_below(cluster: &Cluster, names: &[String], limit: u64) -> Result<Re
         };
         let mut rows = groups::all_partition_offsets(cluster, &described).await?;
         discount_markers(cluster, &mut rows).await;
+        if !described.members.is_empty() && above_limit(name, &rows, limit).is_some() {
+            discount_skipped(cluster, name, &mut rows).await?;
+        }
         above.extend(above_limit(name, &rows, limit));
     }
     Ok(summarize(above))
+}
+
+/// Removes the partitions without a commit whose records a running consumer has skipped.
+async fn discount_skipped(cluster: &Cluster, group: &str, rows: &mut Vec<PartitionLag>) -> Result<()> {
+    if rows.iter().all(|row| row.committed.is_some() || row.lag == Some(0)) {
+        return Ok(());
+    }
+    let names = [group.to_owned()];
+    let measured = lag::measure(cluster, Query::of(Some(&names), Sample::Fixed(Duration::ZERO))).await?;
+    let all = measured.rows.iter().flat_map(AssessedLag::assessed);
+    let skipped: BTreeSet<At> = all.filter(|(_, verdict)| verdict.is_skipped).map(|(row, _)| row.at()).collect();
+    rows.retain(|row| row.committed.is_some() || !skipped.contains(&row.at()));
+    Ok(())
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ async fn inspect(cluster: &Cluster, disk_percent: f64) -> Result<logbus_findings
     let options = logbus_findings::Options {
         sampling: Sampling { sample: Duration::ZERO, network: None },
         limits: Limits { disk_percent, ..Limits::default() },
-        groups: false,
+        groups: logbus_findings::Groups::Skip,
         ..logbus_findings::Options::default()
     };
     Ok(Box::pin(logbus_findings::inspect(cluster, None, &options)).await?)

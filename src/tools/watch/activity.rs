@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use logbus_client::Cluster;
+use logbus_lag::Policy;
 use logbus_ops::groups::{DescribedGroup, PartitionLag};
-use logbus_ops::lag::{self, Activity};
+use logbus_ops::lag::{self, Activity, Scan};
 
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// The next scan waits this many times as long as the last one took, so that a busy cluster is scanned less often.
@@ -29,12 +30,19 @@ struct TopicEvidence {
 
 impl ActivityCache {
     /// Scans again if the last result has expired.
-    pub(super) async fn refresh(&mut self, cluster: &Cluster, groups: &[DescribedGroup], rows: &[Vec<PartitionLag>]) {
+    pub(super) async fn refresh(
+        &mut self,
+        cluster: &Cluster,
+        groups: &[DescribedGroup],
+        rows: &[Vec<PartitionLag>],
+        policy: &Policy,
+    ) {
         let started = Instant::now();
         if self.expires.is_some_and(|expires| started < expires) {
             return;
         }
-        let activities = lag::activities(cluster, groups, rows).await;
+        let scan = if self.groups.is_empty() { Scan::First } else { Scan::Recent };
+        let activities = lag::scan_activities(cluster, groups, rows, policy, scan).await;
         self.groups.clear();
         self.scanned = Some(Instant::now());
         for ((group, rows), activities) in groups.iter().zip(rows).zip(activities) {
@@ -63,7 +71,7 @@ impl ActivityCache {
         let age_ms = self.scanned.map_or(0, |at| at.elapsed().as_millis() as i64);
         let activity = match cached {
             Some((_, committed, activity)) if *committed == row.committed => activity.aged(age_ms),
-            Some((.., activity)) => activity.after_commit(),
+            Some((.., activity)) => activity.aged(age_ms).after_commit(),
             None => Activity::default(),
         };
         activity.on_topic_of(group, &row.topic)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use super::samples::GroupSample;
 use super::verdict::to_poll;
 use logbus_grants::{Grants, Resource};
-use logbus_lag::{Condition, GroupState, SavedRhythm};
+use logbus_lag::{Condition, Expectation, GroupState, Policy, SavedGroup};
 use logbus_model::CollectRows as _;
 
 /// A group that is no longer listed is forgotten after this time.
@@ -34,20 +34,15 @@ impl CommitRhythms {
     }
 
     /// Adds the result of a poll.
-    pub(super) fn push(&mut self, groups: &[GroupSample], at: i64) {
+    pub(super) fn push(&mut self, groups: &[GroupSample], policy: &Policy, at: i64) {
         for group in groups {
+            let expectation = policy.expectation(&group.id);
             match self.0.get_mut(&group.id) {
-                Some(tracked) => tracked.push(group, at),
-                None => self.0.entry(group.id.clone()).or_default().push(group, at),
+                Some(tracked) => tracked.push(group, expectation, at),
+                None => self.0.entry(group.id.clone()).or_default().push(group, expectation, at),
             }
         }
-        self.0.values_mut().filter(|group| group.last_seen != at).for_each(|group| group.state.interrupt());
         self.0.retain(|_, group| at - group.last_seen < RETENTION_MS);
-    }
-
-    /// Records a failed poll.
-    pub(super) fn mark_gap(&mut self) {
-        self.0.values_mut().for_each(|group| group.state.interrupt());
     }
 
     pub(super) fn get(&self, group: &str) -> Option<&TrackedGroup> {
@@ -66,20 +61,20 @@ impl CommitRhythms {
 
     /// Restores the result of [`CommitRhythms::export`] at time `now`.
     pub fn import(&mut self, waits: BTreeMap<String, Vec<i64>>, now: i64) {
-        let saved = |(id, waits_ms)| (id, SavedRhythm { waits_ms, ..SavedRhythm::default() });
+        let saved = |(id, waits_ms)| (id, SavedGroup { waits_ms, ..SavedGroup::default() });
         self.restore(waits.into_iter().map(saved).to_map(), now);
     }
 
     /// Returns what is worth keeping across a restart.
     #[doc(hidden)]
-    pub fn saved(&self) -> BTreeMap<String, SavedRhythm> {
+    pub fn saved(&self) -> BTreeMap<String, SavedGroup> {
         let all = self.0.iter().map(|(id, group)| (id, group.state.saved()));
-        all.filter(|(_, saved)| *saved != SavedRhythm::default()).map(|(id, saved)| (id.clone(), saved)).to_map()
+        all.filter(|(_, saved)| *saved != SavedGroup::default()).map(|(id, saved)| (id.clone(), saved)).to_map()
     }
 
     /// Restores the result of [`CommitRhythms::saved`] at time `now`.
     #[doc(hidden)]
-    pub fn restore(&mut self, saved: BTreeMap<String, SavedRhythm>, now: i64) {
+    pub fn restore(&mut self, saved: BTreeMap<String, SavedGroup>, now: i64) {
         for (id, saved) in saved {
             let group = self.0.entry(id).or_default();
             group.state.restore(&saved);
@@ -89,16 +84,11 @@ impl CommitRhythms {
 }
 
 impl TrackedGroup {
-    fn push(&mut self, group: &GroupSample, at: i64) {
+    fn push(&mut self, group: &GroupSample, expectation: Expectation, at: i64) {
         self.last_seen = at;
-        let is_unknown = match group.untold {
-            Some(_) => {
-                self.state.interrupt();
-                true
-            }
-            None => {
-                self.state.observe(&to_poll(group, at)).iter().any(|verdict| verdict.condition == Condition::Unknown)
-            }
+        let is_unknown = group.untold.is_some() || {
+            let verdicts = self.state.observe(&to_poll(group, expectation, at));
+            verdicts.iter().any(|verdict| verdict.condition == Condition::Unknown)
         };
         self.unknown_since = is_unknown.then(|| self.unknown_since.unwrap_or(at));
     }

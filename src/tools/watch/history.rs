@@ -182,7 +182,7 @@ impl History {
 
     /// Records the committed offsets of groups.
     pub fn push_groups(&mut self, groups: &[GroupSample], at: i64) {
-        self.commit_rhythms.push(groups, at);
+        self.commit_rhythms.push(groups, &self.lag_policy, at);
         let mut before = std::mem::take(&mut self.groups);
         for group in groups {
             let mut series = before.remove(&group.id).unwrap_or_default();
@@ -236,7 +236,6 @@ impl History {
     /// Discards the positions of groups after a failed poll, for the same reason.
     pub fn lose_groups(&mut self) {
         self.groups.values_mut().for_each(GroupSeries::mark_gap);
-        self.commit_rhythms.mark_gap();
     }
 
     /// Returns how long each group usually takes to commit.

@@ -179,11 +179,11 @@ impl Redact for Connect {
 }
 
 /// What an earlier run has learned about each group.
-pub struct SavedRhythms(pub BTreeMap<String, logbus_lag::SavedRhythm>);
+pub struct SavedGroups(pub BTreeMap<String, logbus_lag::SavedGroup>);
 
-impl Redact for SavedRhythms {
-    fn visible_to(&self, grants: &Grants) -> SavedRhythms {
+impl Redact for SavedGroups {
+    fn visible_to(&self, grants: &Grants) -> SavedGroups {
         let visible = self.0.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
-        SavedRhythms(visible.map(|(id, saved)| (id.clone(), saved.clone())).to_map())
+        SavedGroups(visible.map(|(id, saved)| (id.clone(), saved.clone())).to_map())
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::merge::find_group;
 use super::partition::{State, Trust};
 use super::parts::Part;
-use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample};
+use super::samples::{BrokerStatus, GroupSample, PartitionSample, Since, TopicSample};
 use super::snapshot::ClusterSnapshot;
 use super::verdict::{GroupStatus, Verdict, drains_in_ms};
 
@@ -366,12 +366,11 @@ fn partition_row(snapshot: &ClusterSnapshot, topic: &TopicSample, p: &PartitionS
     PartitionRow { topic: topic.name.clone(), sample: p.clone(), out, state }
 }
 
-/// Returns the age of a group's next unconsumed record in a partition.
-fn lag_ms(o: &GroupOffset, now: i64) -> Option<u64> {
-    match o.lag? {
+/// Returns the age to show for a lag. It is rounded up, so that a group with lag never shows zero.
+fn shown_lag_ms(lag: Option<u64>, age_ms: Option<i64>) -> Option<u64> {
+    match lag? {
         0 => Some(0),
-        // Round up, so that a group with lag never shows zero.
-        _ => o.waiting.as_ref().map(|waiting| waiting.ms(o.committed, now).max(1)),
+        _ => age_ms.map(|ms| ms.unsigned_abs().max(1)),
     }
 }
 
@@ -379,9 +378,7 @@ fn group_row(snapshot: &ClusterSnapshot, group: &GroupSample, trust: &Trust) -> 
     let offsets = &group.offsets;
     let lag = offsets.iter().filter_map(|o| o.lag).reduce(u64::saturating_add);
     let is_partial = offsets.iter().any(|o| o.untold.is_some());
-    // As in `logbus lag`, use the oldest known age. It is unknown if there is lag but no record's age is known.
-    let has_lag = lag.is_some_and(|lag| lag > 0);
-    let oldest = offsets.iter().filter_map(|o| lag_ms(o, snapshot.now)).max().filter(|ms| *ms > 0 || !has_lag);
+    let verdict = snapshot.verdict_with(group, trust);
     // The offsets are sorted by topic.
     let topics: Vec<String> = offsets.chunk_by(|a, b| a.topic == b.topic).map(|of| of[0].topic.clone()).collect();
     // Take the produce rate from the topics. The group's own sum of end offsets jumps at its first commit in a
@@ -397,24 +394,24 @@ fn group_row(snapshot: &ClusterSnapshot, group: &GroupSample, trust: &Trust) -> 
         members: group.members,
         topics,
         lag,
-        lag_ms: oldest.filter(|_| lag.is_some()),
+        lag_ms: shown_lag_ms(lag, verdict.lag_ms),
         is_partial,
         rate_in,
         rate_out,
         drains_in_ms: rates.and_then(|(arrives, consumed)| drains_in_ms(lag?, arrives, consumed)),
         lags: snapshot.history.group_lags(&group.id),
-        verdict: Verdict::of(snapshot.verdict_with(group, trust)),
+        verdict: Verdict::of(verdict),
     }
 }
 
 fn offset_rows<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSample) -> impl Iterator<Item = OffsetRow> + 'a {
-    group.offsets.iter().map(move |o| OffsetRow {
+    group.offsets.iter().zip(snapshot.assessments(group)).map(|(o, verdict)| OffsetRow {
         topic: o.topic.clone(),
         partition: o.partition,
         committed: o.committed,
         end: o.end,
         lag: o.lag,
-        lag_ms: lag_ms(o, snapshot.now),
+        lag_ms: shown_lag_ms(o.lag, verdict.age.map(|age| age.ms)),
         owner: o.client_id.clone(),
         untold: o.untold.clone(),
     })

@@ -49,7 +49,9 @@ impl ClusterSnapshot {
         self.seen.note(&polled);
         let PollResult { part, begun: started, at, answer: response } = polled;
         let succeeded = response.is_ok();
+        let evicted = if part == Part::Groups { self.evicted_groups() } else { Vec::new() };
         let old_topics = response.ok().and_then(|data| self.snapshot.merge(data, started));
+        self.keep_groups(evicted);
         if succeeded {
             self.update_history(part, at)
         } else {

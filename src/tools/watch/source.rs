@@ -366,7 +366,7 @@ impl ClusterSource {
     async fn waiting(&self) -> HashMap<String, ByPartition<Waiting>> {
         let known = self.groups.get().await.unwrap_or_default();
         let (groups, rows) = &*known;
-        self.waiting.lock().await.poll(&self.cluster, groups, rows).await
+        self.waiting.lock().await.poll(&self.cluster, groups, rows, &self.lag_policy).await
     }
 
     async fn sizes(&self) -> Result<Sizes> {

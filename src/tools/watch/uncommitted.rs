@@ -1,9 +1,12 @@
 //! Remembers the topics of groups that have never committed. Kafka forgets them when the last member leaves, as it
-//! does when it hangs for longer than `max.poll.interval.ms`.
+//! does when it hangs for longer than `max.poll.interval.ms`. Within ten minutes, it also deletes the group.
 
 use std::collections::HashMap;
 
-use logbus_lag::FIRST_COMMIT_MS;
+use super::merge::find_group;
+use super::samples::GroupSample;
+use super::snapshot::ClusterSnapshot;
+use logbus_lag::{ASSUMED_INTERVAL_MS, Assessment, HISTORY_MS};
 use logbus_ops::groups::PartitionLag;
 
 #[derive(Debug, Default)]
@@ -26,7 +29,7 @@ impl UncommittedGroups {
             let first_seen = self.0.get(group).map_or(at, |known| known.first_seen);
             self.0.insert(group.to_owned(), Uncommitted { topics, first_seen, last_seen: at });
         } else if let Some(known) =
-            self.0.get(group).filter(|known| known.last_seen - known.first_seen >= FIRST_COMMIT_MS)
+            self.0.get(group).filter(|known| known.last_seen - known.first_seen >= ASSUMED_INTERVAL_MS)
         {
             return known.topics.clone();
         }
@@ -35,5 +38,30 @@ impl UncommittedGroups {
 
     pub(super) fn retain(&mut self, exists: impl Fn(&str) -> bool) {
         self.0.retain(|group, _| exists(group));
+    }
+}
+
+impl ClusterSnapshot {
+    /// Returns the groups that Kafka may delete although they should be running, until an hour after they fail.
+    pub(super) fn evicted_groups(&self) -> Vec<GroupSample> {
+        let is_evicted = |group: &&GroupSample| {
+            let max_idle_ms = self.history.lag_policy.expectation(&group.id).limit_ms.saturating_add(HISTORY_MS);
+            let is_awaited = |verdict: &Assessment| verdict.should_run && (1..max_idle_ms).contains(&verdict.idle_ms);
+            self.assessments(group).iter().any(is_awaited)
+        };
+        let is_bare = |group: &&GroupSample| group.offsets.iter().all(|offset| offset.committed.is_none());
+        self.snapshot.groups.iter().filter(is_bare).filter(is_evicted).cloned().collect()
+    }
+
+    /// Keeps those of `evicted` that the cluster no longer lists.
+    pub(super) fn keep_groups(&mut self, evicted: Vec<GroupSample>) {
+        for mut group in evicted {
+            let groups = &mut self.snapshot.groups;
+            if find_group(groups, &group.id).is_none() {
+                let slot = groups.partition_point(|known| known.id < group.id);
+                group.offsets.iter_mut().for_each(|offset| (offset.member, offset.client_id) = (None, None));
+                groups.insert(slot, GroupSample { state: "Dead".to_owned(), members: 0, ..group });
+            }
+        }
     }
 }

@@ -1,17 +1,20 @@
 //! Feeds the polls of a group to its state machine, and the result to the rules of [`logbus_findings::group`].
 
+use std::collections::BTreeSet;
+
 use super::format;
 use super::history::History;
-use super::merge::{find_group, find_topic};
+use super::merge::find_topic;
 use super::partition::Trust;
 use super::parts::Part;
 use super::samples::{GroupOffset, GroupSample, Waiting};
 use super::snapshot::ClusterSnapshot;
 use logbus_findings::group::{GroupVerdict, PartitionState};
-use logbus_findings::group_lag::Reach;
-use logbus_lag::{Assessment, Condition, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll, Policy};
+use logbus_lag::{
+    Assessment, Condition, Expectation, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll, Policy,
+};
 use logbus_ops::groups::Unavailable;
-use logbus_ops::health::{GroupLag, Level};
+use logbus_ops::health::Level;
 use logbus_ops::lag;
 
 pub use crate::compat::verdict::*;
@@ -30,9 +33,9 @@ pub enum GroupStatus {
     CatchingUp,
     /// The data is not sufficient to decide.
     NotKnown,
-    /// The group lags and has no active consumer.
+    /// The group needs attention, but is within its limit.
     Stopped,
-    /// The lag will not clear without intervention.
+    /// The group is stuck, is late, or has lost records.
     Broken,
 }
 
@@ -129,13 +132,25 @@ impl ClusterSnapshot {
         self.snapshot.groups.iter().filter(|group| self.history.lag_policy.ignores(&group.id)).count()
     }
 
-    /// Returns whether the default limit in records does not apply to a lag.
+    /// Returns the IDs of the groups that have a lag and no consumer, and need none.
     #[doc(hidden)]
-    pub fn is_lag_exempt(&self, lag: &GroupLag, reach: Reach) -> bool {
-        let group = find_group(&self.snapshot.groups, &lag.group);
-        let states = group.map(|group| partition_states(group, &self.history, self.now)).unwrap_or_default();
-        let of_topic = states.iter().filter(|state| state.topic == lag.topic).map(|state| &state.assessment);
-        reach.exempts(&lag.group, of_topic, &self.history.lag_policy)
+    pub fn inactive_groups(&self) -> BTreeSet<&str> {
+        let candidates = self.snapshot.groups.iter().filter(|group| group.members == 0);
+        let inactive =
+            candidates.filter(|group| evaluate(group, &self.history, self.now, true).condition.is_inactive());
+        inactive.map(|group| group.id.as_str()).collect()
+    }
+
+    /// Returns the verdict on each of a group's partitions, in the order of its offsets.
+    #[doc(hidden)]
+    pub fn assessments(&self, group: &GroupSample) -> Vec<Assessment> {
+        assessments(group, &self.history, self.now)
+    }
+
+    /// Returns the limits, and the groups that the operator has named.
+    #[doc(hidden)]
+    pub const fn lag_policy(&self) -> &Policy {
+        &self.history.lag_policy
     }
 
     /// Returns whether a problem that was last seen in `partition` is over, in a group that has no finding about it.
@@ -145,8 +160,7 @@ impl ClusterSnapshot {
     pub fn has_recovered(&self, group: &GroupSample, partition: Option<(&str, i32)>) -> bool {
         let states = partition_states(group, &self.history, self.now);
         let is_open = |verdict: &Assessment| {
-            !verdict.is_recovered
-                && matches!(verdict.condition, Condition::Pending | Condition::CatchingUp | Condition::BetweenRuns)
+            !verdict.is_recovered && matches!(verdict.condition, Condition::Pending | Condition::CatchingUp)
         };
         let is_repaired =
             |(topic, index): (&str, i32)| match states.iter().find(|s| (s.topic, s.partition) == (topic, index)) {
@@ -173,20 +187,23 @@ pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trus
     verdict.unless_ignored(&history.lag_policy)
 }
 
+pub(super) fn assessments(group: &GroupSample, history: &History, now: i64) -> Vec<Assessment> {
+    let (poll, new) = (to_poll(group, history.lag_policy.expectation(&group.id), now), GroupState::default());
+    history.commit_rhythms().get(&group.id).map_or(&new, |tracked| &tracked.state).assess(&poll)
+}
+
 /// Evaluates a group in each of its partitions.
 pub(super) fn partition_states<'a>(group: &'a GroupSample, history: &History, now: i64) -> Vec<PartitionState<'a>> {
-    let (poll, new) = (to_poll(group, now), GroupState::default());
-    let verdicts = history.commit_rhythms().get(&group.id).map_or(&new, |tracked| &tracked.state).assess(&poll);
     let state = |(o, assessment): (&'a GroupOffset, Assessment)| {
         let held_by = current(o).and_then(|waiting| waiting.held_by.as_deref());
         let verdict = lag::Verdict::of(&assessment, offsets(o).ok(), o.untold.clone(), held_by);
         PartitionState { topic: &o.topic, partition: o.partition, lag: o.lag.unwrap_or(0), assessment, verdict }
     };
-    group.offsets.iter().zip(verdicts).map(state).collect()
+    group.offsets.iter().zip(assessments(group, history, now)).map(state).collect()
 }
 
 /// Converts a sample for the state machine.
-pub(super) fn to_poll(group: &GroupSample, at: i64) -> GroupPoll<'_> {
+pub(super) fn to_poll(group: &GroupSample, expectation: Expectation, at: i64) -> GroupPoll<'_> {
     let partitions = group.offsets.iter().map(|o| {
         let activity = o.waiting.as_ref().and_then(|waiting| Some(waiting.activity?.aged(at - waiting.looked)));
         let activity = activity.map(|activity| if current(o).is_some() { activity } else { activity.after_commit() });
@@ -202,7 +219,7 @@ pub(super) fn to_poll(group: &GroupSample, at: i64) -> GroupPoll<'_> {
         }
     });
     let (members, is_share) = (group.members, group.kind == "share");
-    GroupPoll { at, members, state: &group.state, is_share, partitions: partitions.collect() }
+    GroupPoll { at, members, state: &group.state, is_share, expectation, partitions: partitions.collect() }
 }
 
 /// Returns what is known of the record at the committed offset. It is polled less often than the offset.
@@ -274,9 +291,8 @@ mod tests {
     }
 
     #[test]
-    fn large_lag_is_not_ok_after_only_two_polls() {
-        assert_eq!(evaluate_group(1, &[|_| (1_000, 150_000)]).text, "not known yet");
-        assert_eq!(evaluate_group(1, &[|t| (500 * t, 150_000 + 10 * t)]).text, "not known yet", "only one commit");
+    fn a_large_lag_is_ok_while_its_records_are_within_the_limit() {
+        assert_eq!(evaluate_group(1, &[|t| (500 * t, 150_000 + 10 * t)]).text, "ok");
         assert_eq!(evaluate_group(0, &[|_| (9, 9)]).text, "ok");
     }
 

@@ -6,6 +6,7 @@ use super::activity::ActivityCache;
 use super::parts::ByPartition;
 use super::samples::Waiting;
 use logbus_client::{At, Cluster};
+use logbus_lag::Policy;
 use logbus_model::TimestampMs;
 use logbus_ops::batching::batches;
 use logbus_ops::groups::{DescribedGroup, PartitionLag, ReportedDeliveries};
@@ -30,6 +31,7 @@ impl WaitingPoller {
         cluster: &Cluster,
         groups: &[DescribedGroup],
         rows: &[Vec<PartitionLag>],
+        policy: &Policy,
     ) -> HashMap<String, ByPartition<Waiting>> {
         let polled = TimestampMs::now().0;
         self.polls = (self.polls + 1) % POLLS_PER_FULL_CHECK;
@@ -44,7 +46,7 @@ impl WaitingPoller {
             ReportedDeliveries::fetch(cluster, shared),
             records.first_unread(cluster, rows),
             lag::held_back(cluster, may_be_held.into_iter()),
-            self.activities.refresh(cluster, groups, rows),
+            self.activities.refresh(cluster, groups, rows, policy),
         );
         let is_settled = |(row, _): &(&PartitionLag, _)| transaction_in(&held, row).is_none();
         self.records = RecordCache::of(rows.iter().flatten().zip(&unread).filter(is_settled));

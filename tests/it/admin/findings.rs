@@ -19,8 +19,12 @@ use traffic::{STEADY, Script, Traffic, batch};
 const HOUR_MS: i64 = 3_600_000;
 
 fn start() -> (Broker, Frontends) {
+    start_with("")
+}
+
+fn start_with(properties: &str) -> (Broker, Frontends) {
     let broker = Broker::with(&["transaction.partition.verification.enable=false"]);
-    let frontends = Frontends::start(&broker.bootstrap());
+    let frontends = Frontends::with(&broker.bootstrap(), properties);
     (broker, frontends)
 }
 
@@ -29,7 +33,7 @@ fn start() -> (Broker, Frontends) {
 fn a_backfill_with_old_timestamps_falls_behind() {
     let (broker, frontends) = start();
     let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { capacity: 40.0, age_ms: HOUR_MS, ..STEADY });
-    frontends.agree_on(&["fail group-falling-behind:g"]);
+    frontends.agree_on(&["warn group-falling-behind:g"]);
 }
 
 #[test]
@@ -37,13 +41,21 @@ fn a_backfill_with_old_timestamps_falls_behind() {
 fn a_surge_falls_behind() {
     let (broker, frontends) = start();
     let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { capacity: 10.0, ..STEADY });
-    frontends.agree_on(&["fail group-falling-behind:g"]);
+    frontends.agree_on(&["warn group-falling-behind:g"]);
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_slow_group_is_late_once_its_records_wait_for_longer_than_its_limit() {
+    let (broker, frontends) = start_with("logbus.lag.max.time=10s");
+    let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { capacity: 10.0, ..STEADY });
+    frontends.agree_on(&["fail high-lag:g"]);
 }
 
 #[test]
 #[ignore = "slow: make test-full"]
 fn a_stalled_group_fails_however_small_its_lag() {
-    let (broker, frontends) = start();
+    let (broker, frontends) = start_with("logbus.lag.max.time=10s");
     let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { produced: |_| 9.0, stuck_at: 6.0, ..STEADY });
     frontends.agree_on(&["fail group-stalled:g"]);
     let health = frontends.run("health --disk 100");
@@ -52,8 +64,8 @@ fn a_stalled_group_fails_however_small_its_lag() {
 
 #[test]
 #[ignore = "slow: make test-full"]
-fn a_stopped_group_stays_stopped_after_a_reset() {
-    let (broker, frontends) = start();
+fn a_stopped_service_stays_stopped_after_a_reset() {
+    let (broker, frontends) = start_with("logbus.groups.services=g");
     let traffic = Traffic::start(&broker.bootstrap(), "g", Script { produced: |_| 9.0, stuck_at: 6.0, ..STEADY });
     assert!(wait_until(|| frontends.run("groups describe g -o csv --columns committed --no-headers").out == "6\n"));
     drop(traffic);
@@ -66,14 +78,14 @@ fn a_stopped_group_stays_stopped_after_a_reset() {
 
 #[test]
 #[ignore = "slow: make test-full"]
-fn an_offset_past_the_log_end_fails() {
-    let (broker, frontends) = start();
+fn a_service_with_an_offset_past_the_log_end_warns() {
+    let (broker, frontends) = start_with("logbus.groups.services=g");
     TestClient::connect(&broker.bootstrap()).create("t", 1, &[]);
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let cluster = Cluster::new(ClientConfig::new(vec![broker.bootstrap()]));
         cluster.commit_offsets("g", &[(("t".to_owned(), 0), 50)]).await.unwrap();
     });
-    frontends.agree_on(&["fail group-past-end:g"]);
+    frontends.agree_on(&["warn group-past-end:g"]);
 }
 
 #[test]
@@ -93,7 +105,7 @@ fn a_young_hanging_transaction_is_named_everywhere() {
     let request = ProduceRequest { transactional_id: Some("lost".into()), acks: -1, timeout_ms: 30_000, topic_data };
     let response = TestClient::connect(&broker.bootstrap()).send_version(&request, 11);
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
-    frontends.agree_on(&["fail group-held-back:g", "warn hanging-transaction:g-0"]);
+    frontends.agree_on(&["warn group-held-back:g", "warn hanging-transaction:g-0"]);
     let out = frontends.run("transactions find-hanging").out;
     assert!(out.starts_with("No hanging transactions older than 15m") && out.contains("g-0: producer 7"), "{out}");
     assert_eq!(frontends.daemon.get("/api/clusters/c/transactions").json()["rows"][0]["state"], "Hanging");

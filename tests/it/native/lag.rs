@@ -146,7 +146,7 @@ fn lag_of_a_topic_lists_the_groups_that_read_it() {
 }
 
 #[test]
-fn health_and_wait_agree_on_time_limits_and_ignored_groups() {
+fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
     produce_records(&broker, 0, 10);
@@ -164,8 +164,12 @@ fn health_and_wait_agree_on_time_limits_and_ignored_groups() {
     };
     assert_eq!(outcome("logbus.lag.max.time=1ms,g=1h").code, 0);
     let late = outcome("logbus.lag.max.time=1h,g=1ms");
-    assert!(late.code == 5 && late.out.starts_with("1 finding:\nFAIL  group g lags by"), "{}", late.out);
-    let ignored = outcome("logbus.lag.max.time=1ms\nlogbus.groups.ignore=g*");
+    assert!(late.code == 5 && late.out.starts_with("1 finding:\nFAIL  group g is stopped"), "{}", late.out);
+    let inactive = outcome("logbus.lag.max.time=1ms");
+    assert!(inactive.code == 0 && inactive.out.contains("1 group inactive"), "{}", inactive.out);
+    assert_eq!(outcome("logbus.lag.max.time=1ms\nlogbus.groups.services=g").code, 5);
+    assert_eq!(outcome("logbus.lag.max.time=g=1ms\nlogbus.groups.jobs=g").code, 0);
+    let ignored = outcome("logbus.lag.max.time=g=1ms\nlogbus.groups.ignore=g*");
     assert!(ignored.code == 0 && ignored.out.contains("1 group ignored"), "{}", ignored.out);
 }
 
@@ -176,8 +180,8 @@ fn no_gate_passes_a_running_group_that_has_no_verdict_yet() {
     client.create("t", 1, &[]);
     let mut member = ShareMember::join(&broker.bootstrap(), "m");
     assert!(wait_until(|| member.try_fetch(1).is_empty() && lag(&broker)["lag"] == 0));
-    // The record is too old for a consumer that keeps up, and too young for a stall.
-    assert_eq!(client.produce("t", 0, batch_of(b"x", TimestampMs(TimestampMs::now().0 - 15_000))).error_code, 0);
+    // A timestamp in the future does not show how long the record has waited.
+    assert_eq!(client.produce("t", 0, batch_of(b"x", TimestampMs::now() + 1_800_000)).error_code, 0);
     let gates = [
         ("health --strict --disk 100", 4, "not known yet"),
         ("wait --until healthy --timeout 9s", 5, "group g is not known yet"),

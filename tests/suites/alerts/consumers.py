@@ -1,6 +1,6 @@
-"""Runs the scenarios of the simulation in `logbus-alerts` with real consumers on Apache Kafka, all at the same time.
+"""Runs a fleet of real consumers on Apache Kafka, all at the same time. Each broken one must page once, and no other.
 
-Each incident must give one start and one end, and each healthy consumer none. `logbus lag` must agree at once.
+With `--defaults`, logbus and the consumers have their default limits, and a run takes about 45 minutes.
 """
 
 import argparse
@@ -12,22 +12,37 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, Producer, TopicPartition
 
-from tests.harness import Cluster
-from tests.suites.alerts.incidents import OF_THE_MACHINE, Daemon, log, wait_for
+from tests.harness import Cluster, waits
+from tests.suites.alerts.incidents import OF_THE_MACHINE, Daemon, log
 
-DELAY_SECONDS = 15
 DAY_MS = 86_400_000
+TICK_SECONDS = 0.5
+
+
+@dataclass
+class Limits:
+    """The settings that differ between a run with the defaults and a quick one, in seconds."""
+
+    lag: int
+    delay: int
+    max_poll_interval: int
+    is_default: bool
+
+
+DEFAULTS = Limits(lag=900, delay=120, max_poll_interval=300, is_default=True)
+QUICK = Limits(lag=90, delay=15, max_poll_interval=100, is_default=False)
 
 
 class Receivers(ThreadingHTTPServer):
     """Records `STATUS ID` by receiver, and the times of Slack's requests."""
 
-    def __init__(self):
-        messages, slack_times = {"/all": [], "/team": []}, []
+    def __init__(self, max_wait):
+        messages, slack_times = {"/pager": [], "/team": [], "/warnings": []}, []
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self):
@@ -36,7 +51,7 @@ class Receivers(ThreadingHTTPServer):
                     slack_times.append(time.monotonic())
                 else:
                     messages[self.path].append(f"{body['status']} {body['id']}")
-                    log(f"  {self.path}: {body['summary']}")
+                    log(f"  {self.path}: {body['summary']} {body['effects']}")
                 self.send_response(200)
                 self.end_headers()
 
@@ -45,25 +60,28 @@ class Receivers(ThreadingHTTPServer):
 
         super().__init__(("127.0.0.1", 0), Handler)
         self.messages, self.slack_times, self.url = messages, slack_times, f"http://127.0.0.1:{self.server_port}"
-        self.expected = {path: [] for path in messages}
+        self.expected, self._max_wait = {path: [] for path in messages}, max_wait
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
-    def expect(self, message, path="/all"):
-        self.expected[path].append(message)
-        count = self.expected[path].count(message)
-        wait_for(f"{path} gets {message}", lambda: self.messages[path].count(message) >= count)
+    def expect(self, status, subject, path="/pager"):
+        """Waits for one more message about a subject, and returns the ID of its finding."""
+
+        def received():
+            return [each for each in self.messages[path] if each.startswith(status) and each.endswith(subject)]
+
+        waits.wait_until(f"{path} gets {status} for {subject}", received, self._max_wait, pause=1)
+        self.expected[path].append(received()[0])
+        return received()[0].split()[1]
 
 
 class Application:
-    """Produces to partition 0 of a topic, and consumes it in a group of the same name."""
+    """Produces to a topic, and consumes it in a group of the same name. Its attributes can be changed while it runs."""
 
-    def __init__(self, config, name, *, records=5, commit_seconds=1, age_ms=0, assigns=False, reset="earliest", group=None):
-        self.name, self.is_hung, self.is_quiet, self.limit, self.position = name, False, False, None, None
-        self.partitions, self._done = [0], threading.Event()
-        self._settings = records, commit_seconds, age_ms
-        self.producer = Producer(config)
-        own = {"group.id": group or name, "enable.auto.commit": False, "auto.offset.reset": reset}
-        self._config, self._assigns, self._consumer, self.is_down = config | own, assigns, None, False
+    def __init__(self, producer, config, name, *, rate=4, capacity=10_000, age_ms=0, assigns=False):
+        self.name, self.rate, self.capacity, self.partitions = name, rate, capacity, [0]
+        self.is_hung, self.is_down, self.paused = False, False, []
+        self._producer, self._config, self._age_ms, self._assigns = producer, config, age_ms, assigns
+        self._consumer, self._done = None, threading.Event()
 
     def start(self, stack):
         thread = threading.Thread(target=self._run, daemon=True)
@@ -72,258 +90,332 @@ class Application:
         stack.callback(self._done.set)
         return self
 
+    def produce(self, records, partition=0):
+        for _ in range(records):
+            self._producer.produce(self.name, b"x", partition=partition, timestamp=int(time.time() * 1000) - self._age_ms)
+
     def _run(self):
-        (records, commit_seconds, age_ms), committed_at = self._settings, time.monotonic()
-        while not self._done.wait(0.5):
-            for partition, _ in itertools.product([] if self.is_quiet else self.partitions, range(records)):
-                timestamp = int(time.time() * 1000) - age_ms
-                self.producer.produce(self.name, b"x", partition=partition, timestamp=timestamp)
-            self.producer.poll(0)
+        last, to_produce, to_consume = time.monotonic(), 0.0, 0.0
+        while not self._done.wait(TICK_SECONDS):
+            elapsed, last = time.monotonic() - last, time.monotonic()
+            whole, to_produce = divmod(to_produce + self.rate * elapsed, 1)
+            for partition in self.partitions:
+                self.produce(int(whole), partition)
+            self._producer.poll(0)
             self._follow_process()
-            if self._consumer is None:
-                continue
-            if self.position is not None:
-                self._consumer.seek(TopicPartition(self.name, 0, self.position))
-                self.position = None
-            # A hung consumer keeps its membership, because its heartbeats continue.
-            if not self.is_hung or not self._consumer.assignment():
-                self._consumer.consume(self.limit or 100_000, 0.05)
-            if not self.is_hung and time.monotonic() - committed_at >= commit_seconds:
-                committed_at = time.monotonic()
-                self._commit()
+            whole, to_consume = divmod(to_consume + self.capacity * elapsed, 1)
+            # A hung consumer keeps its membership until `max.poll.interval.ms`, because its heartbeats continue.
+            if self._consumer is not None and self.is_hung:
+                self._hang()
+            elif self._consumer is not None and whole > 0:
+                self._follow_pauses()
+                self._consumer.consume(min(int(whole), 100_000), 0)
         self.is_down = True
         self._follow_process()
+
+    def _hang(self):
+        """A consumer that has just started first joins its group."""
+        if not self._has_joined:
+            self._consumer.poll(0)
+
+    def _on_assign(self, consumer, partitions):
+        self._has_joined = True
+        if self.is_hung:
+            consumer.assign(partitions)
+            consumer.pause(partitions)
+
+    def _follow_pauses(self):
+        assigned = self._consumer.assignment()
+        if self.paused != self._paused and assigned:
+            self._consumer.resume(assigned)
+            self._consumer.pause([place for place in assigned if place.partition in self.paused])
+            self._paused = list(self.paused)
 
     def _follow_process(self):
         if self.is_down and self._consumer is not None:
             self._consumer.close()
             self._consumer = None
         elif not self.is_down and self._consumer is None:
-            self._consumer = Consumer(self._config)
+            self._consumer, self._has_joined, self._paused = Consumer(self._config), False, []
             if self._assigns:
-                self._consumer.assign([TopicPartition(self.name, 0, 0)])
+                self._consumer.assign([TopicPartition(self.name, 0)])
             else:
-                self._consumer.subscribe([self.name])
+                self._consumer.subscribe([self.name], on_assign=self._on_assign)
 
-    def _commit(self):
-        # librdkafka's own choice of offsets never moves back.
-        positions = [place for place in self._consumer.position(self._consumer.assignment()) if place.offset >= 0]
-        try:
-            if positions:
-                self._consumer.commit(offsets=positions, asynchronous=False)
-        except KafkaException as error:
-            log(f"  group {self.name} could not commit: {error}")
+    def restart(self, seconds=2):
+        self.is_down = True
+        time.sleep(seconds)
+        self.is_down = False
 
 
-class Scenarios:
-    """Each public method is one scenario, with a topic and a group of its name."""
+class Fleet:
+    """Each name in UNTIDY and BROKEN is a method, with a topic and a group of that name."""
 
-    def __init__(self, logbus, cluster, receivers, stack):
-        self._logbus, self._cluster, self._receivers, self._stack = logbus, cluster, receivers, stack
+    def __init__(self, logbus, cluster, limits, receivers, stack):
+        self._logbus, self._cluster, self._limits, self._stack = logbus, cluster, limits, stack
         self._config = cluster.librdkafka_config() | {"log_level": 0}
-        self._expect = receivers.expect
+        self._producer = Producer(self._config | {"queue.buffering.max.messages": 1_000_000})
+        self._limit, self._expect = limits.lag, receivers.expect
+        self._client_file = cluster.home / "operator.properties"
+        own_limit = "" if limits.is_default else f"logbus.lag.max.time={limits.lag}s\n"
+        self._client_file.write_text(f"{cluster.client_file().read_text()}\n{own_limit}")
 
     def _tool(self, *words, check=True, text=None):
-        connection = ["-b", self._cluster.bootstrap, "--command-config", str(self._cluster.client_file())]
+        connection = ["-b", self._cluster.bootstrap, "--command-config", str(self._client_file), "--timeout", "60s"]
         done = subprocess.run([self._logbus, *words, *connection], capture_output=True, text=True, input=text, check=False)
         assert done.returncode == 0 or not check, f"{words}: {done.stderr}"
         return done
 
-    def _condition(self, name, topic=None):
-        rows = json.loads(self._tool("lag", name, "--topic", topic or name, "-o", "json", check=False).stdout or "{}")
-        return next((row["condition"] for row in rows.get("data", [])), None)
+    def _verdict(self, name, topic=None):
+        """Returns the condition and the levels of the findings that a single run of `lag` reports."""
+        [row] = json.loads(self._tool("lag", name, "--topic", topic or name, "-o", "json").stdout)["data"]
+        return row["condition"], [finding["level"] for finding in row["findings"]]
 
-    def _application(self, name, assignment="1", **options):
+    def _application(self, name, assignment="1", group=None, config=None, **options):
         self._tool("topics", "create", name, "--assignment", assignment)
-        return Application(self._config, name, **options)
+        own = {"group.id": group or name, "auto.offset.reset": "earliest"}
+        if not self._limits.is_default:
+            own |= {"max.poll.interval.ms": self._limits.max_poll_interval * 1000, "auto.commit.interval.ms": 1000}
+        return Application(self._producer, self._config | own | (config or {}), name, **options)
 
-    def _running(self, application):
+    def _service(self, application):
         application.start(self._stack)
-        wait_for(f"{application.name} keeps up", lambda: self._condition(application.name) == "ok")
-        # The daemon learns the commit interval.
-        time.sleep(20)
+        time.sleep(self._limit + 40)
         return application
 
-    def _stall(self, application):
-        application.is_hung = True
-        self._expect(f"firing group-stalled:{application.name}")
-        assert self._condition(application.name) == "stalled"
-        application.is_hung = False
-        self._expect(f"resolved group-stalled:{application.name}")
+    def _stays(self, name, *conditions):
+        time.sleep(self._limit + 40)
+        condition, levels = self._verdict(name)
+        assert condition in conditions and not levels, (name, condition, levels)
+
+    def _pages(self, name, kinds, repair, topic=None):
+        """Waits for the page, checks that `lag` agrees, and waits for the end after the repair."""
+        finding = self._expect("firing", f":{name}")
+        assert finding.split(":")[0] in kinds, finding
+        assert "fail" in self._verdict(name, topic)[1], (name, self._verdict(name, topic))
+        repair()
+        self._expect("resolved", finding)
 
     def sink(self):
-        """Has over 100,000 uncommitted records most of the time."""
-        self._running(self._application("sink", records=3_000, commit_seconds=40))
+        interval = {"auto.commit.interval.ms": self._limit * 1000 // 15}
+        self._application("sink", rate=100, config=interval).start(self._stack)
+        self._stays("sink", "ok")
 
     def flink(self):
-        self._running(self._application("flink", commit_seconds=20, assigns=True))
+        interval = {"auto.commit.interval.ms": self._limit * 1000 // 3}
+        self._service(self._application("flink", assigns=True, config=interval))
+        self._stays("flink", "ok")
 
     def backfill(self):
-        self._running(self._application("backfill", age_ms=DAY_MS))
+        self._application("backfill", age_ms=2 * DAY_MS).start(self._stack)
+        self._stays("backfill", "ok")
+
+    def future(self):
+        self._application("future", age_ms=-1_800_000).start(self._stack)
+        self._stays("future", "ok")
+
+    def latest(self):
+        application = self._application("latest", assignment="1,1", config={"auto.offset.reset": "latest"})
+        self._tool("produce", "latest", "-p", "1", text="x\n" * 2_000)
+        application.start(self._stack)
+        self._stays("latest", "ok")
+        self._tool("lag", "latest", "--max", "1000", "--max-time", "5m")
+        self._tool("wait", "--until", "lag-below=1000", "latest")
 
     def moved(self):
         self._tool("topics", "create", "old", "--assignment", "1")
         self._tool("produce", "old", text="x\n" * 10)
         self._tool("groups", "reset-offsets", "moved", "--topic", "old", "--to-earliest", "--execute")
-        application = self._running(self._application("moved"))
-        assert self._condition("moved", "old") == "unsubscribed"
-        self._stall(application)
-        self._stall(application)
+        self._service(self._application("moved"))
+        assert self._verdict("moved", "old") == ("unsubscribed", [])
 
-    def latest(self):
-        application = self._application("latest", assignment="1,1", reset="latest")
-        self._tool("produce", "latest", "-p", "1", text="x\n" * 20)
-        self._stall(self._running(application))
-        self._stall(application)
+    def burst(self):
+        application = self._service(self._application("burst", capacity=20))
+        application.rate = 30
+        time.sleep(self._limit * 4 / 15)
+        application.rate = 4
+        self._stays("burst", "ok")
+
+    def nightly(self):
+        application = self._application("nightly").start(self._stack)
+        time.sleep(self._limit / 3)
+        application.is_down = True
+        time.sleep(5)
+        application.produce(120_000)
+        self._stays("nightly", "inactive")
+
+    def debugging(self):
+        application = self._application("debugging", capacity=1).start(self._stack)
+        time.sleep(20)
+        application.is_down = True
+        self._stays("debugging", "inactive")
+
+    def cron(self):
+        application = self._application("cron").start(self._stack)
+        for _ in range(6):
+            time.sleep(max(12, self._limit / 30))
+            application.restart(self._limit / 3)
+
+    def deployed(self):
+        self._service(self._application("deployed")).restart(self._limit * 2 / 3)
+
+    def draining(self):
+        """Needs over twice its limit for a backlog, and is restarted meanwhile."""
+        application = self._application("draining", capacity=48)
+        application.produce(44 * 5 * self._limit // 2)
+        self._service(application)
+        for _ in range(4):
+            application.restart()
+            time.sleep(self._limit / 20)
+        assert self._verdict("draining") == ("catching-up", [])
+
+    def crashed(self):
+        application = self._service(self._application("crashed"))
+        application.is_down = True
+        self._pages("crashed", ["group-stopped"], application.restart)
+
+    def evicted(self):
+        application = self._service(self._application("evicted", config={"auto.commit.interval.ms": self._limit * 60}))
+        application.is_hung = True
+        self._pages("evicted", ["group-stopped", "group-stalled"], lambda: self._revive(application))
 
     def first(self):
+        """Hangs on its first record, and is evicted. Kafka then forgets the group, so only the daemon can know."""
         application = self._application("first")
         application.is_hung = True
         application.start(self._stack)
-        self._expect("firing group-stalled:first")
-        assert self._condition("first") == "stalled"
-        assert self._tool("wait", "--until", "healthy", "--timeout", "15s", check=False).returncode == 5
-        application.is_down = True
-        time.sleep(4 * DELAY_SECONDS)
-        assert self._condition("first") == "stopped"
-        checks = json.loads(self._tool("health", "--lag", "100", "-o", "json", check=False).stdout)["data"]
-        assert "high-lag:first" in [finding["id"] for check in checks for finding in check["findings"]], checks
-        assert "resolved group-stalled:first" not in self._receivers.messages["/all"]
-        application.is_down = application.is_hung = False
-        self._expect("resolved group-stalled:first")
+        finding = self._expect("firing", ":first")
+        self._revive(application)
+        self._expect("resolved", finding)
+
+    def looping(self):
+        application, is_repaired = self._service(self._application("looping")), threading.Event()
+        application.is_hung = True
+
+        def loop():
+            while not is_repaired.wait(10):
+                application.restart(self._limit / 15)
+            self._revive(application)
+
+        threading.Thread(target=loop, daemon=True).start()
+        self._pages("looping", ["group-stopped", "group-stalled", "group-rebalancing"], is_repaired.set)
+
+    def paused(self):
+        application = self._application("paused", assignment="1,1")
+        application.partitions = [0, 1]
+        self._service(application).paused = [1]
+        self._pages("paused", ["group-stalled"], lambda: setattr(application, "paused", []))
 
     def split(self):
-        """Each member reads a topic of its own."""
-        self._running(self._application("split"))
-        application = self._application("refunds", group="split")
+        """Each member reads a topic of its own, and one of them crashes."""
+        self._application("split").start(self._stack)
+        application = self._service(self._application("refunds", group="split"))
+        application.is_down = True
+        self._pages("split", ["group-stopped"], application.restart, topic="refunds")
+
+    def slow(self, name="slow", capacity=50):
+        application = self._application(name, rate=100, capacity=capacity)
+        application.produce(110 * self._limit)
         application.start(self._stack)
-        wait_for("split reads refunds", lambda: self._condition("split", "refunds") == "ok")
-        time.sleep(20)
-        application.is_down = True
-        self._expect("firing group-stopped:split")
-        assert self._condition("split", "refunds") == "stopped"
-        application.is_down = False
-        self._expect("resolved group-stopped:split")
+        self._pages(name, ["high-lag"], lambda: setattr(application, "capacity", 10_000))
 
-    def grown(self):
-        """Its consumer does not refresh its metadata for five minutes, unless it is restarted."""
-        application = self._running(self._application("grown"))
-        self._tool("topics", "alter", "grown", "-p", "2")
-        application.producer.list_topics("grown", timeout=30)
-        application.partitions = [0, 1]
-        self._expect("firing group-stalled:grown")
-        application.is_down = True
-        time.sleep(2)
-        application.is_down = False
-        self._expect("resolved group-stalled:grown")
+    def creeping(self):
+        self.slow("creeping", capacity=97)
 
-    def short(self):
-        self._tool("topics", "create", "short", "--assignment", "1", "-c", "retention.ms=60000")
-        application = self._running(Application(self._config, "short"))
-        application.is_hung = True
-        time.sleep(5)
-        application.is_quiet = True
-        self._expect("firing group-stalled:short")
-        self._expect("firing unread-deleted:short")
-        time.sleep(2 * DELAY_SECONDS)
-        assert self._condition("short") == "stalled"
-
-    def replay(self):
-        application = self._running(self._application("replay"))
-        # The replay has to outlast the alert's delay.
+    def trimmed(self):
+        """Loses records while it catches up."""
+        application = self._application("trimmed", rate=5, capacity=30)
+        application.produce(20_000)
+        application.start(self._stack)
         time.sleep(60)
-        application.position, application.limit = 0, 7
-        self._expect("firing group-rewound:replay")
-        application.limit = None
-        self._expect("resolved group-rewound:replay")
-
-    def crashed(self):
-        application = self._running(self._application("crashed"))
-        application.is_down = True
-        self._expect("firing group-stopped:crashed")
-        assert self._condition("crashed") == "stopped"
-        application.is_down = False
-        self._expect("resolved group-stopped:crashed")
-
-    def slow(self):
-        application = self._running(self._application("slow"))
-        application.limit = 2
-        self._expect("firing group-falling-behind:slow")
-        assert self._condition("slow") == "falling-behind"
-        application.limit = None
-        self._expect("resolved group-falling-behind:slow")
+        self._tool("topics", "trim", "trimmed", "--offset", "12000", "--yes")
+        finding = self._expect("firing", "unread-deleted:trimmed")
+        application.capacity = 10_000
+        self._expect("resolved", finding)
 
     def held(self):
-        self._running(self._application("held"))
-        producer = Producer(self._config | {"transactional.id": "open", "transaction.timeout.ms": 600_000})
+        """Kafka aborts a transaction after 15 minutes, so the broker of this test allows longer ones."""
+        self._application("held").start(self._stack)
+        time.sleep(30)
+        producer = Producer(self._config | {"transactional.id": "open", "transaction.timeout.ms": 3_600_000})
         producer.init_transactions(60)
         producer.begin_transaction()
         producer.produce("held", b"x")
         producer.flush(60)
-        self._expect("firing group-held-back:held")
-        assert self._condition("held") == "held-back"
-        producer.commit_transaction(60)
-        self._expect("resolved group-held-back:held")
+        self._pages("held", ["group-held-back"], lambda: producer.commit_transaction(60))
+
+    def _revive(self, application):
+        application.is_down = True
+        time.sleep(2)
+        application.is_hung = application.is_down = False
 
     def lose_sight(self):
         """Runs alone, because it hides a group from the daemon."""
         self._tool("acls", "add", "--deny", "User:monitor", "--group", "flink")
-        self._expect("firing groups-hidden")
+        self._expect("firing", "groups-hidden", "/warnings")
         self._tool("acls", "remove", "--denying", "--group", "flink", "--yes")
-        self._expect("resolved groups-hidden")
+        self._expect("resolved", "groups-hidden", "/warnings")
 
     def go_offline(self):
         """Runs alone, because it stops a broker."""
-        self._running(self._application("billing", assignment="1,2"))
+        self._application("billing", assignment="1,2").start(self._stack)
+        time.sleep(20)
         self._cluster.nodes[2].kill()
-        self._expect("firing broker-down:2")
-        self._expect("firing group-stalled:billing", "/team")
+        self._expect("firing", "broker-down:2")
+        self._expect("firing", "group-stalled:billing", "/team")
         self._cluster.nodes[2].start()
-        self._expect("resolved broker-down:2")
-        self._expect("resolved group-stalled:billing", "/team")
+        self._expect("resolved", "broker-down:2")
+        self._expect("resolved", "group-stalled:billing", "/team")
 
     def grant(self):
         for resource in (["--cluster"], ["--topic", "*"], ["--group", "*"], ["--transactional-id", "*"]):
             self._tool("acls", "add", "--allow", "User:monitor", *resource)
 
 
-TOGETHER = ["sink", "flink", "backfill", "moved", "latest", "first", "split", "grown", "short", "replay", "crashed"]
-TOGETHER += ["slow", "held"]
+UNTIDY = ["sink", "flink", "backfill", "future", "latest", "moved", "burst", "nightly", "debugging", "cron", "deployed"]
+UNTIDY += ["draining"]
+BROKEN = ["crashed", "evicted", "first", "looping", "paused", "split", "slow", "creeping", "trimmed", "held"]
 
 
-def run(logbus, cluster, stack):
-    receivers = stack.enter_context(Receivers())
+def run(logbus, cluster, limits, stack):
+    receivers = stack.enter_context(Receivers(max_wait=2 * limits.lag + 800))
     stack.callback(receivers.shutdown)
-    scenarios = Scenarios(logbus, cluster, receivers, stack)
-    scenarios.grant()
-    ignore = [*OF_THE_MACHINE, "long-transaction", "unread-expiring", "leader-imbalance"]
-    common = {"severity": "warn", "ignore": ignore}
+    fleet = Fleet(logbus, cluster, limits, receivers, stack)
+    fleet.grant()
+    common = {"ignore": [*OF_THE_MACHINE, "long-transaction", "leader-imbalance"]}
     routes = [
-        common | {"name": "all", "url": f"{receivers.url}/all"},
+        common | {"name": "pager", "url": f"{receivers.url}/pager"},
         common | {"name": "team", "url": f"{receivers.url}/team", "names": ["billing"]},
+        common | {"name": "warnings", "url": f"{receivers.url}/warnings", "severity": "warn"},
         common | {"name": "slack", "url": f"{receivers.url}/slack", "type": "slack"},
     ]
     watched = {"name": "prod", "bootstrap_servers": cluster.bootstrap, "command_config": str(cluster.client_file("monitor"))}
-    Daemon(logbus, cluster, {"clusters": [watched], "alerts": {"delay": f"{DELAY_SECONDS}s", "receivers": routes}})
-    with ThreadPoolExecutor(len(TOGETHER)) as pool:
-        for name, result in [(name, pool.submit(getattr(scenarios, name))) for name in TOGETHER]:
-            result.result()
-            log(f"{name} passed")
-    scenarios.lose_sight()
-    scenarios.go_offline()
-    for path, received in receivers.messages.items():
-        assert sorted(received) == sorted(receivers.expected[path]), f"{path} received {received}"
+    alerts = {"receivers": routes}
+    if not limits.is_default:
+        watched["max_lag_time"], alerts["delay"] = f"{limits.lag}s", f"{limits.delay}s"
+    Daemon(logbus, cluster, {"clusters": [watched], "alerts": alerts})
+    with ThreadPoolExecutor(len(UNTIDY + BROKEN)) as pool:
+        results = {name: pool.submit(getattr(fleet, name)) for name in UNTIDY + BROKEN}
+        failures = {name: repr(result.exception()) for name, result in results.items() if result.exception()}
+    log(f"{len(results) - len(failures)} of {len(results)} consumers passed")
+    assert not failures, failures
+    if not limits.is_default:
+        fleet.lose_sight()
+        fleet.go_offline()
+    for path in ["/pager", "/team"]:
+        assert sorted(receivers.messages[path]) == sorted(receivers.expected[path]), receivers.messages[path]
     assert min(b - a for a, b in itertools.pairwise(receivers.slack_times)) >= 1
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--logbus", required=True, type=os.path.abspath, help="the logbus binary")
+    parser.add_argument("--defaults", action="store_true", help="use the default limits")
     args = parser.parse_args()
-    configs = {"log.retention.check.interval.ms": "2000", "log.initial.task.delay.ms": "0"}
+    configs = {"transaction.max.timeout.ms": "3600000"}
     with ExitStack() as stack:
         cluster = stack.enter_context(Cluster("4.4.0", nodes=2, controllers=1, users=["monitor"], configs=configs))
-        run(args.logbus, cluster, stack)
+        run(args.logbus, cluster, DEFAULTS if args.defaults else QUICK, stack)
     log("passed")
 
 

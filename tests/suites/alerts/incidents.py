@@ -197,6 +197,7 @@ def run(logbus: str, delay: int, cluster: Cluster, stack: ExitStack) -> None:
         {"name": "am", "type": "alertmanager", "url": start_alertmanager(cluster, webhook), "ignore": OF_THE_MACHINE},
     ]
     clusters = [{"name": "prod", "bootstrap_servers": cluster.bootstrap, "connect_url": connect.url}]
+    clusters[0]["max_lag_time"] = f"{delay}s"
     daemon = Daemon(logbus, cluster, {"clusters": clusters, "alerts": {"delay": f"{delay}s", "receivers": receivers}})
 
     log("a stalled group and a failed connector")

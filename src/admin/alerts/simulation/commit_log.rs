@@ -55,7 +55,7 @@ impl Scan {
                 }
             }
         }
-        let summary = history.summary(now);
+        let summary = history.summary(now, world.setup.limit() * 1_000);
         let evidence = |p: &super::world::Partition| {
             let mut logged = summary.of_partition(p.topic, p.index, p.committed);
             if let Some(since) = summary.new_records_from().filter(|_| p.committed.is_none()) {
@@ -72,7 +72,7 @@ impl Scan {
         let (partition, style) = (&world.partitions[slot], world.setup.style);
         let mut activity = match self.partitions.get(slot) {
             Some((committed, known)) if *committed == partition.committed => known.aged((world.now - self.at) * 1_000),
-            Some((_, known)) => known.after_commit(),
+            Some((_, known)) => known.aged((world.now - self.at) * 1_000).after_commit(),
             None => Activity::default(),
         };
         activity.is_standalone = style == Style::Assign;

@@ -4,21 +4,22 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::commit_log::Scan;
-use super::oracle::Sent;
+use super::oracle::{About, Sent};
 use super::world::{Partition, Setup, Style, World};
 use crate::Route;
+use crate::problem::Problem;
 use crate::state::{Policy, State};
-use logbus_findings::{Finding, Severity, group_lag, sampled};
+use logbus_findings::{Kind, Severity};
 use logbus_ops::groups::Unavailable;
-use logbus_ops::health::{self, Check, Facts, GroupLag, Limits};
 use logbus_watch::parts::{Brokers, ByPartition, Groups, Node, Part, PartData, PollResult};
 use logbus_watch::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample, Waiting};
 use logbus_watch::{ClusterSnapshot, findings, rows};
 
 pub(super) const GROUP: &str = "billing-app";
+const RECEIVER: &str = "on-call";
 /// The default of `--alert-delay`.
 pub(super) const DELAY: i64 = 120;
-/// The seconds between two scans of the offsets topic, and between two runs of the health checks.
+/// The seconds between two scans of the offsets topic.
 const SCAN_PAUSE: i64 = 20;
 
 /// Converts a simulated time to milliseconds since the epoch.
@@ -31,29 +32,22 @@ pub(super) struct Daemon {
     state: State,
     policy: Policy,
     scan: Option<Scan>,
-    checks: Vec<Check>,
-    sampled: Vec<Finding>,
     pub(super) messages: Vec<Sent>,
 }
 
 impl Daemon {
     pub(super) fn new(setup: Setup) -> Daemon {
-        let team = |glob: &str| Route { severity: Severity::Warn, names: vec![glob.into()], ..Route::default() };
-        let all = Route { severity: Severity::Warn, ..Route::default() };
-        let routes = [("ops", Route::default()), ("all", all), ("team", team("billing-*")), ("other", team("audit-*"))];
-        let policy = Policy { delay_ms: DELAY * 1_000, routes: routes.map(|(name, r)| (name.to_owned(), r)).into() };
-        let cluster = ClusterSnapshot { interval: Duration::from_secs(setup.poll as u64), ..Default::default() };
-        let (state, scan, checks, sampled, messages) = Default::default();
-        Daemon { cluster, state, policy, scan, checks, sampled, messages }
+        let routes = vec![(RECEIVER.to_owned(), Route { severity: Severity::Warn, ..Route::default() })];
+        let (policy, cluster) = (Policy { delay_ms: DELAY * 1_000, routes }, snapshot(setup));
+        Daemon { cluster, state: State::default(), policy, scan: None, messages: Vec::new() }
     }
 
     /// Keeps only what the daemon's files have.
-    pub(super) fn restart(&mut self, now: i64) {
+    pub(super) fn restart(&mut self, world: &World) {
         self.state = State::decode(&self.state.encode().unwrap(), &self.policy).unwrap();
-        let fresh = ClusterSnapshot { interval: self.cluster.interval, ..ClusterSnapshot::default() };
-        let before = std::mem::replace(&mut self.cluster, fresh);
-        self.cluster.history.commit_rhythms_mut().restore(before.history.commit_rhythms().saved(), ms(now));
-        (self.scan, self.checks, self.sampled) = Default::default();
+        let before = std::mem::replace(&mut self.cluster, snapshot(world.setup));
+        self.cluster.history.commit_rhythms_mut().restore(before.history.commit_rhythms().saved(), ms(world.now));
+        self.scan = None;
     }
 
     pub(super) fn poll(&mut self, world: &World) {
@@ -68,35 +62,33 @@ impl Daemon {
             self.cluster.take(PollResult { part, begun: at, at, answer: Ok(data) });
         }
         self.scan = Some(scan);
-        if is_due {
-            self.run_checks();
-        }
-        let found = sampled::merge(findings::all(&self.cluster, &rows::groups(&self.cluster)), &self.sampled);
-        self.state.observe_cluster(&self.cluster, found, &self.checks, &self.policy, at);
-        for (receiver, _) in &self.policy.routes {
-            while let Some(notice) = self.state.outbox.due(receiver, at).and_then(|due| due.notice()).cloned() {
-                self.state.complete(receiver, 1, &Ok(()), at);
-                let (receiver, kind, is_end) = (receiver.clone(), notice.problem.id.kind, notice.ended_at.is_some());
-                self.messages.push(Sent { at: world.now, receiver, kind, is_end, cause: notice.problem.cause });
-            }
+        let found = findings::all(&self.cluster, &rows::groups(&self.cluster));
+        self.state.observe_cluster(&self.cluster, found, &[], &self.policy, at);
+        while let Some(notice) = self.state.outbox.due(RECEIVER, at).and_then(|due| due.notice()).cloned() {
+            self.state.complete(RECEIVER, 1, &Ok(()), at);
+            let Problem { id, severity, cause, effects, .. } = notice.problem;
+            let about = match id.kind {
+                Kind::UnreadDeleted => About::Loss,
+                Kind::BrokerDown => About::Broker,
+                _ => About::Waiting,
+            };
+            let (is_failure, is_end) = (severity == Severity::Fail, notice.ended_at.is_some());
+            let text = format!("{cause}; {}", effects.join(", "));
+            self.messages.push(Sent { at: world.now, about, is_failure, is_end, text });
         }
     }
+}
 
-    /// Runs the health check of the lag, which is the only one that the world has an effect on.
-    fn run_checks(&mut self) {
-        let offsets = self.cluster.snapshot.groups.iter().flat_map(|g| g.offsets.chunk_by(|a, b| a.topic == b.topic));
-        let lag = |of_topic: &[GroupOffset]| {
-            let lag = of_topic.iter().filter(|offset| offset.committed.is_some()).filter_map(|offset| offset.lag).sum();
-            GroupLag { group: GROUP.to_owned(), topic: of_topic[0].topic.clone(), lag, is_past_end: false }
-        };
-        let (mut facts, limits) =
-            (Facts { lags: Some(offsets.map(lag).collect()), ..Facts::default() }, Limits::default());
-        self.checks = vec![health::lag_check(facts.lags.as_deref(), &limits)];
-        group_lag::exempt(&mut facts, &mut self.checks, &limits, true, |lag| {
-            self.cluster.is_lag_exempt(lag, group_lag::Reach::Failing)
-        });
-        self.sampled = sampled::evaluate(&facts, &self.checks, &limits);
-    }
+fn snapshot(setup: Setup) -> ClusterSnapshot {
+    let limit = setup.own_limit.map(|seconds| format!("{seconds}s"));
+    let config = |key: &str| match key {
+        "logbus.lag.max.time" => limit.as_deref(),
+        "logbus.groups.jobs" if setup.style == Style::LongJob => Some("billing-*"),
+        _ => None,
+    };
+    let mut snapshot = ClusterSnapshot { interval: Duration::from_secs(setup.poll as u64), ..Default::default() };
+    snapshot.set_lag_policy(logbus_lag::Policy::read(config).unwrap());
+    snapshot
 }
 
 /// Broker 2 has the only replica of `orders-1`.
@@ -145,20 +137,21 @@ fn groups(world: &World) -> Groups {
             ..GroupOffset::default()
         }
     };
-    let has_commits = world.partitions.iter().any(|p| p.committed.is_some());
+    // The poller remembers the topics of a group that has never committed.
+    let has_rows =
+        world.members > 0 || world.first_member > 0 || world.partitions.iter().any(|p| p.committed.is_some());
     let group = GroupSample {
         id: GROUP.to_owned(),
         state: if world.members > 0 { "Stable" } else { "Empty" }.to_owned(),
         kind: if style == Style::Share { "share" } else { "classic" }.to_owned(),
         coordinator: Some(1),
         members: world.members,
-        offsets: world.partitions.iter().filter(|_| has_commits || world.members > 0).map(offset).collect(),
+        offsets: world.partitions.iter().filter(|_| has_rows).map(offset).collect(),
         untold: None,
     };
-    match world.is_hidden {
-        true => Groups { groups: Vec::new(), told_by: vec![1], gaps: logbus_watch::hidden_groups::gaps().into() },
-        false => Groups { groups: vec![group], told_by: vec![1], gaps: Vec::new() },
-    }
+    let gaps = if world.is_hidden { logbus_watch::hidden_groups::gaps().into() } else { Vec::new() };
+    let is_listed = !world.is_hidden && !world.is_forgotten;
+    Groups { groups: Vec::from_iter(is_listed.then_some(group)), told_by: vec![1], gaps }
 }
 
 fn waiting(world: &World, scan: &Scan) -> ByPartition<Waiting> {
@@ -170,7 +163,7 @@ fn waiting(world: &World, scan: &Scan) -> ByPartition<Waiting> {
         }
         let waiting = Waiting {
             committed: p.committed.unwrap_or(-1),
-            written: p.timestamp_of(next).filter(|_| next < p.end).map(ms),
+            written: p.batch_of(next).filter(|_| next < p.end).map(|batch| ms(batch.timestamp)),
             looked: ms(world.now),
             held_by: p.open_from.filter(|from| p.committed >= Some(*from)).map(|_| "transaction t".to_owned()),
             activity: Some(scan.activity(world, slot)),

@@ -12,19 +12,25 @@ pub(super) enum Style {
     Share,
     /// Joins once in this many seconds, reads everything and leaves.
     Job(i64),
+    /// The same for an hour in every four, so the operator has declared it a job.
+    LongJob,
+    /// Reads a few records, and is never seen again.
+    Debugging,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Setup {
     pub(super) style: Style,
+    /// The seconds that the operator lets a record wait, unless that is the default.
+    pub(super) own_limit: Option<i64>,
     pub(super) commit_ms: i64,
     /// Whether the consumer commits offsets that have not changed, as Java's does.
     pub(super) repeats_commits: bool,
     /// Each partition gets `batch` records every `period` seconds.
     pub(super) period: i64,
     pub(super) batch: i64,
-    /// Whether the records are a day old when they arrive.
-    pub(super) is_backfill: bool,
+    /// The seconds by which the timestamps are ahead of the records' arrival.
+    pub(super) skew: i64,
     /// Whether a marker follows the last record, and the consumer reads with `read_committed`.
     pub(super) is_transactional: bool,
     /// Whether a partition has old records, no traffic and no commit, as with `auto.offset.reset=latest`.
@@ -38,37 +44,67 @@ pub(super) struct Setup {
 
 impl Setup {
     pub(super) fn choose(dice: &mut Dice) -> Setup {
-        use Style::{Assign, Job, Share, Subscribe};
-        let job = Job(dice.pick(&[600, 1_800]));
-        let style = dice.pick(&[Subscribe, Subscribe, Subscribe, Subscribe, Assign, Assign, Share, job]);
+        use Style::{Assign, Debugging, Job, LongJob, Share, Subscribe};
+        let job = Job(dice.pick(&[300, 3_600, 7_200]));
+        let other = dice.pick(&[job, job, LongJob, Debugging]);
+        let style = dice.pick(&[Subscribe, Subscribe, Subscribe, Subscribe, Assign, Assign, Share, other, other]);
         let (period, batch) = match style {
-            Job(_) => (1, 3),
+            Job(_) | LongJob | Debugging => (1, dice.pick(&[3, 400])),
             _ => dice.pick(&[(1, 2), (1, 2), (1, 4_000), (20, 40), (240, 600), (420, 2)]),
         };
         let commit_ms = match style {
-            Share | Job(_) => 1_000,
+            Share => 1_000,
+            Job(_) | LongJob | Debugging => 5_000,
             _ => dice.pick(&[100, 1_000, 5_000, 5_000, 30_000, 60_000, 300_000]),
         };
         let is_transactional = style != Share && dice.one_in(4);
         Setup {
             style,
+            own_limit: dice.pick(&[None, None, None, Some(1_800)]),
             commit_ms,
             repeats_commits: dice.one_in(2),
             period,
             batch,
-            is_backfill: dice.one_in(5),
+            skew: dice.pick(&[0, 0, 0, 0, -86_400, 1_800]),
             is_transactional,
             has_idle_partition: style != Share && dice.one_in(3),
             may_read_commits: dice.one_in(2),
-            may_read_records: is_transactional || !dice.one_in(4),
+            may_read_records: !dice.one_in(4),
             poll: dice.pick(&[5, 12]),
         }
+    }
+
+    /// Returns the seconds that a record may wait.
+    pub(super) fn limit(&self) -> i64 {
+        self.own_limit.unwrap_or(900)
+    }
+
+    /// Returns the seconds between the starts of a job.
+    pub(super) const fn schedule(&self) -> Option<i64> {
+        match self.style {
+            Style::Job(period) => Some(period),
+            Style::LongJob => Some(14_400),
+            _ => None,
+        }
+    }
+
+    /// Returns whether someone relies on the group to read every record within the limit.
+    pub(super) fn is_service(&self) -> bool {
+        self.style != Style::Debugging && self.schedule().is_none_or(|period| period < self.limit())
     }
 
     /// Returns the seconds between commits, rounded up.
     pub(super) fn commit_seconds(&self) -> i64 {
         (self.commit_ms / 1_000).max(1)
     }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Batch {
+    /// The offset after its last record.
+    pub(super) end: i64,
+    pub(super) timestamp: i64,
+    pub(super) arrival: i64,
 }
 
 #[derive(Debug, Default)]
@@ -82,8 +118,10 @@ pub(super) struct Partition {
     pub(super) open_from: Option<i64>,
     pub(super) position: i64,
     pub(super) committed: Option<i64>,
-    /// The end offset and the time of each batch that may still be read.
-    batches: VecDeque<(i64, i64)>,
+    /// The batches that may still be read.
+    pub(super) batches: VecDeque<Batch>,
+    /// Whether the application needs its records.
+    pub(super) is_needed: bool,
     pub(super) has_traffic: bool,
     pub(super) is_assigned: bool,
     pub(super) is_subscribed: bool,
@@ -96,22 +134,29 @@ pub(super) struct Partition {
 
 impl Partition {
     pub(super) fn new(topic: &'static str, index: i32) -> Partition {
-        Partition { topic, index, has_traffic: true, is_assigned: true, is_subscribed: true, ..Partition::default() }
+        Partition {
+            topic,
+            index,
+            is_needed: true,
+            has_traffic: true,
+            is_assigned: true,
+            is_subscribed: true,
+            ..Partition::default()
+        }
     }
 
-    pub(super) fn append(&mut self, records: i64, timestamp: i64) {
+    pub(super) fn append(&mut self, records: i64, arrival: i64, skew: i64) {
         self.end += records;
-        self.batches.push_back((self.end, timestamp));
+        self.batches.push_back(Batch { end: self.end, timestamp: arrival + skew, arrival });
     }
 
-    /// Returns the timestamp of the record at `offset`. One that was read long ago has that of the oldest batch.
-    pub(super) fn timestamp_of(&self, offset: i64) -> Option<i64> {
-        let batch = self.batches.get(self.batches.partition_point(|(end, _)| *end <= offset));
-        batch.map(|(_, timestamp)| *timestamp)
+    /// Returns the batch with the record at `offset`.
+    pub(super) fn batch_of(&self, offset: i64) -> Option<Batch> {
+        self.batches.get(self.batches.partition_point(|batch| batch.end <= offset)).copied()
     }
 
     pub(super) fn first_timestamp_from(&self, time: i64) -> Option<i64> {
-        self.batches.get(self.batches.partition_point(|(_, timestamp)| *timestamp < time)).map(|(_, found)| *found)
+        self.batches.get(self.batches.partition_point(|batch| batch.timestamp < time)).map(|batch| batch.timestamp)
     }
 }
 
@@ -139,6 +184,12 @@ pub(super) struct World {
     pub(super) is_hidden: bool,
     /// Whether one member reads the topic `old`, and nothing else.
     pub(super) has_own_member: bool,
+    /// Whether Kafka has deleted the group, because it has neither members nor offsets.
+    pub(super) is_forgotten: bool,
+    /// How many times the usual traffic arrives.
+    pub(super) load: i64,
+    /// When the consumer last started.
+    pub(super) started: i64,
     pub(super) log: CommitLog,
     next_commit: i64,
     /// The ID of the oldest member. The others follow it.
@@ -149,8 +200,9 @@ impl World {
     pub(super) fn new(setup: Setup) -> World {
         let mut partitions = vec![Partition::new("old", 0), Partition::new("orders", 0), Partition::new("orders", 1)];
         if setup.has_idle_partition {
-            let mut idle = Partition { has_traffic: false, position: 20, ..Partition::new("orders", 2) };
-            idle.append(20, -7_200);
+            let mut idle =
+                Partition { has_traffic: false, is_needed: false, position: 20, ..Partition::new("orders", 2) };
+            idle.append(20, -7_200, 0);
             partitions.push(idle);
         }
         let mut world = World {
@@ -163,24 +215,37 @@ impl World {
             is_quiet: false,
             is_scheduled: true,
             is_hidden: false,
+            is_forgotten: false,
+            load: 1,
+            started: 0,
             log: CommitLog::default(),
             next_commit: 0,
             first_member: 0,
             has_own_member: false,
         };
         world.speed = world.full_speed();
-        world.start();
+        match setup.schedule() {
+            // A job's first run has more to read than the later ones.
+            Some(period) => {
+                let written = world.partitions.iter_mut().filter(|p| p.has_traffic);
+                written.for_each(|p| p.append(period * setup.batch, -86_400, setup.skew));
+            }
+            None => world.start(),
+        }
         world
     }
 
-    /// Returns the speed at which a healthy consumer reads one period's records in at most 20 seconds.
+    /// Returns the speed of a healthy consumer.
     pub(super) fn full_speed(&self) -> f64 {
-        let period = if let Style::Job(period) = self.setup.style { period } else { self.setup.period };
-        (period as f64 / 20.0).max(8.0)
+        match self.setup.style {
+            Style::LongJob => 4.0,
+            Style::Job(period) => period as f64 / 60.0,
+            _ => (self.setup.period as f64 / 20.0).max(8.0),
+        }
     }
 
     pub(super) fn start(&mut self) {
-        self.process = Process::Running;
+        (self.process, self.started, self.is_forgotten) = (Process::Running, self.now, false);
         self.next_commit = self.now + self.setup.commit_seconds();
         self.set_members(2);
     }
@@ -205,23 +270,23 @@ impl World {
         }
     }
 
-    pub(super) fn timestamp(&self) -> i64 {
-        self.now - if self.setup.is_backfill { 86_400 } else { 0 }
+    pub(super) fn append(&mut self, slot: usize, records: i64) {
+        self.partitions[slot].append(records, self.now, self.setup.skew);
     }
 
     pub(super) fn has_read_everything(&self) -> bool {
-        self.partitions.iter().all(|p| !p.is_subscribed || p.position >= p.end)
+        self.partitions.iter().all(|p| !p.is_needed || p.position >= p.end)
     }
 
     pub(super) fn step(&mut self) {
         self.now += 1;
-        let Setup { period, batch, style, .. } = self.setup;
+        let Setup { period, batch, skew, .. } = self.setup;
         if self.now % period == 0 && !self.is_quiet {
-            let timestamp = self.timestamp();
             let written = self.partitions.iter_mut().filter(|p| p.has_traffic && !p.is_offline);
-            written.for_each(|p| p.append(batch, timestamp));
+            written.for_each(|p| p.append(batch * self.load, self.now, skew));
         }
-        if matches!(style, Style::Job(every) if self.now % every == 0) && self.is_scheduled {
+        let schedule = self.setup.schedule();
+        if schedule.is_some_and(|every| self.now % every == 0) && self.is_scheduled && self.process == Process::Down {
             self.start();
         }
         if self.process != Process::Running {
@@ -233,7 +298,7 @@ impl World {
             p.position += (p.credit as i64).min(p.open_from.unwrap_or(p.end) - p.position).max(0);
             p.credit = p.credit.fract();
         }
-        if matches!(style, Style::Job(_)) && self.has_read_everything() {
+        if schedule.is_some() && self.has_read_everything() {
             self.close();
         } else if self.now >= self.next_commit {
             self.commit();
@@ -250,7 +315,7 @@ impl World {
                     self.log.push(self.now, Event::Commit(p.topic, p.index, p.position, -self.setup.commit_ms));
                 }
                 self.log.push(self.now, Event::Commit(p.topic, p.index, p.position, 0));
-                p.batches.drain(..p.batches.partition_point(|(end, _)| *end <= p.position));
+                p.batches.drain(..p.batches.partition_point(|batch| batch.end <= p.position));
             }
         }
     }

@@ -8,8 +8,8 @@ use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use logbus_client::Cluster;
-use logbus_findings::group_lag::Reach;
-use logbus_findings::{Finding, FindingId, Kind, group, group_lag, notices, notices_after_checks, sampled};
+use logbus_findings::group_lag::{Reach, RecordLimits};
+use logbus_findings::{Finding, FindingId, Kind, group_lag, notices, notices_after_checks, sampled};
 use logbus_model::SortRows as _;
 use logbus_ops::health::{self, Check, Inspection, Limits, Sampling};
 use logbus_ops::transactions::HeldBack;
@@ -62,14 +62,10 @@ impl HealthReport {
     ) -> HealthReport {
         let (mut sampled, mut hanging) = (Vec::new(), Vec::new());
         let checks = result.map(|inspection| {
-            let mut inspection = with_polled_checks(inspection, snapshot);
-            let shown = inspection.checks.clone();
-            // A finding can start an alert, so it waits for proof that the group does not keep up.
-            exempt_lags(&mut inspection, snapshot, Reach::Failing);
-            let Inspection { checks, facts, .. } = inspection;
+            let Inspection { checks, facts, .. } = with_polled_checks(inspection, snapshot);
             sampled = sampled::evaluate(&facts, &checks, &Limits::default());
             hanging.extend(facts.held_back.unwrap_or_default().held_back.into_iter().filter(HeldBack::is_hanging));
-            shown
+            checks
         });
         let seen = sampled.iter().map(|finding| finding.id.kind).collect();
         sampled.retain(|f| !sampled::is_noisy(f.id.kind) || before.is_some_and(|run| run.seen.contains(&f.id.kind)));
@@ -84,19 +80,15 @@ pub(crate) fn findings(snapshot: &ClusterSnapshot, groups: &[GroupRow], report: 
 
 /// Adds the checks of the groups and the uploads from the polls, which have observed them for longer than a sample would.
 fn with_polled_checks(mut inspection: Inspection, snapshot: &ClusterSnapshot) -> Inspection {
-    let is_complete = inspection.covers_all_groups && snapshot.is_fresh(Part::Groups);
+    let is_complete = inspection.lag_coverage.is_complete() && snapshot.is_fresh(Part::Groups);
     let groups: Vec<_> = snapshot.group_verdicts().collect();
-    inspection.checks.push(group::check(&groups, is_complete && inspection.facts.evidence.is_complete()));
-    exempt_lags(&mut inspection, snapshot, Reach::Unproven);
-    group_lag::confirm_loops(&mut inspection.checks, &groups);
+    let in_records = RecordLimits { limits: &Limits::default(), reach: Reach::Default, policy: snapshot.lag_policy() };
+    let (lag_check, _) = in_records.evaluate(&inspection, &groups);
+    inspection.checks.push(lag_check);
+    inspection.checks.extend(group_lag::checks(&groups, is_complete));
     inspection.checks.extend(snapshot.tier_checks());
     inspection.checks.sort_rows_by_key(|check| check.level);
     inspection
-}
-
-fn exempt_lags(inspection: &mut Inspection, snapshot: &ClusterSnapshot, reach: Reach) {
-    let Inspection { facts, checks, covers_all_groups, .. } = inspection;
-    group_lag::exempt(facts, checks, &Limits::default(), *covers_all_groups, |lag| snapshot.is_lag_exempt(lag, reach));
 }
 
 /// The health checks of one cluster.

@@ -18,11 +18,11 @@ use super::Polling;
 use super::health::{HealthChecks, LARGE_CLUSTER};
 use logbus_client::Cluster;
 use logbus_connect::{ConnectClient, ConnectClusters};
-use logbus_lag::{Policy, SavedRhythm};
+use logbus_lag::{Policy, SavedGroup};
 use logbus_tasks::JoinSet;
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source as _, now_ms, poll};
-use logbus_watch::redaction::{Connect, Connectors, SavedRhythms};
+use logbus_watch::redaction::{Connect, Connectors, SavedGroups};
 use logbus_watch::samples::BrokerStatus;
 use logbus_watch::{ClusterSnapshot, ClusterSource, connect};
 
@@ -162,9 +162,9 @@ impl Monitor {
         self.origin.as_ref().map_or_else(|| self.state.lock().cluster_id.clone(), |origin| origin.cluster_id())
     }
 
-    /// Restores what an earlier run learned about how long groups take to commit.
-    pub(crate) fn restore_commit_rhythms(&self, saved: BTreeMap<String, SavedRhythm>) {
-        self.publish(SavedRhythms(saved), |snapshot, saved| {
+    /// Restores what an earlier run learned about the groups: which are services, and how long they take to commit.
+    pub(crate) fn restore_groups(&self, saved: BTreeMap<String, SavedGroup>) {
+        self.publish(SavedGroups(saved), |snapshot, saved| {
             snapshot.history.commit_rhythms_mut().restore(saved.0, now_ms());
         });
     }

@@ -128,7 +128,7 @@ impl Recorder {
                 newer.events().for_each(|event| history.add_event(event));
                 drop(history);
                 *self.cluster_id.lock() = saved.cluster_id;
-                self.monitor.restore_commit_rhythms(saved.rhythms);
+                self.monitor.restore_groups(saved.groups);
             }
             Err(error) => {
                 // Keep the file: a later version may have written it.
@@ -144,12 +144,12 @@ impl Recorder {
     }
 
     fn save(&self, path: &Path) {
-        let rhythms = self.monitor.read(|snapshot: &ClusterSnapshot| snapshot.history.commit_rhythms().saved());
+        let groups = self.monitor.read(|snapshot: &ClusterSnapshot| snapshot.history.commit_rhythms().saved());
         let (cluster_id, history) = (self.cluster_id.lock().clone(), self.history());
         if history.is_empty() {
             return;
         }
-        let content = file::encode(&history, cluster_id, &rhythms);
+        let content = file::encode(&history, cluster_id, &groups);
         drop(history);
         let error = content.and_then(|content| file::write(path, &content)).err().map(|error| error.to_string());
         let before = std::mem::replace(&mut *self.save_error.lock(), error.clone());

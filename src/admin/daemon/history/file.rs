@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::series::{Series, Track};
 use super::{History, MAX_SERIES, Measure, Subject};
-use logbus_lag::SavedRhythm;
+use logbus_lag::SavedGroup;
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::CollectRows as _;
 use logbus_watch::events::Incident;
@@ -30,7 +30,7 @@ const MAX_TRACK_LEN: usize = 1_000;
 pub(crate) struct Saved {
     /// The cluster that the history belongs to.
     pub(crate) cluster_id: Option<String>,
-    pub(crate) rhythms: BTreeMap<String, SavedRhythm>,
+    pub(crate) groups: BTreeMap<String, SavedGroup>,
     pub(crate) history: History,
 }
 
@@ -39,7 +39,7 @@ struct Header {
     cluster_id: Option<String>,
     commit_waits_ms: BTreeMap<String, Vec<i64>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    job_periods_ms: BTreeMap<String, i64>,
+    service_topics: BTreeMap<String, Vec<String>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     abandoned_topics: BTreeMap<String, Vec<String>>,
     events: VecDeque<Incident>,
@@ -60,7 +60,7 @@ struct SeriesHeader {
 pub(crate) fn encode(
     history: &History,
     cluster_id: Option<String>,
-    rhythms: &BTreeMap<String, SavedRhythm>,
+    groups: &BTreeMap<String, SavedGroup>,
 ) -> io::Result<Vec<u8>> {
     let describe = |((subject, measure), series): (&(Subject, Measure), &Series)| SeriesHeader {
         subject: subject.clone(),
@@ -70,14 +70,17 @@ pub(crate) fn encode(
         samples: series.samples,
     };
     let series = history.series.iter().map(describe).collect();
-    let abandoned = rhythms.iter().filter(|(_, saved)| !saved.abandoned_topics.is_empty());
+    let by_group = |topics: fn(&SavedGroup) -> &Vec<String>| {
+        let all = groups.iter().map(|(id, saved)| (id.clone(), topics(saved).clone()));
+        all.filter(|(_, topics)| !topics.is_empty()).to_map()
+    };
     let mut out = zstd::Encoder::new(format!("{MAGIC}{VERSION}\n").into_bytes(), 1)?;
     out.include_checksum(true)?;
     out.write_all(&serde_json::to_vec(&Header {
         cluster_id,
-        commit_waits_ms: rhythms.iter().map(|(id, saved)| (id.clone(), saved.waits_ms.clone())).to_map(),
-        job_periods_ms: rhythms.iter().filter_map(|(id, saved)| Some((id.clone(), saved.job_period_ms?))).to_map(),
-        abandoned_topics: abandoned.map(|(id, saved)| (id.clone(), saved.abandoned_topics.clone())).to_map(),
+        commit_waits_ms: groups.iter().map(|(id, saved)| (id.clone(), saved.waits_ms.clone())).to_map(),
+        service_topics: by_group(|saved| &saved.service_topics),
+        abandoned_topics: by_group(|saved| &saved.abandoned_topics),
         events: history.events.clone(),
         series,
     })?)?;
@@ -118,16 +121,12 @@ fn decode(file: impl Read) -> io::Result<Saved> {
     if content.read(&mut [0])? > 0 {
         return Err(invalid("it has data after the last series"));
     }
-    let rhythm = |(id, waits_ms): (String, Vec<i64>)| {
-        let job_period_ms = header.job_periods_ms.get(&id).copied();
+    let group = |(id, waits_ms): (String, Vec<i64>)| {
+        let service_topics = header.service_topics.get(&id).cloned().unwrap_or_default();
         let abandoned_topics = header.abandoned_topics.get(&id).cloned().unwrap_or_default();
-        (id, SavedRhythm { waits_ms, job_period_ms, abandoned_topics })
+        (id, SavedGroup { waits_ms, service_topics, abandoned_topics })
     };
-    Ok(Saved {
-        cluster_id: header.cluster_id,
-        rhythms: header.commit_waits_ms.into_iter().map(rhythm).to_map(),
-        history,
-    })
+    Ok(Saved { cluster_id: header.cluster_id, groups: header.commit_waits_ms.into_iter().map(group).to_map(), history })
 }
 
 fn read_track<const STEP_MS: i64, const LEN: usize>(
@@ -169,13 +168,12 @@ mod tests {
             );
         }
         history.add_event(&Incident { at: START, text: "broker 3 is fenced".into(), bad: true });
-        let rhythms =
-            [("billing".to_owned(), SavedRhythm { waits_ms: vec![60_000; 3], ..SavedRhythm::default() })].into();
-        Saved { cluster_id: Some("MkU3OEVBNTcwNTJENDM2Qg".into()), rhythms, history }
+        let groups = [("billing".to_owned(), SavedGroup { waits_ms: vec![60_000; 3], ..SavedGroup::default() })].into();
+        Saved { cluster_id: Some("MkU3OEVBNTcwNTJENDM2Qg".into()), groups, history }
     }
 
     fn encoded(saved: &Saved) -> Vec<u8> {
-        encode(&saved.history, saved.cluster_id.clone(), &saved.rhythms).unwrap()
+        encode(&saved.history, saved.cluster_id.clone(), &saved.groups).unwrap()
     }
 
     #[test]
@@ -194,14 +192,21 @@ mod tests {
     fn a_stored_file_with_the_period_of_a_job_opens() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/admin-history/job.history");
         let mut saved = example();
-        saved.rhythms.insert(
-            "nightly".into(),
-            SavedRhythm {
-                waits_ms: Vec::new(),
-                job_period_ms: Some(86_000_000),
-                abandoned_topics: vec!["refunds".into()],
-            },
-        );
+        let nightly = SavedGroup { abandoned_topics: vec!["refunds".into()], ..SavedGroup::default() };
+        saved.groups.insert("nightly".into(), nightly);
+        assert_eq!(read(&path).unwrap(), saved);
+    }
+
+    #[test]
+    fn a_stored_file_with_a_service_opens() {
+        let path =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/admin-history/service.history");
+        let mut saved = example();
+        let (service_topics, abandoned_topics) = (vec!["orders".into(), "refunds".into()], vec!["refunds".into()]);
+        saved.groups.insert("shop".into(), SavedGroup { waits_ms: Vec::new(), service_topics, abandoned_topics });
+        if !path.exists() {
+            std::fs::write(&path, encoded(&saved)).unwrap();
+        } // ONCE
         assert_eq!(read(&path).unwrap(), saved);
         assert_eq!(decode(&encoded(&saved)[..]).unwrap(), saved);
     }

@@ -60,6 +60,8 @@ enum Source {
     Group(Labels, fn(&GroupSample) -> Option<f64>),
     /// One sample per group and topic.
     GroupTopic(Labels, fn(&View<'_>, &[GroupOffset]) -> Option<f64>),
+    /// The same, from a function that returns the values of all topics of a group.
+    GroupTopics(Labels, fn(&View<'_>, &GroupSample) -> Vec<Option<f64>>),
     /// One sample per group and partition.
     GroupPartition(Labels, fn(&GroupOffset) -> Option<f64>),
 }
@@ -195,7 +197,11 @@ impl Source {
                     }
                 }
             }
-            Source::Groups(_) | Source::Group(..) | Source::GroupTopic(..) | Source::GroupPartition(..) => {
+            Source::Groups(_)
+            | Source::Group(..)
+            | Source::GroupTopic(..)
+            | Source::GroupTopics(..)
+            | Source::GroupPartition(..) => {
                 let groups = view.if_current(Part::Groups, &*view.cluster.snapshot.groups)?;
                 let rest = &groups[groups.partition_point(|group| Some(group.id.as_str()) <= after)..];
                 // A group that could not be described holds its last known state.
@@ -229,6 +235,11 @@ impl Source {
             Source::GroupTopic(names, value) => {
                 for offsets in group.offsets.chunk_by(|a, b| a.topic == b.topic) {
                     out.add_known(&[(names.group, &group.id), (names.topic, &offsets[0].topic)], value(view, offsets));
+                }
+            }
+            Source::GroupTopics(names, values) => {
+                for (offsets, value) in group.offsets.chunk_by(|a, b| a.topic == b.topic).zip(values(view, group)) {
+                    out.add_known(&[(names.group, &group.id), (names.topic, &offsets[0].topic)], value);
                 }
             }
             Source::GroupPartition(names, value) => {

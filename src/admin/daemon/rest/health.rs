@@ -10,17 +10,19 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
 use super::resource::{Base, Resource};
-use crate::Daemon;
 use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
+use crate::{Daemon, Polling};
 use logbus_client::Topics;
 use logbus_findings::group_lag::Reach;
-use logbus_findings::{CheckId, Options};
+use logbus_findings::{CheckId, Groups, Kind, Options};
 use logbus_ops::evidence::Evidence;
 use logbus_ops::health::{Check, Level, Limits};
+use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::Finding;
+use logbus_watch::parts::Part;
 
 /// Timeout of the readiness check. Orchestrators probe every few seconds and time out after one to five.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -148,6 +150,17 @@ impl LimitsQuery {
     }
 }
 
+/// Returns the verdicts that the console and the alerts have, if they are current.
+fn polled_groups(snapshot: &ClusterSnapshot) -> Groups {
+    let is_current = |part| snapshot.is_fresh(part) && snapshot.seen.failing(part).is_none();
+    if !is_current(Part::Groups) || !is_current(Part::Waiting) {
+        return Groups::Measure;
+    }
+    let mut forecasts = logbus_watch::findings::of_cluster(snapshot);
+    forecasts.retain(|finding| finding.id.kind == Kind::UnreadExpiring);
+    Groups::Polled { verdicts: snapshot.group_verdicts().collect(), forecasts }
+}
+
 /// Runs the cluster health checks.
 #[cfg_attr(test, utoipa::path(get, path = "/v3/clusters/{cluster_id}/health", operation_id = "judge",
     tag = "Health", params(ClusterPath, LimitsQuery),
@@ -159,9 +172,12 @@ pub(crate) async fn check_health(
     limits: Result<Query<LimitsQuery>, QueryRejection>,
 ) -> ApiResult<Json<Resource<ClusterHealth>>> {
     let (Path(path), Query(limits)) = (path?, limits?);
-    let (lag_reach, limits) = (if limits.lag.is_some() { Reach::All } else { Reach::Unproven }, limits.limits()?);
+    let (lag_reach, limits) = (if limits.lag.is_some() { Reach::All } else { Reach::Default }, limits.limits()?);
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    let options = Options { limits, lag_reach, policy: state.managed.config.lag_policy.clone(), ..Options::default() };
+    let is_polled = state.managed.config.polling == Polling::Continuous;
+    let groups = if is_polled { state.data.monitor.read(polled_groups) } else { Groups::Measure };
+    let policy = state.managed.config.lag_policy.clone();
+    let options = Options { limits, lag_reach, policy, groups, ..Options::default() };
     let connect = state.connect_clusters().await;
     let client = connect.clone().unwrap_or_default().map(|client| client.with_timeout(CONNECT_TIMEOUT));
     let mut report = logbus_findings::inspect(&state.cluster.for_polling(), client.as_ref(), &options).await?;

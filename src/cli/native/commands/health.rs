@@ -15,14 +15,14 @@ use crate::partial_result;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_findings::group_lag::Reach;
-use logbus_findings::{CheckId, Evidence, Finding, Options};
+use logbus_findings::{CheckId, Evidence, Finding, Groups, Options};
 use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
 
 /// Check cluster health; exit code 5 if a check fails
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  logbus health                              the findings, and the checks that do not pass
+  logbus health                              each problem with its effects
   logbus health -o wide                      one line for every check
   logbus health --lag 1000000 --disk 90      use custom limits
   logbus health --strict -o json             fail on warnings too, for monitoring
@@ -39,10 +39,10 @@ pub struct Args {
     /// Fail if more than this many partitions are below min.insync.replicas
     #[arg(long, value_name = "N", default_value_t = Limits::default().under_min_isr, help_heading = "Limits")]
     under_min_isr: u64,
-    /// Fail if a group lags by more than this many records on a topic [default: 100000, unless it keeps up]
+    /// Fail if a group lags by more than this many records on a topic [default: 100000, if it should be running and does not keep up]
     #[arg(long, value_name = "RECORDS", help_heading = "Limits")]
     lag: Option<u64>,
-    /// Warn if a group lags by more than this many records on a topic [default: 1000, unless it keeps up]
+    /// Warn if a group lags by more than this many records on a topic [default: 1000, if it should be running and does not keep up]
     #[arg(long, value_name = "RECORDS", help_heading = "Limits")]
     lag_warn: Option<u64>,
     /// Warn if an open transaction blocks read_committed consumers for longer than this
@@ -112,8 +112,9 @@ impl Args {
         let activity = format!("sampling the cluster for {}", display::duration(self.sample));
         // Connect gets the same share of the timeout as a slow broker.
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.with_timeout(self.connect.timeout() / 4));
-        let lag_reach = if self.lag.or(self.lag_warn).is_some() { Reach::All } else { Reach::Unproven };
-        let options = Options { sampling, limits, lag_reach, policy: self.connect.lag_policy()?, groups: true };
+        let lag_reach = if self.lag.or(self.lag_warn).is_some() { Reach::All } else { Reach::Default };
+        let options =
+            Options { sampling, limits, lag_reach, policy: self.connect.lag_policy()?, groups: Groups::Measure };
         let report = self.connect.run_with_spinner(&activity, |cluster| async move {
             logbus_findings::inspect(&cluster, connect.as_ref(), &options).await
         })?;

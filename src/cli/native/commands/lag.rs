@@ -14,13 +14,15 @@ use crate::table::Table;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{ClientError, Cluster, ErrorKind, Topics, Visibility};
 use logbus_findings::forecasts::ExpiringBacklog;
-use logbus_findings::group::delete_offsets;
-use logbus_findings::{Finding, GROUP_SAMPLE, GroupVerdict, Kind};
-use logbus_lag::{Condition, Policy};
-use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, format, plural};
+use logbus_findings::group::{delete_offsets, over_limit};
+use logbus_findings::{Finding, GROUP_SAMPLE, GroupVerdict};
+use logbus_lag::{AgeSource, Condition, Policy};
+use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
-use logbus_ops::lag::{self, AssessedLag, Measurement, Query, Sample, TopicDeliveries, TopicLag, Verdict};
+use logbus_ops::lag::{
+    self, AssessedLag, Measurement, PartitionVerdict, Query, Sample, TopicDeliveries, TopicLag, Verdict,
+};
 
 /// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]
@@ -58,7 +60,9 @@ struct LagRow<'a> {
     condition: Condition,
     /// Whether the profile ignores the group.
     ignored: bool,
-    /// The records that are known to be unread. `--max` applies to this.
+    /// How `lag_ms` was measured.
+    lag_ms_source: Option<AgeSource>,
+    /// The records that are known to be unread.
     min_unread: i64,
     unknown_partitions: usize,
     /// Set for a share group whose brokers report it.
@@ -84,19 +88,19 @@ impl<'a> LagRow<'a> {
         let findings = GroupVerdict::of_rows(&row.group, std::slice::from_ref(row), policy).findings;
         let forecast =
             expiring.iter().find(|b| b.group == row.group && b.topic == row.topic).map(ExpiringBacklog::finding);
-        let (ignored, is_over) =
-            (policy.ignores(&row.group), findings.iter().any(|found| found.id.kind == Kind::HighLag));
-        let limit = policy.max_lag_ms(&row.group).filter(|_| is_over).map(format::millis);
+        let ignored = policy.ignores(&row.group);
+        let oldest = row.assessments.iter().filter_map(|verdict| verdict.age).max_by_key(|age| age.ms);
         let parts = [
             ignored.then(|| "ignored".to_owned()),
             Some(row.describe()),
-            limit.map(|limit| format!("over its limit of {limit}")),
+            over_limit(row.assessments.iter(), policy.expectation(&row.group)),
             deliveries.map(|deliveries| deliveries.to_string()),
         ];
         LagRow {
             row,
             condition: row.condition,
             ignored,
+            lag_ms_source: oldest.filter(|_| row.lag_ms > Some(0)).map(|age| age.source),
             min_unread: row.min_unread(),
             unknown_partitions: row.unknown_partitions(),
             deliveries,
@@ -127,7 +131,7 @@ impl Args {
             if let Some(topic) = topic {
                 check_exists(&cluster, topic).await?;
             }
-            let lags = lag::measure(&cluster, Query { topic, ..Query::of(groups.as_deref(), sample) }).await?;
+            let lags = lag::measure(&cluster, Query { topic, policy, ..Query::of(groups.as_deref(), sample) }).await?;
             let deliveries = lags.deliveries(&cluster).await;
             let has_denied = lags.failures.iter().any(|(_, error)| error.kind() == ErrorKind::Denied);
             // "Within the limit" and "no group has offsets" are statements about all groups.
@@ -156,7 +160,8 @@ impl Args {
             missing.add_partitions(&group[0].group, group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
         }
         rows.sort_rows_by_key(|row| {
-            std::cmp::Reverse((row.unknown_partitions() > 0, min_lag_ms(row), row.min_unread()))
+            let is_running = !policy.ignores(&row.group) && !row.condition.is_inactive();
+            std::cmp::Reverse((is_running, row.unknown_partitions() > 0, min_lag_ms(row), row.min_unread()))
         });
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
@@ -221,23 +226,24 @@ impl Args {
         {
             note!("next: {}", SuggestedCommand::new("explain group").arg(&row.group));
         }
-        let needs_longer_sample = |row: &&AssessedLag| row.condition == Condition::Pending;
+        let needs_longer_sample = |row: &&AssessedLag| row.condition == Condition::Pending && row.members > 0;
         if let Some(row) = rows.iter().find(needs_longer_sample).filter(|_| self.sample.is_none()) {
             note!("next: {}", SuggestedCommand::new("lag").arg(&row.group).flag("--sample 1m"));
         }
     }
 
     /// Returns whether the lag is known to exceed a limit.
-    fn exceeds_limit(&self, row: &TopicLag) -> bool {
-        let records = self.max.is_some_and(|max| row.min_unread() > max);
-        let time = self.max_time.is_some_and(|max| min_lag_ms(row).is_some_and(|ms| ms as u128 > max.as_millis()));
+    fn exceeds_limit(&self, row: &AssessedLag) -> bool {
+        let records = self.max.is_some_and(|max| row.limited().map(PartitionVerdict::min_unread).sum::<i64>() > max);
+        let oldest_ms = row.limited().filter_map(|p| p.lag_ms).max();
+        let time = self.max_time.zip(oldest_ms).is_some_and(|(max, ms)| ms as u128 > max.as_millis());
         records || time
     }
 
     /// Returns whether the lag cannot be compared with the limits. Unavailable partitions are reported separately.
-    fn is_indeterminate(&self, row: &TopicLag) -> bool {
-        let has_no_time = |p: &lag::PartitionVerdict| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
-        row.is_past_end() || self.max_time.is_some() && row.partitions.iter().any(has_no_time)
+    fn is_indeterminate(&self, row: &AssessedLag) -> bool {
+        let has_no_time = |p: &PartitionVerdict| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
+        row.is_past_end() || self.max_time.is_some() && row.limited().any(has_no_time)
     }
 }
 

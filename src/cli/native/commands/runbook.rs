@@ -201,7 +201,8 @@ impl Args {
         match runbook {
             Verb::UnderReplicatedPartitions { start_with, common } => common.run(&UnderReplicated { start_with }),
             Verb::ConsumerLag { groups, max, sample, start_with, common } => {
-                common.run(&ConsumerLag { groups, max, sample, start_with })
+                let policy = common.connect.lag_policy()?;
+                common.run(&ConsumerLag { groups, max, sample, policy, start_with })
             }
             Verb::DiskFull { limit, grow_with, restart_with, allow_downtime, move_replicas, trim, keep, common } => {
                 let (limit, trim) = (limit.into(), trim.zip(keep.map(ago)));

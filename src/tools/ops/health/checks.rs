@@ -61,7 +61,7 @@ pub fn evaluate(facts: &Facts, limits: &Limits) -> Vec<Check> {
 }
 
 /// Marks a passing check as unknown, because the evidence is incomplete.
-fn mark_unknown(check: &mut Check) {
+pub(super) fn mark_unknown(check: &mut Check) {
     check.level = Level::Unknown;
     let known = if check.detail.is_empty() { String::new() } else { format!(": {}", check.detail) };
     check.detail = format!("based on incomplete data{known}");

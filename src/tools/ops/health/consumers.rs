@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Check, CheckId, GroupLag, Level, Limits, Unit};
+use super::checks::mark_unknown;
+use super::{Check, CheckId, Facts, GroupLag, Level, Limits, Unit};
 use crate::lag::{self, RebalanceLoop};
-use logbus_client::Cluster;
+use logbus_client::{Cluster, Visibility};
 use logbus_model::SuggestedCommand;
 
 pub(super) const LAG_CHECK: &str = CheckId::Lag.title();
@@ -20,8 +21,42 @@ pub(super) struct LagGaps {
     pub(super) uncommitted: Vec<String>,
 }
 
+/// How much of the cluster the measured lags cover.
+#[derive(Debug, Default)]
+pub struct LagCoverage {
+    pub(super) gaps: LagGaps,
+    /// Whether some node, or the listing of the groups, has failed.
+    has_outage: bool,
+    /// Whether ACLs hide groups or topics.
+    is_partial_view: bool,
+}
+
+impl LagCoverage {
+    pub(super) fn of(facts: &Facts, gaps: LagGaps, visibility: Visibility) -> LagCoverage {
+        let has_outage = facts.lags.is_none() || !facts.evidence.is_complete();
+        LagCoverage { gaps, has_outage, is_partial_view: !visibility.all_groups || !visibility.all_topics }
+    }
+
+    /// Returns whether the lag of every group is known.
+    pub fn is_complete(&self) -> bool {
+        !self.has_outage && !self.is_partial_view && !self.gaps.has_unlisted && self.gaps.incomplete.is_empty()
+    }
+
+    /// Returns a check of the measured lags, which passes only if they are all that there are.
+    pub fn qualify(&self, mut check: Check) -> Check {
+        if self.has_outage && check.level == Level::Ok {
+            mark_unknown(&mut check);
+        }
+        qualify_lag(&mut check, &self.gaps);
+        if self.is_partial_view && check.level == Level::Ok {
+            (check.level, check.value, check.detail) = (Level::Unknown, None, "ok for the visible groups".to_owned());
+        }
+        check
+    }
+}
+
 /// Marks the lag check as incomplete. A lower bound can prove that a limit is exceeded, but not that it is met.
-pub(super) fn qualify_lag(check: &mut Check, gaps: &LagGaps) {
+fn qualify_lag(check: &mut Check, gaps: &LagGaps) {
     let unknown = match (gaps.has_unlisted, gaps.incomplete.first(), gaps.incomplete.len()) {
         (true, ..) => "some groups".to_owned(),
         (false, None, _) => return,

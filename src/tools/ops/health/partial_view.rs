@@ -2,7 +2,6 @@
 //! seeing none proves nothing.
 
 use super::checks::{FENCED, PARTITION_CHECKS, unknown};
-use super::consumers::LAG_CHECK;
 use super::{Check, CheckId, Facts, Level, Unit};
 use logbus_client::Visibility;
 
@@ -12,15 +11,11 @@ const CHECK: &str = CheckId::Hidden.title();
 /// Marks the passing checks that depend on hidden resources as unknown, and adds a check that says why.
 pub(super) fn qualify(checks: &mut Vec<Check>, facts: &Facts, visibility: Visibility, lists_fenced_brokers: bool) {
     for check in checks.iter_mut().filter(|check| check.level == Level::Ok) {
-        let hidden = match check.check {
-            name if PARTITION_CHECKS.contains(&name) && !visibility.all_topics => "topics",
-            // Older clusters reveal a broker that is down only through the replica lists.
-            FENCED if !visibility.all_topics && !lists_fenced_brokers => "topics",
-            LAG_CHECK if !visibility.all_groups || !visibility.all_topics => "groups",
-            _ => continue,
-        };
-        (check.level, check.detail) = (Level::Unknown, format!("ok for the visible {hidden}"));
-        check.value = None;
+        // Older clusters reveal a broker that is down only through the replica lists.
+        let needs_topics = PARTITION_CHECKS.contains(&check.check) || check.check == FENCED && !lists_fenced_brokers;
+        if needs_topics && !visibility.all_topics {
+            (check.level, check.value, check.detail) = (Level::Unknown, None, "ok for the visible topics".to_owned());
+        }
     }
     let lacks_configs = facts.under_min_isr.is_none() && facts.evidence.is_complete();
     let configs = lacks_configs.then(|| "the view is partial: the configs of some topics cannot be read".to_owned());

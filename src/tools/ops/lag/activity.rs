@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::groups::{Deliveries, DescribedGroup};
-use logbus_lag::{Commits, Logged, RebalanceLoop, Subscription, is_rebalancing};
+use logbus_lag::{Commits, LastRun, Logged, RebalanceLoop, Subscription, is_rebalancing};
 
 /// Evidence about a group on one partition that its offsets do not give. The default is no evidence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +27,11 @@ pub struct Activity {
     #[doc(hidden)]
     pub subscription: Subscription,
     #[doc(hidden)]
-    pub was_active: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub covered_ms: Option<i64>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<LastRun>,
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resumed_ms: Option<i64>,
@@ -37,6 +41,10 @@ pub struct Activity {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job_period_ms: Option<i64>,
+    /// Only older recordings have this.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_active: bool,
 }
 
 impl Activity {
@@ -77,9 +85,9 @@ impl Activity {
     pub fn aged(mut self, ms: i64) -> Activity {
         let unchanged_ms = self.commits.as_mut().map(|commits| &mut commits.unchanged_ms);
         let rejoin_ms = self.rebalance_loop.as_mut().map(|found| &mut found.previous_rejoin_ms);
-        for age in
-            [unchanged_ms, rejoin_ms, self.resumed_ms.as_mut(), self.new_record_ms.as_mut()].into_iter().flatten()
-        {
+        let run_ms = self.last_run.iter_mut().flat_map(|run| [&mut run.started_ms, &mut run.seen_ms]);
+        let others = [self.covered_ms.as_mut(), self.resumed_ms.as_mut(), self.new_record_ms.as_mut()];
+        for age in [unchanged_ms, rejoin_ms].into_iter().chain(others).flatten().chain(run_ms) {
             *age = age.saturating_add(ms.max(0));
         }
         self
@@ -95,7 +103,8 @@ impl From<Logged> for Activity {
             rebalance_loop: logged.rebalance_loop,
             commits: logged.commits,
             subscription: logged.subscription,
-            was_active: logged.was_active,
+            covered_ms: logged.covered_ms,
+            last_run: logged.last_run,
             resumed_ms: logged.resumed_ms,
             new_record_ms: logged.new_record_ms,
             job_period_ms: logged.job_period_ms,
@@ -113,7 +122,8 @@ impl From<Activity> for Logged {
             rebalance_loop: activity.rebalance_loop,
             commits: activity.commits,
             subscription: activity.subscription,
-            was_active: activity.was_active,
+            covered_ms: activity.covered_ms,
+            last_run: activity.last_run,
             resumed_ms: activity.resumed_ms,
             new_record_ms: activity.new_record_ms,
             job_period_ms: activity.job_period_ms,

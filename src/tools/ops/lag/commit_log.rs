@@ -13,14 +13,15 @@ use super::rebalances::Timeline;
 use logbus_client::{
     At, Cluster, Consumer, ConsumerConfig, ErrorKind, Isolation, OffsetAt, Permission, StartAt, Topics, assignor,
 };
-use logbus_lag::GroupHistory;
+use logbus_lag::{GroupHistory, HISTORY_MS};
 use logbus_model::{CollectRows, OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
 use logbus_wire::codec::Reader;
 use logbus_wire::records::consumer_group::{ConsumerGroupMemberMetadataValue, MemberKey};
 use logbus_wire::records::offsets::{GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 use logbus_wire::schema::Message;
 
-const WINDOW_MS: i64 = 3_600_000;
+/// How far back to look for the last run of a group that has no consumer.
+pub(super) const LAST_RUN_MS: i64 = 24 * HISTORY_MS;
 /// Limits on the number of records that are read, in total and per partition. A record has about 100 bytes.
 const MAX_RECORDS: i64 = 200_000;
 const MAX_RECORDS_PER_PARTITION: i64 = 50_000;
@@ -45,11 +46,16 @@ struct Scan {
 
 /// Returns the history of each group whose partition of the offsets topic could be read to its end in time.
 pub(crate) async fn read(cluster: &Cluster, groups: &[&str]) -> HashMap<String, GroupHistory> {
+    read_back(cluster, groups, HISTORY_MS).await
+}
+
+/// Like [`read`], for the last `window_ms`.
+pub(super) async fn read_back(cluster: &Cluster, groups: &[&str], window_ms: i64) -> HashMap<String, GroupHistory> {
     let mut complete = HashMap::new();
     if !groups.is_empty() {
         // A group without a history is evaluated from the sample alone, so a failure here only makes verdicts unknown.
-        let _ =
-            timeout_at(Instant::now() + TIMEOUT, read_into(cluster, groups, &mut complete, &mut |_, _, _| {})).await;
+        let deadline = Instant::now() + TIMEOUT;
+        let _ = timeout_at(deadline, read_into(cluster, groups, window_ms, &mut complete, &mut |_, _, _| {})).await;
     }
     complete
 }
@@ -62,7 +68,9 @@ pub async fn timeline(cluster: &Cluster, group: &str, topics: &[String]) -> Opti
     let mut visit = |time_ms, key: &[u8], value: Option<&[u8]>| {
         is_decoded &= timeline.apply(group, &names, time_ms, key, value).is_some();
     };
-    timeout_at(Instant::now() + TIMEOUT, read_into(cluster, &[group], &mut complete, &mut visit)).await.ok()??;
+    timeout_at(Instant::now() + TIMEOUT, read_into(cluster, &[group], HISTORY_MS, &mut complete, &mut visit))
+        .await
+        .ok()??;
     timeline.covered_from_ms = complete.get(group).filter(|_| is_decoded)?.covered_from_ms()?;
     Some(timeline)
 }
@@ -73,6 +81,7 @@ type Visitor<'a> = &'a mut (dyn FnMut(i64, &[u8], Option<&[u8]>) + Send);
 async fn read_into(
     cluster: &Cluster,
     groups: &[&str],
+    window_ms: i64,
     complete: &mut HashMap<String, GroupHistory>,
     visit: Visitor<'_>,
 ) -> Option<()> {
@@ -88,7 +97,7 @@ async fn read_into(
         of_partition.insert(group.to_owned(), GroupHistory::default());
     }
     histories.retain(|index, _| partitions.iter().any(|p| p.index == *index && p.leader >= 0));
-    let mut scans = plan(cluster, histories.keys().copied().collect()).await?;
+    let mut scans = plan(cluster, histories.keys().copied().collect(), window_ms).await?;
     let mut finish = |histories: Option<HashMap<String, GroupHistory>>, scan: &Scan| {
         let covered = histories.into_iter().flatten();
         complete.extend(covered.map(|(group, history)| (group, history.covering(scan.covered_from_ms))));
@@ -140,9 +149,9 @@ fn offsets_partition(index: i32) -> At {
     (OFFSETS_TOPIC.to_owned(), index)
 }
 
-/// Chooses the offsets to read: the last hour, or the newest records if that is too much.
-async fn plan(cluster: &Cluster, partitions: Vec<i32>) -> Option<BTreeMap<i32, Scan>> {
-    let since = TimestampMs::now() + -WINDOW_MS;
+/// Chooses the offsets to read: those of the last `window_ms`, or the newest records if that is too much.
+async fn plan(cluster: &Cluster, partitions: Vec<i32>, window_ms: i64) -> Option<BTreeMap<i32, Scan>> {
+    let since = TimestampMs::now() + -window_ms;
     let list = |at: OffsetAt| {
         let wanted: Vec<_> = partitions.iter().map(|index| (offsets_partition(*index), at)).collect();
         cluster.list_offsets(wanted, Isolation::ReadUncommitted)

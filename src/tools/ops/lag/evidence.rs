@@ -6,7 +6,7 @@ use super::{Activity, RebalanceLoop, commit_log};
 use crate::groups::{DescribedGroup, PartitionLag};
 use crate::{OpsError, Refusal, Result};
 use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
-use logbus_lag::{GroupHistory, NextRecord};
+use logbus_lag::{GroupHistory, NextRecord, Policy};
 use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC, TimestampMs};
 
 /// The window over which the arrival rate is estimated. It is shorter if the traffic began within it.
@@ -25,13 +25,38 @@ pub async fn activities(
     groups: &[DescribedGroup],
     rows: &[Vec<PartitionLag>],
 ) -> Vec<BTreeMap<At, Activity>> {
+    scan_activities(cluster, groups, rows, Policy::DEFAULT, Scan::Recent).await
+}
+
+/// How much of the offsets topic to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scan {
+    /// The last hour.
+    Recent,
+    /// Also the last day of the groups without members, which shows the services that have stopped.
+    First,
+}
+
+/// Like [`activities`], with the groups' limits.
+pub async fn scan_activities(
+    cluster: &Cluster,
+    groups: &[DescribedGroup],
+    rows: &[Vec<PartitionLag>],
+    policy: &Policy,
+    scan: Scan,
+) -> Vec<BTreeMap<At, Activity>> {
     let wanted = groups.iter().zip(rows).filter(|(group, rows)| !group.is_share() && needs_history(rows));
-    let histories = commit_log::read(cluster, &Vec::from_iter(wanted.map(|(group, _)| &*group.group))).await;
+    let mut histories =
+        commit_log::read(cluster, &Vec::from_iter(wanted.clone().map(|(group, _)| &*group.group))).await;
+    if scan == Scan::First {
+        let empty = wanted.filter(|(group, _)| group.members.is_empty()).map(|(group, _)| &*group.group);
+        histories.extend(commit_log::read_back(cluster, &Vec::from_iter(empty), commit_log::LAST_RUN_MS).await);
+    }
     let all: Vec<_> = groups.iter().zip(rows).map(|(group, rows)| (group, rows.as_slice())).collect();
     let by_partition = |(rows, activities): (&Vec<PartitionLag>, Vec<Activity>)| {
         rows.iter().map(PartitionLag::at).zip(activities).collect()
     };
-    rows.iter().zip(summarize(cluster, &histories, &all).await).map(by_partition).collect()
+    rows.iter().zip(summarize(cluster, &histories, &all, policy).await).map(by_partition).collect()
 }
 
 /// Returns the evidence for each row of each group.
@@ -39,11 +64,13 @@ pub(super) async fn summarize(
     cluster: &Cluster,
     histories: &HashMap<String, GroupHistory>,
     groups: &[(&DescribedGroup, &[PartitionLag])],
+    policy: &Policy,
 ) -> Vec<Vec<Activity>> {
     let (now_ms, none) = (TimestampMs::now().0, GroupHistory::default());
     let (mut all, mut lookups) = (Vec::with_capacity(groups.len()), Vec::new());
     for (slot, (group, rows)) in groups.iter().enumerate() {
-        let summary = histories.get(&group.group).unwrap_or(&none).summary(now_ms);
+        let limit_ms = policy.expectation(&group.group).limit_ms;
+        let summary = histories.get(&group.group).unwrap_or(&none).summary(now_ms, limit_ms);
         let activity = |row: &PartitionLag| {
             Activity::from(summary.of_partition(&row.topic, row.partition, row.committed))
                 .on_topic_of(group, &row.topic)

@@ -1,7 +1,9 @@
 //! Evaluates one partition from a caller's own measurements, by replaying them as polls.
 
 use super::{Activity, GroupPosition, Verdict};
-use logbus_lag::{Assessment, Condition, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll};
+use logbus_lag::{
+    Assessment, Condition, Expectation, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll, Role,
+};
 
 const REPLAY_INTERVAL_MS: i64 = 10_000;
 const MAX_REPLAYED_POLLS: i64 = 12;
@@ -134,7 +136,9 @@ fn assess(facts: &Facts, reader: &Reader, activity: &Activity) -> Assessment {
         let others = reader.others(facts, at as f64 / sample_ms.max(1) as f64);
         let partitions = [own].into_iter().chain(others.map(other)).collect();
         let state = if activity.is_rebalancing { "PreparingRebalance" } else { "Stable" };
-        GroupPoll { at, members: facts.is_read.into(), state, is_share: false, partitions }
+        // A verdict has no variant for an inactive group.
+        let expectation = Expectation { role: Some(Role::Service), ..Expectation::default() };
+        GroupPoll { at, members: facts.is_read.into(), state, is_share: false, expectation, partitions }
     };
     let mut state = GroupState::default();
     if let Some(before) = facts.offsets_before() {

@@ -8,7 +8,7 @@ use super::{AssessedLag, Lags, TopicDeliveries, commit_log, evidence, first_unre
 use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, ReportedDeliveries};
 use crate::{OpsError, Result};
 use logbus_client::{At, BoxFuture, Cluster};
-use logbus_lag::GroupHistory;
+use logbus_lag::{GroupHistory, Policy};
 use logbus_model::{CollectRows, TimestampMs};
 
 /// Maximum sample duration while some brokers do not respond.
@@ -43,12 +43,14 @@ pub struct Query<'a> {
     pub sample: Sample,
     /// Whether to read `__consumer_offsets`.
     pub reads_history: bool,
+    /// The limits, services and jobs.
+    pub policy: &'a Policy,
 }
 
 impl<'a> Query<'a> {
-    /// Returns the query for all topics of some groups, with their history.
+    /// Returns the query for all topics of some groups, with their history and the default limit.
     pub const fn of(groups: Option<&'a [String]>, sample: Sample) -> Query<'a> {
-        Query { groups, topic: None, sample, reads_history: true }
+        Query { groups, topic: None, sample, reads_history: true, policy: Policy::DEFAULT }
     }
 }
 
@@ -99,9 +101,10 @@ pub fn measure<'a>(cluster: &'a Cluster, query: Query<'a>) -> BoxFuture<'a, Resu
         let mut run = Run { cluster, query, failures, groups, histories, polled_members, arrival };
         let started = run.first_poll().await?;
         run.sample(started).await?;
+        run.find_stopped_services().await;
         let Run { groups, failures, arrival, .. } = run;
-        let (is_fixed, now) = (matches!(query.sample, Sample::Fixed(_)), TimestampMs::now().0);
-        let rows = groups.into_iter().flat_map(|group| group.into_rows(&arrival, is_fixed, now));
+        let is_fixed = matches!(query.sample, Sample::Fixed(_));
+        let rows = groups.into_iter().flat_map(|group| group.into_rows(&arrival, is_fixed));
         Ok(Measurement {
             rows: rows.filter(|row| query.topic.is_none_or(|topic| topic == row.topic)).collect(),
             failures,
@@ -132,7 +135,8 @@ impl Run<'_> {
                 Ok(rows)
                     if rows.is_empty() || self.query.topic.is_none_or(|t| rows.iter().any(|row| row.topic == t)) =>
                 {
-                    self.groups.push(SampledGroup::new(group, rows, at));
+                    let expectation = self.query.policy.expectation(&group.group);
+                    self.groups.push(SampledGroup::new(group, expectation, rows, at));
                 }
                 Ok(_) => {}
                 Err(error) => self.fail(&group.group, error),
@@ -211,7 +215,7 @@ impl Run<'_> {
         let groups = slots.iter().zip(&rows).map(|(slot, rows)| (&self.groups[*slot].group, rows.as_slice()));
         let groups = Vec::from_iter(groups.filter(|_| has_new_history));
         let (activities, unread, held) = tokio::join!(
-            evidence::summarize(self.cluster, &self.histories, &groups),
+            evidence::summarize(self.cluster, &self.histories, &groups, self.query.policy),
             first_unread(self.cluster, &rows),
             held_back(self.cluster, rows.iter().flatten()),
         );
@@ -219,6 +223,18 @@ impl Run<'_> {
         for (index, slot) in slots.iter().enumerate() {
             self.groups[*slot].set_evidence(activities.get(index).map(Vec::as_slice), &unread[index], &held, now);
             self.groups[*slot].observe(&self.arrival);
+        }
+    }
+
+    /// Reads further back for the groups that seem inactive, but may be services that stopped earlier today.
+    async fn find_stopped_services(&mut self) {
+        let may_have_stopped = |slot: &usize| self.groups[*slot].may_have_stopped_within(commit_log::LAST_RUN_MS);
+        let slots = Vec::from_iter((0..self.groups.len()).filter(may_have_stopped));
+        if self.query.reads_history && !slots.is_empty() {
+            let names = Vec::from_iter(slots.iter().map(|slot| &*self.groups[*slot].group.group));
+            let histories = commit_log::read_back(self.cluster, &names, commit_log::LAST_RUN_MS).await;
+            self.histories.extend(histories);
+            self.gather(&slots, true).await;
         }
     }
 

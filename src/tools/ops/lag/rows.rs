@@ -8,8 +8,8 @@ use super::verdict::with_separators;
 use super::{Next, Verdict};
 use crate::OpsError;
 use crate::groups::{DescribedGroup, PartitionLag};
-use logbus_lag::{Assessment, Condition, NextRecord, is_rebalancing};
-use logbus_model::{SortRows as _, plural};
+use logbus_lag::{Assessment, Condition, Gap, is_rebalancing};
+use logbus_model::{OFFSETS_TOPIC, SortRows as _, plural};
 
 /// A group's lag on one topic.
 #[derive(Clone, Debug, Serialize)]
@@ -68,10 +68,14 @@ impl TopicLag {
                 text.push_str("; no members");
             }
         }
-        if self.deleted_unread > 0 {
-            text.push_str(&format!("; {} deleted unread", plural(with_separators(self.deleted_unread), "record")));
+        self.with_deleted(&text)
+    }
+
+    fn with_deleted(&self, text: &str) -> String {
+        match self.deleted_unread {
+            ..=0 => text.to_owned(),
+            records => format!("{text}; {} deleted unread", plural(with_separators(records), "record")),
         }
-        text
     }
 
     /// Returns the number of partitions whose lag is unknown, for example because they have no leader.
@@ -82,8 +86,7 @@ impl TopicLag {
     /// Returns the lag without the partitions whose lag is unknown, and without those in which only transaction markers
     /// and aborted records are left.
     pub fn min_unread(&self) -> i64 {
-        let has_records = |p: &&PartitionVerdict| p.lag_ms != Some(0) || p.waiting_since_ms.is_some();
-        self.partitions.iter().filter(has_records).filter_map(|p| p.lag).sum()
+        self.partitions.iter().map(PartitionVerdict::min_unread).sum()
     }
 
     /// Returns whether a committed offset is past the log end offset, which makes the lag unreliable.
@@ -106,6 +109,14 @@ pub struct PartitionVerdict {
     pub deleted_unread: i64,
     /// The verdict.
     pub verdict: Verdict,
+}
+
+impl PartitionVerdict {
+    /// Returns the lag, or 0 if it is unknown or only transaction markers and aborted records are left.
+    #[doc(hidden)]
+    pub fn min_unread(&self) -> i64 {
+        self.lag.filter(|_| self.lag_ms != Some(0) || self.waiting_since_ms.is_some()).unwrap_or(0)
+    }
 }
 
 impl Deref for PartitionVerdict {
@@ -157,17 +168,13 @@ pub(super) struct Measured {
 }
 
 impl Measured {
-    fn verdict(&self, now: i64) -> PartitionVerdict {
+    fn verdict(&self) -> PartitionVerdict {
         let (row, waiting_since_ms) = (&self.row, self.next.and_then(Next::written));
         let has_nothing = self.next == Some(Next::Nothing) || row.lag == Some(0);
-        let age_ms = |since| match NextRecord::written_at(since, now) {
-            NextRecord::Age(ms) => Some(ms),
-            NextRecord::Unknown | NextRecord::Nothing => None,
-        };
-        let lost = self.assessment.loss.filter(|_| row.committed.is_none()).map_or(0, |loss| loss.records);
+        let lost = self.assessment.lost.filter(|_| row.committed.is_none()).unwrap_or(0);
         PartitionVerdict {
             standing: row.clone(),
-            lag_ms: if has_nothing { Some(0) } else { waiting_since_ms.and_then(age_ms) },
+            lag_ms: if has_nothing { Some(0) } else { self.assessment.age.map(|age| age.ms) },
             waiting_since_ms,
             deleted_unread: row.position().map_or(0, |position| position.deleted_unread()).max(lost),
             verdict: Verdict::of(&self.assessment, row.offsets().ok(), row.reason(), self.held_by.as_deref()),
@@ -182,8 +189,8 @@ impl Measured {
 
 impl AssessedLag {
     /// Sums up the partitions of one topic.
-    pub(super) fn new(group: &DescribedGroup, measured: &[Measured], now: i64) -> AssessedLag {
-        let partitions: Vec<PartitionVerdict> = measured.iter().map(|each| each.verdict(now)).collect();
+    pub(super) fn new(group: &DescribedGroup, measured: &[Measured]) -> AssessedLag {
+        let partitions: Vec<PartitionVerdict> = measured.iter().map(Measured::verdict).collect();
         let assessments: Vec<Assessment> = measured.iter().map(|each| each.assessment).collect();
         let (condition, verdict, worst) = worst_verdict(&partitions, &assessments);
         // A sum over some of the partitions would understate each figure just when it matters most.
@@ -225,13 +232,32 @@ impl AssessedLag {
     pub fn describe(&self) -> String {
         match self.condition {
             Condition::Unsubscribed => self.condition.label().to_owned(),
-            Condition::BetweenRuns if self.deleted_unread == 0 => "ok: between two runs of a job".to_owned(),
+            Condition::Inactive => self.with_deleted("inactive: no consumer is running"),
+            Condition::BetweenRuns => self.with_deleted("ok: between two runs of a job"),
+            Condition::Pending => match self.assessments.iter().find_map(|verdict| verdict.gap) {
+                Some(gap) => format!("{}; {}", self.reason(), gap_hint(gap, &self.topic)),
+                None => self.reason(),
+            },
             Condition::Idle if self.members > 0 => "no offset committed, and no new records".to_owned(),
             Condition::Ok | Condition::CatchingUp if self.members > 0 && !self.verdict.is_ok() => {
                 format!("ok; {}", self.reason())
             }
+            Condition::CatchingUp if self.verdict.is_ok() => self.with_deleted(self.condition.label()),
             _ => self.reason(),
         }
+    }
+
+    /// Returns the partitions that a limit applies to: all but those whose records a running consumer has skipped.
+    pub fn limited(&self) -> impl Iterator<Item = &PartitionVerdict> {
+        self.assessed().filter(|(_, verdict)| !verdict.is_skipped).map(|(partition, _)| partition)
+    }
+}
+
+/// Names the ACL that would give the missing evidence about a group on a topic.
+pub fn gap_hint(gap: Gap, topic: &str) -> String {
+    match gap {
+        Gap::Record => format!("its next record needs the Read ACL on topic {topic}"),
+        Gap::History => format!("its recent commits need the Read ACL on {OFFSETS_TOPIC}"),
     }
 }
 

@@ -7,7 +7,7 @@ use super::{Activity, Next, Unread};
 use crate::groups::{DescribedGroup, PartitionLag};
 use crate::transactions::HeldBack;
 use logbus_client::At;
-use logbus_lag::{Assessment, Condition, GroupPoll, GroupState, NextRecord, PartitionPoll, Status};
+use logbus_lag::{Assessment, Condition, Expectation, GroupPoll, GroupState, NextRecord, PartitionPoll, Status};
 
 /// The default `auto.commit.interval.ms`. A shorter sample says nothing about the consume rate, unless it was requested.
 const MIN_RATE_SAMPLE_MS: i64 = 5_000;
@@ -28,6 +28,7 @@ pub(super) struct SampledGroup {
     pub(super) group: DescribedGroup,
     /// The rows of the last poll, sorted by topic and partition.
     pub(super) rows: Vec<PartitionLag>,
+    expectation: Expectation,
     polled_at: i64,
     first: (i64, Vec<PartitionLag>),
     evidence: BTreeMap<At, Evidence>,
@@ -36,9 +37,14 @@ pub(super) struct SampledGroup {
 }
 
 impl SampledGroup {
-    pub(super) fn new(group: DescribedGroup, rows: Vec<PartitionLag>, at: i64) -> SampledGroup {
+    pub(super) fn new(
+        group: DescribedGroup,
+        expectation: Expectation,
+        rows: Vec<PartitionLag>,
+        at: i64,
+    ) -> SampledGroup {
         let (evidence, state, verdicts) = Default::default();
-        SampledGroup { group, first: (at, rows.clone()), rows, polled_at: at, evidence, state, verdicts }
+        SampledGroup { group, first: (at, rows.clone()), rows, expectation, polled_at: at, evidence, state, verdicts }
     }
 
     /// Replaces the offsets. [`SampledGroup::observe`] applies them.
@@ -78,7 +84,7 @@ impl SampledGroup {
             if known.offsets.0 == row.committed {
                 known.activity.aged(now - known.at)
             } else {
-                known.activity.after_commit()
+                known.activity.aged(now - known.at).after_commit()
             }
         });
         activity.on_topic_of(&self.group, &row.topic)
@@ -105,33 +111,40 @@ impl SampledGroup {
             }
         };
         let (group, partitions) = (&self.group, self.rows.iter().map(partition).collect());
-        let poll =
-            GroupPoll { at, members: group.members.len(), state: &group.state, is_share: group.is_share(), partitions };
+        let (members, is_share, expectation) = (group.members.len(), group.is_share(), self.expectation);
+        let poll = GroupPoll { at, members, state: &group.state, is_share, expectation, partitions };
         self.verdicts = state.observe(&poll);
         self.state = state;
     }
 
     /// Returns whether further polls may change the verdict on `topic`, or on any topic.
     pub(super) fn needs_sample(&self, topic: Option<&str>) -> bool {
-        let is_decided = |verdict: &Assessment| verdict.condition.status() == Status::Fail && !verdict.needs_sample;
+        let is_decided = |verdict: &Assessment| verdict.status() >= Status::Warn && !verdict.needs_sample;
         let all = Vec::from_iter(self.rows.iter().zip(&self.verdicts));
         let mut wanted =
             all.chunk_by(|a, b| a.0.topic == b.0.topic).filter(|rows| topic.is_none_or(|t| t == rows[0].0.topic));
-        // On a large cluster, only one partition of a topic may have an age. Its failure is enough.
+        // On a large cluster, only one partition of a topic may have an age. Its problem is enough.
         wanted.any(|rows| {
             rows.iter().any(|(_, verdict)| verdict.needs_sample) && !rows.iter().any(|(_, verdict)| is_decided(verdict))
         })
     }
 
+    /// Returns whether it is inactive, but would fail if it had been a service until at most `window_ms` ago.
+    pub(super) fn may_have_stopped_within(&self, window_ms: i64) -> bool {
+        let inactive = self.verdicts.iter().filter(|verdict| verdict.condition == Condition::Inactive);
+        let oldest_ms = inactive.filter_map(|verdict| Some(verdict.age?.ms)).max();
+        oldest_ms.is_some_and(|ms| self.expectation.limit_ms < ms && ms < window_ms)
+    }
+
     /// Returns one row per topic. `is_fixed` is whether the caller chose the length of the sample.
-    pub(super) fn into_rows(self, arrival: &BTreeMap<At, f64>, is_fixed: bool, now: i64) -> Vec<AssessedLag> {
+    pub(super) fn into_rows(self, arrival: &BTreeMap<At, f64>, is_fixed: bool) -> Vec<AssessedLag> {
         let measured = |(row, assessment): (&PartitionLag, &Assessment)| {
             let (known, (in_rate, out_rate)) = (self.evidence_at(row), self.rates(row, assessment, arrival, is_fixed));
             let (next, held_by) = (known.and_then(|known| known.next), known.and_then(|known| known.held_by.clone()));
             Measured { row: row.clone(), assessment: *assessment, next, held_by, in_rate, out_rate }
         };
         let all: Vec<Measured> = self.rows.iter().zip(&self.verdicts).map(measured).collect();
-        all.chunk_by(|a, b| a.row.topic == b.row.topic).map(|topic| AssessedLag::new(&self.group, topic, now)).collect()
+        all.chunk_by(|a, b| a.row.topic == b.row.topic).map(|topic| AssessedLag::new(&self.group, topic)).collect()
     }
 
     /// Returns the records produced and consumed per second.

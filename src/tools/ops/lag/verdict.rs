@@ -75,12 +75,12 @@ impl Verdict {
         untold: Option<String>,
         held_by: Option<&str>,
     ) -> Verdict {
-        let seconds = (verdict.observed_ms.unsigned_abs() / 1000).max(1);
+        let seconds = (verdict.idle_ms.unsigned_abs() / 1000).max(1);
         let Offsets { committed, end, .. } = offsets.unwrap_or_default();
         match verdict.shown() {
             Condition::Ok | Condition::CatchingUp | Condition::Unsubscribed | Condition::Ignored => Verdict::Ok,
             Condition::Pending if offsets.is_some() && committed.is_none() => Verdict::NoCommits,
-            Condition::Pending if verdict.observed_ms == 0 => Verdict::NotKnownYet,
+            Condition::Pending if verdict.idle_ms == 0 || !verdict.should_run => Verdict::NotKnownYet,
             Condition::Pending if verdict.awaits_turn => Verdict::OthersFirst { seconds },
             Condition::Pending => Verdict::NoCommitSeen { seconds },
             Condition::Deleted | Condition::Unknown | Condition::LeaderUnreachable | Condition::Offline => {
@@ -89,7 +89,7 @@ impl Verdict {
                 }
             }
             Condition::Idle | Condition::NoCommits => Verdict::NoCommits,
-            Condition::Stopped | Condition::BetweenRuns => Verdict::Stopped,
+            Condition::Stopped | Condition::BetweenRuns | Condition::Inactive => Verdict::Stopped,
             Condition::FallingBehind => {
                 let share = verdict.rates.map_or(0.0, |(produced, consumed)| consumed / produced);
                 Verdict::FallingBehind { percent: (share * 100.0).floor() as u32 }
@@ -157,7 +157,7 @@ impl std::fmt::Display for Verdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Verdict::Ok => f.write_str("ok"),
-            Verdict::NotKnownYet => f.write_str("unknown: the sample is too short"),
+            Verdict::NotKnownYet => f.write_str("unknown: not enough evidence yet"),
             Verdict::OthersFirst { seconds } => {
                 write!(f, "unknown: no commit within {seconds}s, the consumer is busy with other partitions")
             }

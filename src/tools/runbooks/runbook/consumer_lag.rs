@@ -23,6 +23,8 @@ pub struct ConsumerLag {
     pub max: u64,
     /// The time for which to measure rates.
     pub sample: Duration,
+    /// The limits in time, the services and the jobs.
+    pub policy: Policy,
     /// The command that starts consumers of `$GROUP`.
     pub start_with: Option<Hook>,
 }
@@ -35,7 +37,7 @@ impl Runbook for ConsumerLag {
         if let (true, Some((_, error))) = (lags.rows.is_empty(), lags.failures.first()) {
             return Err(error.clone().into());
         }
-        let verdict = |rows: &[AssessedLag]| GroupVerdict::of_rows(&rows[0].group, rows, &Policy::default());
+        let verdict = |rows: &[AssessedLag]| GroupVerdict::of_rows(&rows[0].group, rows, &self.policy);
         run.findings.extend(lags.by_group().flat_map(|rows| verdict(rows).findings));
         let mut awaited = Vec::new();
         for row in &lags.rows {
@@ -68,18 +70,22 @@ impl Runbook for ConsumerLag {
 
 impl ConsumerLag {
     async fn measure(&self, cluster: &Cluster, groups: &[String]) -> Result<Measurement> {
-        let sample =
-            |time| lag::measure(cluster, Query::of((!groups.is_empty()).then_some(groups), Sample::Fixed(time)));
+        let (groups, policy) = ((!groups.is_empty()).then_some(groups), &self.policy);
+        let sample = |time| lag::measure(cluster, Query { policy, ..Query::of(groups, Sample::Fixed(time)) });
         let now = sample(Duration::ZERO).await?;
         // The advice depends on rates, and a stalled group may have any lag.
-        let is_read = |row: &AssessedLag| !matches!(row.condition, Condition::Stopped | Condition::Unsubscribed);
+        let is_read = |row: &AssessedLag| {
+            !matches!(row.condition, Condition::Stopped | Condition::Inactive | Condition::Unsubscribed)
+        };
         let needs_sample = now.rows.iter().any(|row| row.min_unread() > 0 && is_read(row));
         Ok(if needs_sample && !self.sample.is_zero() { sample(self.sample).await? } else { now })
     }
 
     fn is_problem(&self, row: &AssessedLag) -> bool {
         let is_over = row.min_unread().unsigned_abs() > self.max && row.condition > Condition::Idle;
-        is_over || condition(row).status() == Status::Fail || has_expired(row)
+        // The lag of a stopped group matters only above `max`, or above its limit in time.
+        let fails = row.assessments.iter().any(|verdict| verdict.failure.is_some());
+        is_over || fails || condition(row) > Condition::Stopped || has_expired(row)
     }
 
     fn needs_consumers(&self, row: &AssessedLag) -> bool {
@@ -89,7 +95,9 @@ impl ConsumerLag {
     /// Reports a group's lag on one topic. Returns whether to wait for it.
     fn diagnose(&self, run: &mut Run<'_>, row: &AssessedLag) -> bool {
         if !self.is_problem(row) {
-            if condition(row).status() != Status::Ok || row.condition == Condition::Unsubscribed {
+            if condition(row).status() != Status::Ok
+                || matches!(row.condition, Condition::Unsubscribed | Condition::Inactive)
+            {
                 run.note(describe(row));
             }
             if row.condition == Condition::Unsubscribed {

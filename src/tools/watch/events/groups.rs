@@ -39,7 +39,7 @@ impl Groups {
             }
         }
         self.0.retain(|_, group| batch.at - group.seen_at < FORGET_AFTER_MS);
-        batch.push_many(true, "groups lost members", lost);
+        batch.push_many(false, "groups lost members", lost);
         batch.push_many(false, "groups gained members", gained);
     }
 
@@ -47,7 +47,7 @@ impl Groups {
         let (mut started, mut ended) = (Vec::new(), Vec::new());
         for verdict in verdicts {
             let Some(Group { problem: known, .. }) = self.0.get_mut(&verdict.group) else { continue };
-            let (problem, hold) = match (level_of(verdict.condition), known.reported()) {
+            let (problem, hold) = match (level_of(verdict.status), known.reported()) {
                 (Level::Unknown, _) => {
                     known.interrupt();
                     continue;

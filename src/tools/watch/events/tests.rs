@@ -70,7 +70,11 @@ fn group_events(conditions: &[(Condition, usize)]) -> Vec<String> {
     let (mut groups, mut batch) = (groups::Groups::default(), Batch { at: 0, events: Vec::new() });
     groups.update_members(&cluster(None, &[], 1).groups, &mut batch);
     for condition in conditions.iter().flat_map(|(condition, seconds)| vec![*condition; *seconds]) {
-        let verdict = GroupVerdict { condition, ..GroupVerdict::unknown("g", condition.label().to_owned()) };
+        let verdict = GroupVerdict {
+            condition,
+            status: condition.status(),
+            ..GroupVerdict::unknown("g", condition.label().to_owned())
+        };
         groups.update_problems([verdict].into_iter(), &mut batch);
         batch.at += 1_000;
     }

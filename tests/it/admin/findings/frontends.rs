@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::process::{Child, Stdio};
 
 use serde_json::Value;
+use tempfile::NamedTempFile;
 
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{CommandResult, command_result, logbus, wait_until};
@@ -39,7 +40,7 @@ impl Frontend {
 
     fn covers(self, finding: &str) -> bool {
         match self {
-            Frontend::Lag => finding.contains(" group-"),
+            Frontend::Lag => finding.contains(" group-") || finding.contains(" high-lag"),
             Frontend::Top | Frontend::RestPicture => !finding.contains(" hanging-transaction"),
             _ => true,
         }
@@ -51,20 +52,30 @@ pub struct Frontends {
     pub connect: MockConnect,
     pub daemon: AdminDaemon,
     bootstrap: String,
+    client_file: NamedTempFile,
     top: Child,
 }
 
 impl Frontends {
     pub fn start(bootstrap: &str) -> Frontends {
-        let connect = MockConnect::start();
-        let daemon = AdminDaemon::start(&["-b", bootstrap, "--name", "c", "--connect-url", &connect.url()]);
-        let mut top = logbus(["top", "-b", bootstrap, "--connect-url", &connect.url(), "--record"]);
+        Frontends::with(bootstrap, "")
+    }
+
+    /// Like [`Frontends::start`], with these client properties.
+    pub fn with(bootstrap: &str, properties: &str) -> Frontends {
+        let (connect, client_file) = (MockConnect::start(), NamedTempFile::new().unwrap());
+        std::fs::write(client_file.path(), properties).unwrap();
+        let (url, file) = (connect.url(), client_file.path().to_str().unwrap());
+        let connection = ["-b", bootstrap, "--connect-url", &url, "--command-config", file];
+        let daemon = AdminDaemon::start(&[&connection[..], &["--name", "c"]].concat());
+        let mut top = logbus(["top"].into_iter().chain(connection).chain(["--record"]));
         top.arg(daemon.directory().join("top")).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        Frontends { connect, daemon, bootstrap: bootstrap.to_owned(), top: top.spawn().unwrap() }
+        Frontends { connect, daemon, bootstrap: bootstrap.to_owned(), client_file, top: top.spawn().unwrap() }
     }
 
     pub fn run(&self, words: &str) -> CommandResult {
         let mut command = logbus(words.split(' '));
+        command.arg("--command-config").arg(self.client_file.path());
         command.env("LOGBUS_BOOTSTRAP_SERVER", &self.bootstrap).env("LOGBUS_CONNECT_URL", self.connect.url());
         command_result(command.output().unwrap())
     }

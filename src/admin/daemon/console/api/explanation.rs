@@ -63,5 +63,6 @@ pub(super) async fn explain_group(
 async fn observe(state: &ClusterContext, group: &str) -> Result<(Observed, Evidence), OpsError> {
     let _permit = RUNNING.acquire().await;
     let evidence = Evidence::gather(&state.cluster).await?;
-    Ok((explanation::observe(&state.cluster, group, SAMPLE, &View::default(), false).await?, evidence))
+    let policy = &state.managed.config.lag_policy;
+    Ok((explanation::observe(&state.cluster, group, SAMPLE, policy, &View::default(), false).await?, evidence))
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{details, not_in_snapshot, unless_denied, view};
 use crate::ApiResult;
 use crate::clusters::Caller;
+use logbus_model::SortRows as _;
 use logbus_ops::groups::{self, Member};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::Level;
@@ -64,7 +65,13 @@ pub(super) struct GroupQuery {
 }
 
 pub(super) async fn list_groups(Caller(state): Caller) -> Json<Vec<GroupSummary>> {
-    Json(view(&state, |snapshot| rows::groups(snapshot).into_iter().map(GroupSummary::from).collect()).await)
+    let list = |snapshot: &ClusterSnapshot| {
+        let (mut groups, inactive) = (rows::groups(snapshot), snapshot.inactive_groups());
+        // The console keeps this order among the groups of one level.
+        groups.sort_rows_by_key(|group| (snapshot.ignores_group(&group.id), inactive.contains(&*group.id)));
+        groups.into_iter().map(GroupSummary::from).collect()
+    };
+    Json(view(&state, list).await)
 }
 
 pub(super) async fn get_group(

@@ -1,5 +1,7 @@
 //! The verdict on a cluster, which every view shows first.
 
+use std::cmp::Reverse;
+
 use axum::Json;
 use axum::extract::{RawQuery, State};
 use serde::Serialize;
@@ -11,9 +13,9 @@ use crate::clusters::monitor::ESSENTIAL_PARTS;
 use crate::clusters::{Caller, ClusterContext};
 use crate::history::Subject;
 use crate::{Daemon, Polling};
-use logbus_findings::{Finding, FindingId, Kind};
+use logbus_findings::{Evidence, Finding, FindingId};
 use logbus_grants::{Grants, Privilege, Resource, Role};
-use logbus_model::{CollectRows as _, SortRows as _, plural};
+use logbus_model::{SortRows as _, plural};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::{Level, Totals};
 use logbus_watch::findings::{health_of, poll_warnings};
@@ -21,8 +23,8 @@ use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
 use logbus_watch::rows::{self, Row as _};
 
-/// Maximum number of groups that are listed as problems one by one.
-const MAX_GROUP_PROBLEMS: usize = 3;
+/// Maximum number of problems of groups that are listed one by one.
+const MAX_GROUP_PROBLEMS: usize = 20;
 
 /// A problem: its cause, its effects and the command that shows more.
 #[derive(Debug, Serialize)]
@@ -35,6 +37,8 @@ struct ClusterProblem {
     next: String,
     /// The group that the problem is about.
     group: Option<String>,
+    /// The number of findings that this line stands for.
+    count: usize,
 }
 
 /// The verdict on a cluster.
@@ -58,6 +62,7 @@ pub(super) struct Status {
     groups: usize,
     groups_not_known: usize,
     groups_ignored: usize,
+    groups_inactive: usize,
     connectors_failed: usize,
     totals: Totals,
 }
@@ -88,6 +93,7 @@ impl Status {
             groups: groups.len(),
             groups_not_known: totals.groups_not_known,
             groups_ignored: snapshot.ignored_groups(),
+            groups_inactive: snapshot.inactive_groups().len(),
             connectors_failed: snapshot.all_connectors().filter(|connector| connector.has_failed()).count(),
             totals: totals.into(),
         }
@@ -100,27 +106,28 @@ impl Status {
     }
 }
 
-/// Converts findings for display, and folds those about groups into one line if there are many.
-fn problems(found: Vec<Finding>) -> Vec<ClusterProblem> {
+/// Converts findings for display. Of those about groups, it lists the ones with the most lag, and counts the others.
+fn problems(mut found: Vec<Finding>) -> Vec<ClusterProblem> {
+    let lag = |finding: &Finding| match finding.evidence {
+        Evidence::Group { lag, .. } | Evidence::Late { lag, .. } => lag,
+        _ => u64::MAX,
+    };
+    found.sort_rows_by_key(|finding| (finding.urgency(), Reverse(lag(finding))));
     let convert = |Finding { id, severity, cause, effects, next, .. }| {
         let group = if let logbus_findings::Subject::Group(group) = &id.subject { Some(group.clone()) } else { None };
-        ClusterProblem { id: Some(id), level: health_of(severity).into(), cause, effects, next, group }
+        ClusterProblem { id: Some(id), level: health_of(severity).into(), cause, effects, next, group, count: 1 }
     };
     let mut problems: Vec<ClusterProblem> = found.into_iter().map(convert).collect();
-    let groups = problems.iter().filter_map(|problem| problem.group.as_ref()).to_set().len();
-    if groups > MAX_GROUP_PROBLEMS {
-        // The earliest losses of records stay visible.
-        let mut forecasts = 0;
-        let is_folded = |problem: &mut ClusterProblem| {
-            let is_forecast =
-                problem.id.as_ref().is_some_and(|id| matches!(id.kind, Kind::UnreadExpiring | Kind::UnreadDeleted));
-            forecasts += usize::from(is_forecast);
-            problem.group.is_some() && (!is_forecast || forecasts > MAX_GROUP_PROBLEMS)
-        };
-        let level = problems.extract_if(.., is_folded).map(|p| p.level).fold(Level::Warn, Level::max);
-        let (cause, next) = (format!("{} need attention", plural(groups, "group")), "logbus lag".to_owned());
-        problems.push(ClusterProblem { id: None, level, cause, effects: Vec::new(), next, group: None });
-        problems.sort_rows_by_key(|problem| std::cmp::Reverse(problem.level));
+    let mut of_groups = 0;
+    let is_folded = |problem: &mut ClusterProblem| {
+        of_groups += usize::from(problem.group.is_some());
+        problem.group.is_some() && of_groups > MAX_GROUP_PROBLEMS
+    };
+    let folded = Vec::from_iter(problems.extract_if(.., is_folded));
+    if let Some(worst) = folded.first() {
+        let (level, count) = (worst.level, folded.len());
+        let (cause, next) = (format!("{} of groups", plural(count, "more problem")), "logbus lag".to_owned());
+        problems.push(ClusterProblem { id: None, level, cause, effects: Vec::new(), next, group: None, count });
     }
     problems
 }

@@ -1,11 +1,12 @@
 //! The metrics of consumer groups.
 
-use super::Source::{Cluster, Group, GroupTopic, Total};
+use super::Source::{Cluster, Group, GroupTopic, GroupTopics, Total};
 use super::view::View;
 use super::{Family, OWN_LABELS, gauge, like};
 use crate::metrics::broker_names as names;
 use crate::metrics::prometheus::Samples;
-use logbus_findings::Condition;
+use logbus_findings::{Condition, group};
+use logbus_lag::Assessment;
 use logbus_ops::groups::Unavailable;
 use logbus_ops::health::Level;
 use logbus_watch::parts::Part;
@@ -16,7 +17,7 @@ pub(super) const FAMILIES: &[Family] = &[
     like(
         names::GROUP_LAG_SECONDS,
         "Age of a group's oldest unconsumed record, by topic.",
-        GroupTopic(OWN_LABELS, lag_seconds),
+        GroupTopics(OWN_LABELS, lag_seconds),
     ),
     like(names::GROUPS_UNTOLD, "Groups whose lag is unknown because brokers did not respond.", Total(unknown)),
     gauge("logbus_group_members", "Members of a group.", Group(OWN_LABELS, members)),
@@ -47,15 +48,18 @@ pub(super) fn offset_sum(_: &View<'_>, offsets: &[GroupOffset]) -> Option<f64> {
     offsets.iter().filter_map(|offset| Some(offset.committed? as f64)).reduce(|a, b| a + b)
 }
 
-fn lag_seconds(view: &View<'_>, offsets: &[GroupOffset]) -> Option<f64> {
-    if lag(view, offsets)? == 0.0 {
-        return Some(0.0);
-    }
-    let age = |offset: &GroupOffset| {
-        let waiting = offset.waiting.as_ref().filter(|_| offset.lag > Some(0))?;
-        Some(waiting.ms(offset.committed, view.cluster.now))
+/// Returns the lag time on each topic whose lag is known.
+fn lag_seconds(view: &View<'_>, group: &GroupSample) -> Vec<Option<f64>> {
+    let all = Vec::from_iter(group.offsets.iter().zip(view.cluster.assessments(group)));
+    let of_topic = |partitions: &[(&GroupOffset, Assessment)]| {
+        let lags: Option<Vec<u64>> =
+            partitions.iter().map(|(offset, _)| offset.lag.filter(|_| offset.untold.is_none())).collect();
+        if lags?.iter().all(|lag| *lag == 0) {
+            return Some(0.0);
+        }
+        view.if_current(Part::Waiting, group::lag_ms(partitions.iter().map(|(_, verdict)| verdict))? as f64 / 1e3)
     };
-    view.if_current(Part::Waiting, offsets.iter().filter_map(age).max()? as f64 / 1e3)
+    all.chunk_by(|a, b| a.0.topic == b.0.topic).map(of_topic).collect()
 }
 
 fn unknown(view: &View<'_>) -> Option<f64> {

@@ -169,9 +169,12 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         };
         let names_registry = section.schema_registry.is_some() || sources.listed.contains_key(registry::URL_CONFIG);
         let mut properties = sources.read()?;
-        for (key, items) in
-            [(Policy::IGNORE_CONFIG, section.ignore_groups), (Policy::MAX_TIME_CONFIG, section.max_lag_time)]
-        {
+        for (key, items) in [
+            (Policy::IGNORE_CONFIG, section.ignore_groups),
+            (Policy::SERVICES_CONFIG, section.service_groups),
+            (Policy::JOBS_CONFIG, section.job_groups),
+            (Policy::MAX_TIME_CONFIG, section.max_lag_time),
+        ] {
             items.into_iter().for_each(|items| properties.set(key, items.join(",")));
         }
         let named = section.connect_clusters.into_iter().map(|(name, urls)| (name, urls.0.join(",")));

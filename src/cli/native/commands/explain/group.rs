@@ -53,8 +53,10 @@ impl Args {
         let decoder = self.decoding.decoder(&self.connect)?;
         let has_schemas = decoder.has_schemas();
         let view = View::new(Arc::new(decoder), "", 0).map_err(CliError::failed)?;
-        let observe =
-            |cluster| async move { explanation::observe(&cluster, &self.group, self.sample, &view, has_schemas).await };
+        let policy = self.connect.lag_policy()?;
+        let observe = |cluster| async move {
+            explanation::observe(&cluster, &self.group, self.sample, &policy, &view, has_schemas).await
+        };
         let (Observed { explanation, lags, failures }, evidence) =
             self.connect.run_with_evidence("watching the group", observe)?;
         let mut missing = PartialResult::from_evidence(&evidence);

@@ -1,12 +1,12 @@
-//! The report of `logbus health` for people: the findings first, and the passing checks in one line.
+//! The report of `logbus health` for people: each cause once with its effects, and the checks in a few lines.
 
 use super::{format_value, table};
 use crate::follow_up;
 use crate::style::Style;
 use crate::wrap::wrapped;
 use logbus_cli_common::terminal::cell;
-use logbus_findings::group::count_ignored;
-use logbus_findings::{Finding, Report, Severity};
+use logbus_findings::group::left_out;
+use logbus_findings::{CheckId, Finding, Report, Severity};
 use logbus_model::plural;
 use logbus_ops::health::{Check, Level};
 
@@ -26,11 +26,10 @@ fn findings(findings: &[Finding]) -> String {
     }
     let mut text = format!("{}:\n", plural(findings.len(), "finding"));
     for finding in findings.iter().take(MAX_FINDINGS) {
-        text += &wrapped(
-            if finding.severity == Severity::Fail { "FAIL  " } else { "WARN  " },
-            &finding.to_string(),
-            INDENT,
-        );
+        text += &wrapped(if finding.severity == Severity::Fail { "FAIL  " } else { "WARN  " }, &finding.cause, INDENT);
+        if !finding.effects.is_empty() {
+            text += &wrapped(&" ".repeat(INDENT), &finding.effects.join(", "), INDENT);
+        }
         // A command stays on one line, so that it can be copied.
         text += &format!("{:INDENT$}{}\n", "", follow_up::complete(&format!("next: {}", cell(&finding.next))));
     }
@@ -43,16 +42,25 @@ fn findings(findings: &[Finding]) -> String {
 fn checks(report: &Report) -> String {
     let (passing, others): (Vec<&Check>, Vec<&Check>) =
         report.checks.iter().partition(|check| check.level == Level::Ok);
-    let mut text: String =
-        others.into_iter().map(|check| line(check, report.of_check(check).next().is_some())).collect();
-    let ignored = Some(count_ignored(&report.groups)).filter(|count| *count > 0);
-    let ignored = ignored.map(|count| format!(", {} ignored", plural(count, "group"))).unwrap_or_default();
-    text += &format!("ok    {} passed{ignored}; -o wide lists every check\n", plural(passing.len(), "check"));
-    text
+    // Without `--network`, that check was not requested.
+    let is_requested = |check: &&Check| check.id() != Some(CheckId::Network) || report.facts.network.is_some();
+    let unexplained = others.into_iter().filter(|check| !report.is_explained(check)).filter(is_requested);
+    let is_hidden_by_outage = |check: &&Check| check.level == Level::Unknown && !report.facts.evidence.is_complete();
+    let (hidden, shown): (Vec<&Check>, Vec<&Check>) = unexplained.partition(is_hidden_by_outage);
+    let mut text: String = shown.into_iter().map(line).collect();
+    if !hidden.is_empty() {
+        text += &format!("?     {} without a result while nodes do not respond\n", plural(hidden.len(), "check"));
+    }
+    let left_out = left_out(&report.groups).map(|groups| format!(", {groups}")).unwrap_or_default();
+    text + &wrapped(
+        "ok    ",
+        &format!("{} passed{left_out}; -o wide lists every check", plural(passing.len(), "check")),
+        INDENT,
+    )
 }
 
-/// Returns the line of a check that does not pass. Its details are left out if a finding has them.
-fn line(check: &Check, has_findings: bool) -> String {
+/// Returns the line of a check that does not pass.
+fn line(check: &Check) -> String {
     let level = match check.level {
         Level::Fail => "FAIL  ",
         Level::Warn => "WARN  ",
@@ -60,7 +68,7 @@ fn line(check: &Check, has_findings: bool) -> String {
     };
     let show = |value| format_value(value, check.unit, Style::Human);
     let value = check.value.map(|value| format!("{} (limit {})", show(value), show(check.limit)));
-    let detail = Some(check.detail.clone()).filter(|detail| !detail.is_empty() && (!has_findings || value.is_none()));
+    let detail = Some(check.detail.clone()).filter(|detail| !detail.is_empty());
     let about = Vec::from_iter(value.into_iter().chain(detail)).join(", ");
     wrapped(level, &format!("{}: {}", check.check, if about.is_empty() { "unknown" } else { &about }), INDENT)
 }

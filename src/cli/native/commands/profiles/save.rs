@@ -40,7 +40,13 @@ pub struct SaveOptions {
     /// Report no problems of the groups that match these globs, such as 'console-consumer-*'
     #[arg(long, value_name = "GLOB,…", value_delimiter = ',')]
     ignore_groups: Vec<String>,
-    /// Fail if a group's unread records are older than this, such as 10m or 'billing-*=1m'
+    /// Groups that should always be running, such as 'billing-*'
+    #[arg(long, value_name = "GLOB,…", value_delimiter = ',')]
+    service_groups: Vec<String>,
+    /// Groups that need not be running, however long their runs are, such as 'nightly-*'
+    #[arg(long, value_name = "GLOB,…", value_delimiter = ',')]
+    job_groups: Vec<String>,
+    /// How long a group's records may wait, such as 10m or 'billing-*=1m' [default: 15m]
     #[arg(long, value_name = "[GLOB=]TIME,…", value_delimiter = ',')]
     max_lag_time: Vec<String>,
     /// Reject all commands that change the cluster
@@ -119,9 +125,12 @@ impl SaveOptions {
         if let Some(url) = &self.connect_url {
             properties.set(URL_CONFIG, url);
         }
-        for (key, items) in
-            [(Policy::IGNORE_CONFIG, &self.ignore_groups), (Policy::MAX_TIME_CONFIG, &self.max_lag_time)]
-        {
+        for (key, items) in [
+            (Policy::IGNORE_CONFIG, &self.ignore_groups),
+            (Policy::SERVICES_CONFIG, &self.service_groups),
+            (Policy::JOBS_CONFIG, &self.job_groups),
+            (Policy::MAX_TIME_CONFIG, &self.max_lag_time),
+        ] {
             if !items.is_empty() {
                 properties.set(key, items.join(","));
             }

@@ -30,7 +30,7 @@ pub(crate) struct Common {
     #[arg(long, value_name = "OLD=NEW,…", value_delimiter = ',', hide = true)]
     prefixes: Vec<String>,
     #[command(flatten)]
-    connect: ConnectionArgs,
+    pub(super) connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
 }

@@ -29,6 +29,7 @@ pub(super) fn remedy(row: &AssessedLag) -> Remedy {
             SuggestedCommand::new("runbook offset-reset").arg(group),
         ),
         Condition::Stopped | Condition::BetweenRuns => return Remedy::Start { may_be_running: false },
+        Condition::Inactive => return Remedy::Start { may_be_running: true },
         Condition::Pending if row.members == 0 && row.out_rate <= Some(0.0) => {
             return Remedy::Start { may_be_running: true };
         }

@@ -73,7 +73,13 @@ fn the_advice_fits_the_cause() {
 
 #[test]
 fn the_lag_limit_does_not_hide_a_failing_verdict() {
-    let runbook = ConsumerLag { groups: Vec::new(), max: 1_000, sample: Duration::ZERO, start_with: None };
+    let runbook = ConsumerLag {
+        groups: Vec::new(),
+        max: 1_000,
+        sample: Duration::ZERO,
+        policy: Policy::default(),
+        start_with: None,
+    };
     assert!(runbook.is_problem(&row("g", &[(223, Verdict::Stalled)])));
     assert!(!runbook.is_problem(&row("g", &[(223, Verdict::Ok)])));
 }

@@ -33,6 +33,7 @@ export interface Problem {
   effects: string[];
   next: string;
   group: string | null;
+  count: number;
 }
 
 export interface Status {
@@ -48,6 +49,7 @@ export interface Status {
   groups: number;
   groups_not_known: number;
   groups_ignored: number;
+  groups_inactive: number;
   is_partial: boolean;
   connectors_failed: number;
   totals: {

@@ -11,14 +11,18 @@ import { command } from "./parts.js";
 
 const MAX_PROBLEMS = 4;
 
+/** @param {Problem[]} problems */
+const total = (problems) => problems.reduce((sum, problem) => sum + problem.count, 0);
+
 /**
- * Counts the lines of the full verdict. Incomplete data, such as an unreachable Connect cluster, is one of them.
+ * Counts the problems of the full verdict. Incomplete data, such as an unreachable Connect cluster, is one of them.
  * @param {Status} status
  */
-const count = ({ problems, missing }) => problems.length + (missing.length > 0 ? 1 : 0);
+const count = ({ problems, missing }) => total(problems) + (missing.length > 0 ? 1 : 0);
 
 /** @param {Pick<Problem, "cause" | "effects">} problem */
-export const sentence = ({ cause, effects }) => capitalized(cause) + (effects.length ? `: ${effects.join(", ")}` : "");
+export const sentence = ({ cause, effects }) =>
+  capitalized(cause) + (effects.length ? `${cause.includes(": ") ? ";" : ":"} ${effects.join(", ")}` : "");
 
 /**
  * Returns the verdict in one line. It is "healthy" only while the daemon keeps confirming it.
@@ -73,7 +77,8 @@ export function fullVerdict(context, source) {
   const [{ level, text }, status] = [summary(source), source.error ? undefined : source.data];
   const row = (/** @type {Problem} */ problem) => {
     const [, subject, details] = /^(.*?)(: .*)?$/s.exec(sentence(problem)) ?? [];
-    const title = problem.group === null ? subject : h("a", { href: context.link("groups", problem.group) }, subject);
+    const href = problem.group === null ? context.link("groups") : context.link("groups", problem.group);
+    const title = problem.group === null && problem.id !== null ? subject : h("a", { href }, subject);
     const line = h("p", null, h("strong", null, title), details);
     return h(
       "div.problem",
@@ -87,7 +92,8 @@ export function fullVerdict(context, source) {
     h("div.problem", { class: kind }, icon(kind), h("p", null, content));
   if (!status?.problems.length) {
     const ignored = status?.groups_ignored ? `${plural(status.groups_ignored, "group")} ignored. ` : "";
-    const note = `${ignored}Checked at ${clock(status?.polled_at)}.`;
+    const inactive = status?.groups_inactive ? `${plural(status.groups_inactive, "group")} inactive. ` : "";
+    const note = `${inactive}${ignored}Checked at ${clock(status?.polled_at)}.`;
     return h("div.verdict", { class: level }, plain(level, [h("strong", null, text), level === "ok" && `. ${note}`]));
   }
   const rest = status.problems.slice(MAX_PROBLEMS);
@@ -96,6 +102,6 @@ export function fullVerdict(context, source) {
     { class: level },
     status.problems.slice(0, MAX_PROBLEMS).map(row),
     status.missing.length > 0 && plain("not_known", `Incomplete data: ${status.missing.join("; ")}`),
-    rest.length > 0 && h("details", null, h("summary", null, plural(rest.length, "more problem")), rest.map(row)),
+    rest.length > 0 && h("details", null, h("summary", null, plural(total(rest), "more problem")), rest.map(row)),
   );
 }

@@ -16,8 +16,8 @@ import { explanationCard } from "./explanation.js";
 
 /** @param {Group} group */
 export function verdictOf({ level, verdict }, isShort = false) {
-  // The reason follows a colon or is in parentheses.
-  const text = isShort ? verdict.replace(/(: | \(| since ).*/s, "") : verdict;
+  // The reason follows a colon or a semicolon, or is in parentheses.
+  const text = isShort ? verdict.replace(/(: |; | \(| since ).*/s, "") : verdict;
   return status(level, text === "ok" ? "Keeps up" : capitalized(text));
 }
 

@@ -1,0 +1,107 @@
+//! The result: the verdict on a group in one partition.
+
+use serde::Serialize;
+
+use crate::{Condition, RebalanceLoop, Status};
+
+/// A symptom that has lasted for longer than the group's limit. The third failure is [`Assessment::lost`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Failure {
+    /// The oldest unread record has waited too long, and the backlog does not shrink.
+    Late,
+    /// Records wait, and the group has made no progress.
+    Stuck,
+}
+
+/// How long the oldest unread record has waited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Age {
+    /// The time.
+    pub ms: i64,
+    /// How it was measured.
+    pub source: AgeSource,
+}
+
+impl Age {
+    /// The age if there is no unread record.
+    pub(crate) const NONE: Age = Age { ms: 0, source: AgeSource::Arrival };
+}
+
+/// How an age was measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum AgeSource {
+    /// Polls saw the record arrive.
+    Arrival,
+    /// The record is older than the first poll, and this is the age of its timestamp.
+    Timestamp,
+    /// Its timestamp is unusable, and this is the time in which the group consumes as many records as it lags by.
+    Rate,
+}
+
+/// Evidence whose absence leaves a verdict open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Gap {
+    /// The first unread record could not be fetched.
+    Record,
+    /// The group's records in the offsets topic could not be read.
+    History,
+}
+
+/// The verdict on a group in one partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Assessment {
+    /// What the group is doing.
+    pub condition: Condition,
+    /// The symptom that makes it a failure.
+    pub failure: Option<Failure>,
+    /// The number of records that were deleted before a group in use read them, now or recently.
+    pub lost: Option<i64>,
+    /// Whether the group should be running.
+    pub should_run: bool,
+    /// Whether a healthy consumer that commits rarely could still look the same.
+    pub is_presumed: bool,
+    /// Whether a few more seconds of polls are likely to change the condition.
+    pub needs_sample: bool,
+    /// What would decide a pending condition.
+    pub gap: Option<Gap>,
+    /// Whether it shows that an earlier problem in this partition is over.
+    pub is_recovered: bool,
+    /// Whether the group has members.
+    pub has_members: bool,
+    /// Whether the partition is known to have no committed offset.
+    pub is_uncommitted: bool,
+    /// Whether a running consumer has skipped the partition's records, as with `auto.offset.reset=latest`.
+    pub is_skipped: bool,
+    /// Whether its consumer is busy with a backlog in other partitions.
+    pub awaits_turn: bool,
+    /// The time for which records are known to have waited without progress.
+    pub idle_ms: i64,
+    /// The age of the oldest unread record.
+    pub age: Option<Age>,
+    /// Records produced and consumed per second, if a backlog was evaluated by them.
+    pub rates: Option<(f64, f64)>,
+    /// The rebalance loop that is to blame.
+    pub rebalance_loop: Option<RebalanceLoop>,
+    /// The distance of a recent move backward, while the group is reading those records again.
+    pub rewound: Option<i64>,
+}
+
+impl Assessment {
+    /// Returns the condition to show. A rewind is shown unless the partition has a worse problem or no consumer.
+    pub fn shown(&self) -> Condition {
+        match self.condition {
+            condition if self.rewound.is_some() && condition != Condition::Stopped => condition.max(Condition::Rewound),
+            condition => condition,
+        }
+    }
+
+    /// Returns what the condition and its duration mean for an operator.
+    pub fn status(&self) -> Status {
+        match self.shown() {
+            _ if self.failure.is_some() => Status::Fail,
+            Condition::PastEnd if !self.should_run => Status::Ok,
+            condition => condition.status(),
+        }
+    }
+}

@@ -1,0 +1,332 @@
+//! Turns the state of a partition into the few measurements that the rules need.
+
+use std::cmp::Ordering;
+
+use crate::partition::{PartitionState, Work};
+use crate::rhythm::{self, PROMPT_MS};
+use crate::topic::TopicState;
+use crate::trend::{MIN_WINDOW_MS, Rates};
+use crate::{
+    ASSUMED_INTERVAL_MS, Age, AgeSource, Commits, GroupPoll, HISTORY_MS, NextRecord, Offsets, PartitionPoll, Role,
+};
+
+/// A frequent job is overdue after this many of its pauses.
+const MISSED_RUNS: i64 = 2;
+/// Members that leave after this time without progress were evicted: `max.poll.interval.ms` is five minutes by default.
+const EVICTION_MS: i64 = 4 * 60_000;
+/// A timestamp that is this many times as old as the backlog can be is an event time.
+const IMPLAUSIBLE_AGE: i64 = 10;
+/// The shortest sample that shows how many records arrive.
+const MIN_ARRIVAL_SAMPLE_MS: i64 = 1_000;
+
+/// What the group's members show of a topic's consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// A member reads the topic, or may get it.
+    Member,
+    /// Its members have left.
+    Left,
+    /// The group has no members. With `assign()`, only its commits show a consumer.
+    OnlyCommits,
+    /// The group runs without the topic.
+    Unsubscribed,
+}
+
+/// Whether a group should be running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Duty {
+    /// It should, and has had to for this time. No wait counts for longer.
+    Run { for_ms: i64 },
+    /// It need not.
+    Rest,
+    /// It has no consumer, and nothing shows whether it had one.
+    Unknown,
+}
+
+/// The rates of a backlog.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Trends {
+    /// Over the last seconds.
+    pub(crate) recent: Rates,
+    /// Over a third to two thirds of the limit, as far as polls have seen the backlog.
+    pub(crate) lasting: Rates,
+}
+
+/// The measurements of a group in one partition.
+#[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub(crate) struct Evidence {
+    pub(crate) work: Work,
+    pub(crate) duty: Duty,
+    pub(crate) presence: Presence,
+    /// Whether a member or a recent commit shows a consumer.
+    pub(crate) has_consumer: bool,
+    /// Whether its members come and go, as those of a frequent job do, and are not overdue.
+    pub(crate) is_pausing: bool,
+    /// The age of the oldest unread record, to show.
+    pub(crate) age: Option<Age>,
+    /// How long the oldest record that the group must read has waited, at least.
+    pub(crate) wait_ms: i64,
+    /// Whether it is known not to have waited much longer.
+    pub(crate) is_wait_known: bool,
+    /// How long records have waited without progress, at least.
+    pub(crate) idle_ms: i64,
+    /// Whether the time of the last progress is known.
+    pub(crate) is_idle_known: bool,
+    /// Whether the group has advanced since its offset was last reset.
+    pub(crate) has_advanced: bool,
+    pub(crate) interval_ms: i64,
+    /// The time without progress after which a commit is overdue.
+    pub(crate) overdue_ms: i64,
+    pub(crate) trends: Option<Trends>,
+    /// The time for which the members have had the partition, at least.
+    pub(crate) assigned_ms: i64,
+    /// The time since the first poll.
+    pub(crate) watched_ms: i64,
+    /// Whether polls have yet to confirm that a consumer which commits rarely is not simply between its commits.
+    pub(crate) is_presumed: bool,
+    /// The records that are gone, and that the group has not committed.
+    pub(crate) deleted: i64,
+    pub(crate) recent_loss: Option<i64>,
+    pub(crate) rewound: Option<i64>,
+}
+
+/// One partition, with everything that is known about it.
+pub(crate) struct Case<'a> {
+    pub(crate) poll: &'a GroupPoll<'a>,
+    pub(crate) seen: &'a PartitionPoll<'a>,
+    pub(crate) topic: &'a TopicState,
+    pub(crate) state: &'a PartitionState,
+    pub(crate) presence: Presence,
+    /// The pause before the members' last stay, if polls saw that they stay only briefly.
+    pub(crate) job_pause_ms: Option<i64>,
+    /// The commit interval that polls have seen.
+    pub(crate) interval_ms: Option<i64>,
+}
+
+impl Evidence {
+    pub(crate) fn of(case: &Case<'_>) -> Evidence {
+        let Case { poll, seen, state, presence, .. } = *case;
+        let (at, offsets, commits) = (poll.at, case.offsets(), seen.logged.commits);
+        let work = state.work(seen, offsets);
+        let since_progress_ms = case.since_progress_ms();
+        let idle_ms = match work {
+            Work::Records => {
+                let if_gone_ms = commits.filter(|_| case.was_gone_at_first()).map_or(0, |commits| commits.unchanged_ms);
+                case.wait_ms(case.arrival_age().or_else(|| case.timestamp_age())).max(if_gone_ms)
+            }
+            _ => 0,
+        };
+        let idle_ms = idle_ms.min(since_progress_ms.unwrap_or(at - state.first_at));
+        let duty = case.duty(idle_ms);
+        let idle_ms = if let Duty::Run { for_ms } = duty { idle_ms.min(for_ms) } else { idle_ms };
+        let trends = case.trends(idle_ms >= case.overdue_ms());
+        let age = case.arrival_age().or_else(|| case.estimated_age(trends, idle_ms));
+        Evidence {
+            work,
+            duty,
+            presence,
+            has_consumer: case.has_consumer(),
+            is_pausing: case.job_pause_ms.or(seen.logged.job_period_ms).is_some_and(|ms| idle_ms < MISSED_RUNS * ms),
+            age: if work == Work::None { seen.offsets.is_ok().then_some(Age::NONE) } else { age },
+            wait_ms: if work == Work::Records { case.wait_ms(age) } else { 0 },
+            is_wait_known: match offsets.committed {
+                Some(_) => age.is_some(),
+                None => state.arrivals.max_age_ms(at).or(seen.logged.new_record_ms).is_some(),
+            },
+            idle_ms,
+            is_idle_known: since_progress_ms.is_some(),
+            has_advanced: match state.moved_at {
+                Some(_) => state.trend.last_commit.is_some(),
+                None => commits.is_some_and(|commits| commits.has_advanced),
+            },
+            interval_ms: case.interval_ms().unwrap_or(ASSUMED_INTERVAL_MS),
+            overdue_ms: case.overdue_ms(),
+            trends,
+            assigned_ms: seen.logged.resumed_ms.unwrap_or_else(|| case.watched_members_ms()),
+            watched_ms: at - state.first_at,
+            is_presumed: case.is_presumed(),
+            deleted: state.deleted(offsets),
+            recent_loss: state.recent_loss(at),
+            rewound: state.recent_rewind(at),
+        }
+    }
+
+    pub(crate) const fn is_overdue(&self) -> bool {
+        self.idle_ms >= self.overdue_ms
+    }
+
+    /// Returns how long the oldest unread record had waited at the last progress.
+    pub(crate) const fn behind_ms(&self) -> i64 {
+        self.wait_ms.saturating_sub(self.idle_ms)
+    }
+
+    /// Returns whether the group has no more unread records than its commit interval explains.
+    pub(crate) fn keeps_up(&self) -> bool {
+        self.work != Work::Records
+            || self.is_wait_known && !self.is_overdue() && self.behind_ms() <= self.interval_ms.max(PROMPT_MS)
+    }
+}
+
+impl Case<'_> {
+    /// Returns the offsets, which are zero while they are unavailable.
+    fn offsets(&self) -> Offsets {
+        self.seen.offsets.unwrap_or_default()
+    }
+
+    fn interval_ms(&self) -> Option<i64> {
+        // A consumer finds a new partition only at its next metadata refresh.
+        self.offsets().committed?;
+        self.interval_ms.or(self.seen.logged.commits.and_then(|commits| commits.longest_interval_ms))
+    }
+
+    fn overdue_ms(&self) -> i64 {
+        rhythm::overdue_ms(self.interval_ms()).min(self.poll.expectation.limit_ms)
+    }
+
+    fn has_consumer(&self) -> bool {
+        // A single commit may be an offset reset.
+        let commits = || self.topic.runs.last(self.poll.at).filter(|run| run.started_ms > run.seen_ms);
+        match self.presence {
+            Presence::Member => true,
+            Presence::OnlyCommits => commits().is_some_and(|run| run.seen_ms < self.overdue_ms()),
+            Presence::Left | Presence::Unsubscribed => false,
+        }
+    }
+
+    /// Decides whether the group should be running, after `idle_ms` without progress.
+    fn duty(&self, idle_ms: i64) -> Duty {
+        let (at, expectation, runs) = (self.poll.at, self.poll.expectation, &self.topic.runs);
+        let run = runs.last(at);
+        let was_evicted = self.presence == Presence::Left
+            && run.is_some_and(|run| idle_ms.min(run.started_ms) - run.seen_ms >= EVICTION_MS);
+        let is_past_known =
+            self.seen.logged.covered_ms >= Some(HISTORY_MS) || at - self.state.first_at >= expectation.window_ms();
+        match expectation.role {
+            _ if self.presence == Presence::Unsubscribed => Duty::Rest,
+            Some(Role::Service) => Duty::Run { for_ms: i64::MAX },
+            None if runs.is_service => Duty::Run { for_ms: i64::MAX },
+            _ if self.has_consumer() => Duty::Run { for_ms: self.run_start_ms().unwrap_or(i64::MAX) },
+            Some(Role::Job) => Duty::Rest,
+            None if was_evicted => Duty::Run { for_ms: run.map_or(0, |run| run.started_ms) },
+            None if is_past_known => Duty::Rest,
+            None => Duty::Unknown,
+        }
+    }
+
+    /// Returns the time since the latest run started, unless it may be older than the polls and the history.
+    fn run_start_ms(&self) -> Option<i64> {
+        let (at, started_ms) = (self.poll.at, self.topic.runs.last(self.poll.at)?.started_ms);
+        let is_known = match started_ms.cmp(&(at - self.topic.first_at?)) {
+            Ordering::Less => true,
+            Ordering::Equal => false,
+            Ordering::Greater => self.seen.logged.covered_ms > Some(started_ms + self.overdue_ms()),
+        };
+        is_known.then_some(started_ms)
+    }
+
+    fn timestamp_age(&self) -> Option<Age> {
+        let NextRecord::Age(ms) = self.seen.next else { return None };
+        Some(Age { ms: ms.max(self.state.arrivals.min_age_ms(self.poll.at)), source: AgeSource::Timestamp })
+    }
+
+    /// Returns the age of a record that polls saw arrive. A timestamp that agrees with them is more exact.
+    fn arrival_age(&self) -> Option<Age> {
+        let (at, arrivals) = (self.poll.at, &self.state.arrivals);
+        let max_ms = arrivals.max_age_ms(at).filter(|_| self.offsets().committed.is_some())?;
+        let exact = self.timestamp_age().filter(|age| age.ms <= max_ms);
+        Some(Age { ms: exact.map_or(arrivals.min_age_ms(at), |age| age.ms), source: AgeSource::Arrival })
+    }
+
+    /// Returns the age of a record from before the first poll: that of its timestamp, unless the rates contradict it.
+    fn estimated_age(&self, trends: Option<Trends>, idle_ms: i64) -> Option<Age> {
+        let lag = self.offsets().lag as f64;
+        let time_at = |rate: f64| (rate > 0.0).then(|| (lag * 1000.0 / rate) as i64);
+        let consumed = trends.map(|trends| trends.recent.consumed).or_else(|| self.logged_rate());
+        let if_keeping_up = consumed.and_then(time_at).filter(|ms| *ms <= self.overdue_ms());
+        let by_traffic = trends.and_then(|trends| time_at(trends.lasting.consumed.min(trends.lasting.produced)));
+        let estimate = |ms: i64| Age { ms: ms.max(idle_ms), source: AgeSource::Rate };
+        let Some(age) = self.timestamp_age() else { return if_keeping_up.map(estimate) };
+        let is_implausible = |ms: &i64| age.ms > ms.saturating_mul(IMPLAUSIBLE_AGE).max(self.overdue_ms());
+        Some(if_keeping_up.or(by_traffic).filter(is_implausible).map_or(age, estimate))
+    }
+
+    /// Returns how long a record that the group must read has waited, if the oldest unread one has this age.
+    fn wait_ms(&self, age: Option<Age>) -> i64 {
+        let known_ms = match self.offsets().committed {
+            Some(_) => age.map(|age| age.ms),
+            None => self.seen.logged.new_record_ms,
+        };
+        known_ms.unwrap_or(0).max(self.state.arrivals.min_age_ms(self.poll.at))
+    }
+
+    /// Returns whether the committed offset has no record whose timestamp or arrival could be known.
+    fn was_gone_at_first(&self) -> bool {
+        let offsets = self.offsets();
+        let is_gone = self.state.deleted(offsets) > 0 || offsets.is_past_end();
+        is_gone && self.state.arrivals.max_age_ms(self.poll.at).is_none()
+    }
+
+    /// Returns the time since the committed offset changed. If that was before all that is known, it is unlimited.
+    fn since_progress_ms(&self) -> Option<i64> {
+        let (at, watched_ms) = (self.poll.at, self.poll.at - self.state.first_at);
+        match (self.state.moved_at, self.seen.logged.commits) {
+            (Some(then), _) => Some(at - then),
+            _ if self.offsets().committed.is_none() => Some(i64::MAX),
+            (None, Some(commits)) if self.spans_history(commits.unchanged_ms) => Some(i64::MAX),
+            (None, Some(commits)) => Some(commits.unchanged_ms.max(watched_ms)),
+            (None, None) => (watched_ms >= self.interval_ms.unwrap_or(0).max(MIN_WINDOW_MS)).then_some(i64::MAX),
+        }
+    }
+
+    /// Returns whether the history shows nothing but this time without progress, in which a commit was overdue.
+    fn spans_history(&self, unchanged_ms: i64) -> bool {
+        let overdue_ms = self.overdue_ms();
+        unchanged_ms >= overdue_ms && self.seen.logged.covered_ms.is_some_and(|ms| ms <= unchanged_ms + overdue_ms)
+    }
+
+    fn watched_members_ms(&self) -> i64 {
+        let started_ms = self.topic.runs.last(self.poll.at).map_or(0, |run| run.started_ms);
+        started_ms.min(self.poll.at - self.state.first_at)
+    }
+
+    fn logged_rate(&self) -> Option<f64> {
+        self.seen.logged.commits?.rate()
+    }
+
+    fn trends(&self, is_overdue: bool) -> Option<Trends> {
+        let ((now, _), trend) = (self.state.last?, &self.state.trend);
+        let to = trend.last_commit.filter(|_| !is_overdue).unwrap_or(now);
+        // The rates of an earlier run say nothing about this one.
+        if now.at - to.at >= self.overdue_ms().max(MIN_WINDOW_MS) {
+            return None;
+        }
+        let recent = trend.recent(to).or_else(|| trend.lasting(to)).or_else(|| {
+            let sampled = Rates::between(trend.first, to, MIN_WINDOW_MS);
+            let sampled = sampled.or_else(|| Rates::between(trend.first, now, MIN_WINDOW_MS));
+            let consumed = self.logged_rate().or(sampled.map(|rates| rates.consumed).filter(|rate| *rate > 0.0));
+            // Timestamps miss a backfill, so only a sample shows that nothing arrives.
+            let produced =
+                sampled.map(|rates| rates.produced).or(self.seen.estimated_in_rate.filter(|rate| *rate > 0.0));
+            let produced = produced.or_else(|| Some(Rates::between(trend.first, now, MIN_ARRIVAL_SAMPLE_MS)?.produced));
+            Some(Rates { produced: produced?, consumed: if is_overdue { 0.0 } else { consumed? } })
+        })?;
+        let window_ms = self.poll.expectation.window_ms();
+        let standstill = trend.last_commit.and_then(|commit| Rates::between(commit, to, window_ms.max(MIN_WINDOW_MS)));
+        Some(Trends { recent, lasting: standstill.or_else(|| trend.lasting(to)).unwrap_or(recent) })
+    }
+
+    /// Returns whether the verdict rests on timestamps or on the time of an outage, and polls have yet to confirm it.
+    fn is_presumed(&self) -> bool {
+        let (at, state, logged) = (self.poll.at, self.state, &self.seen.logged);
+        let window_ms = self.poll.expectation.window_ms();
+        // A record that is older than the last commit may be a backfill that has only just arrived.
+        let agrees =
+            |commits: Commits| self.timestamp_age().is_none_or(|age| age.ms - commits.unchanged_ms <= window_ms);
+        let is_logged = logged.commits.is_some_and(agrees) || logged.new_record_ms.is_some();
+        match state.resumed_at {
+            Some(then) => at - then < window_ms,
+            None => !is_logged && at - state.first_at < window_ms,
+        }
+    }
+}
