@@ -257,7 +257,7 @@ mod tests {
         };
         let mut model = cluster();
         let offsets = vec![offset(0, 9), offset(1, 50)];
-        model.picture.snapshot.groups = vec![GroupSample { id: "g".into(), offsets, ..Default::default() }];
+        model.picture.snapshot.groups = vec![GroupSample { id: "g".into(), members: 1, offsets, ..Default::default() }];
         assert_eq!(selected_key(&mut press(model, "4\n")).unwrap(), "orders-1");
     }
 

@@ -172,11 +172,15 @@ impl<'a> Evidence<'a> {
         if problem.is_uncommitted && self.awaits_first_commit(problem, id) {
             return false;
         }
-        let Some(group) = self.group(id).filter(|group| group.untold.is_some() || !group.offsets.is_empty()) else {
-            // The group or its offsets were deleted, unless they could not be listed.
+        let Some(group) = self.group(id) else {
+            // The group was deleted, unless it could not be listed.
             let is_complete = self.cluster.seen.gaps_of(Part::Groups).is_empty();
             return is_complete && self.sees_everything() && unavailable_offsets_partitions(self.cluster) == 0;
         };
+        // Recreating its topic takes a group's offsets away, and repairs nothing.
+        if group.offsets.is_empty() && group.members == 0 {
+            return self.cluster.ignores_group(id);
+        }
         let partition = problem.partition.as_ref().map(|(topic, index)| (topic.as_str(), *index));
         let condition = || self.cluster.group_verdict(group).condition;
         match problem.id.kind {

@@ -57,7 +57,7 @@ impl Problem {
             // A truncated command would name another resource.
             next: if finding.next.len() > MAX_CHARS { "logbus health".to_owned() } else { finding.next.clone() },
             min_watch_ms,
-            is_uncommitted: matches!(finding.id.kind, Kind::GroupStalled | Kind::GroupStopped)
+            is_uncommitted: matches!(finding.id.kind, Kind::GroupStalled | Kind::GroupStopped | Kind::GroupRebalancing)
                 && matches!(finding.evidence, Evidence::Group { is_uncommitted: true, .. }),
             partition: match &finding.evidence {
                 Evidence::Group { topic, partition, .. }

@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::cluster::count;
 use crate::group_lag::TopicVerdict;
 use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_lag::{AgeSource, Assessment, Expectation, Failure, Policy, Status};
+use logbus_lag::{Age, AgeSource, Assessment, Expectation, Policy, Status};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 use logbus_ops::lag::{AssessedLag, Verdict, gap_hint};
@@ -158,33 +158,43 @@ impl<'a> Worst<'a> {
 
     /// Returns what a reader needs to judge the finding without a terminal.
     fn effects(&self, states: &[PartitionState<'_>], expectation: Expectation) -> Vec<String> {
-        let PartitionState { topic, lag, assessment, verdict, .. } = self.example;
+        let PartitionState { topic, assessment, verdict, .. } = self.example;
         let unread = total_lag(states.iter().filter(|state| state.topic == *topic));
-        let mut effects =
-            Vec::from_iter((unread > 0).then(|| format!("{} on {topic}", count(unread as usize, "unread record"))));
-        effects.extend(self.oldest.age.filter(|_| unread > 0).map(|age| {
-            let source = match age.source {
-                AgeSource::Arrival => "",
-                AgeSource::Timestamp => " by timestamp",
-                AgeSource::Rate => " by rate",
-            };
-            format!("lag time {}{source}", format::millis(age.ms))
-        }));
-        effects.extend(assessment.failure.map(|_| format!("limit {}", format::millis(expectation.limit_ms))));
-        effects.extend(match (self.condition, assessment.failure) {
-            (Condition::FallingBehind, Some(_)) => Some(verdict.to_string()),
-            (Condition::NoCommits, _) => Some(
-                "it is stuck on its first record, or skipped the old ones with auto.offset.reset=latest".to_owned(),
-            ),
-            (Condition::Stalled, _) if *lag == 1 && !assessment.is_uncommitted => {
-                Some("it may commit the offset of its last record instead of the next one".to_owned())
+        let mut effects = vec![format!("{} on {topic}", count(unread as usize, "unread record"))];
+        effects.extend(match self.oldest.age.filter(|_| unread > 0) {
+            Some(Age { ms, source: AgeSource::Arrival }) => Some(format!("lag time {}", format::millis(ms))),
+            Some(Age { ms, source: AgeSource::Timestamp }) => {
+                Some(format!("lag time {} by timestamp", format::millis(ms)))
             }
-            (Condition::Stopped, Some(Failure::Stuck)) if expectation.role.is_none() => {
-                Some("if it need not run, declare it a job or ignore it".to_owned())
-            }
-            _ => None,
+            Some(Age { ms, source: AgeSource::Rate }) => Some(format!("lag time {} by rate", format::millis(ms))),
+            None => (assessment.idle_ms > 0).then(|| format!("no progress for {}", format::millis(assessment.idle_ms))),
         });
+        if assessment.failure.is_some() {
+            effects.push(format!("limit {}", format::millis(expectation.limit_ms)));
+            effects.extend((self.condition == Condition::FallingBehind).then(|| verdict.to_string()));
+        }
+        effects.extend(self.hint(expectation).map(|hint| format!("hint: {hint}")));
         effects
+    }
+
+    /// Returns a harmless explanation that the offsets cannot rule out.
+    fn hint(&self, expectation: Expectation) -> Option<String> {
+        let PartitionState { topic, lag, assessment, .. } = self.example;
+        let hint = match (self.condition, assessment.gap) {
+            (Condition::NoCommits, _) => {
+                "it has skipped these records with auto.offset.reset=latest, or does not read them"
+            }
+            (Condition::Stalled, _) if assessment.is_uncommitted => "if it never commits by design, ignore it",
+            (Condition::Stalled, Some(gap)) => return Some(gap_hint(gap, topic)),
+            (Condition::Stalled, None) if *lag == 1 => {
+                "it may commit the offset of its last record instead of the next one"
+            }
+            (Condition::Stopped, _) if assessment.failure.is_some() && expectation.role.is_none() => {
+                "if it need not run, declare it a job or ignore it"
+            }
+            _ => return None,
+        };
+        Some(hint.to_owned())
     }
 }
 
@@ -362,21 +372,43 @@ pub fn check(groups: &[GroupVerdict], is_complete: bool) -> Check {
     let more = |all: usize| if all > 1 { format!(", and {} more", all - 1) } else { String::new() };
     let rank = |group: &&GroupVerdict| (group.level() == Level::Fail, group.condition, group.lag);
     let next = |group: &GroupVerdict| Some(SuggestedCommand::new("lag").arg(&group.group).into());
-    let (level, value, mut detail, next) = match (problems.clone().max_by_key(rank), unknown.clone().max_by_key(rank)) {
+    let (level, value, summary, next) = match (problems.clone().max_by_key(rank), unknown.max_by_key(rank)) {
         (Some(worst), _) => {
             let count = problems.count();
             (worst.level(), Some(count as f64), worst.sentence() + &more(count), next(worst))
         }
         _ if !is_complete => (Level::Unknown, None, "not all groups could be checked".to_owned(), None),
-        (_, Some(worst)) => {
-            (Level::Unknown, None, format!("{}: {}{}", worst.group, worst.text, more(unknown.count())), next(worst))
-        }
+        (_, Some(worst)) => (Level::Unknown, None, String::new(), next(worst)),
         (None, None) => (Level::Ok, Some(0.0), String::new(), None),
     };
-    if let Some(left_out) = left_out(groups) {
-        detail = if detail.is_empty() { left_out } else { format!("{detail}; {left_out}") };
-    }
+    let parts = [Some(summary).filter(|summary| !summary.is_empty()), undecided(groups), left_out(groups)];
+    let detail = Vec::from_iter(parts.into_iter().flatten()).join("; ");
     Check { check: CheckId::Groups.title(), level, value, limit: 0.0, unit: Unit::Count, detail, next }
+}
+
+/// Describes the groups whose status is unknown.
+pub fn undecided(groups: &[GroupVerdict]) -> Option<String> {
+    let unknown = Vec::from_iter(groups.iter().filter(|group| group.level() == Level::Unknown));
+    let worst = unknown.iter().max_by_key(|group| (group.condition, group.lag))?;
+    let more = if unknown.len() > 1 { format!(", and {} more", unknown.len() - 1) } else { String::new() };
+    Some(format!("{}: {}{more}", worst.group, worst.text))
+}
+
+/// Returns a warning for each declared service that matches none of `groups`, which are all that have partitions.
+pub fn absent_services<'a>(groups: impl Iterator<Item = &'a str> + Clone, policy: &Policy) -> Vec<Finding> {
+    let finding = |glob: &str| {
+        let cause = format!("{glob} is declared a service, but no such group has offsets or a subscription");
+        Finding::new(Kind::GroupStopped, Subject::Group(glob.to_owned()), Severity::Warn, cause, "logbus groups list")
+    };
+    policy.unmatched_services(groups).into_iter().map(finding).collect()
+}
+
+/// Makes the check of the groups warn of absent services, unless it has a problem already.
+pub(crate) fn warn_of(check: &mut Check, absent: &[Finding]) {
+    if let Some(first) = absent.first().filter(|_| check.id() == Some(CheckId::Groups) && check.level > Level::Warn) {
+        (check.level, check.value) = (Level::Warn, Some(absent.len() as f64));
+        (check.detail, check.next) = (first.cause.clone(), Some(first.next.clone()));
+    }
 }
 
 /// Returns the command that removes a topic which a group has left from its offsets.
@@ -395,7 +427,7 @@ pub fn left_out(groups: &[GroupVerdict]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_lag::Age;
+    use logbus_lag::Failure;
 
     fn of(condition: Condition) -> Assessment {
         let age = Some(Age { ms: 90_000, source: AgeSource::Arrival });

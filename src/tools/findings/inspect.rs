@@ -14,8 +14,8 @@ pub use self::storage_notices::{fetch_notices, notices_after_checks};
 use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
 use crate::forecasts::ExpiringBacklog;
 use crate::group_lag::{self, Reach, RecordLimits};
-use crate::{Finding, GroupVerdict, Outage, Report, Unknown};
-use crate::{connectors, notices, remote_metadata, sampled, uploads};
+use crate::{Finding, GroupVerdict, Kind, Outage, Report, Unknown};
+use crate::{connectors, group, notices, remote_metadata, sampled, uploads};
 use logbus_client::{At, Cluster};
 use logbus_connect::ConnectClusters;
 use logbus_lag::Policy;
@@ -177,9 +177,17 @@ async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, options: &O
     let report = |groups: Vec<GroupVerdict>, is_complete: bool, forecasts: Vec<Finding>| {
         let (lag_check, high_lags) = in_records.evaluate(inspection, &groups);
         let is_complete = is_complete && inspection.lag_coverage.is_complete();
-        let checks = [lag_check].into_iter().chain(group_lag::checks(&groups, is_complete)).collect();
-        let findings =
-            groups.iter().flat_map(|group| group.findings.clone()).chain(high_lags).chain(forecasts).collect();
+        let mut checks = Vec::from_iter([lag_check].into_iter().chain(group_lag::checks(&groups, is_complete)));
+        let mut findings = Vec::from_iter(groups.iter().flat_map(|group| group.findings.clone()));
+        // Only the first findings fit on the page.
+        findings.sort_rows_by_key(|finding| finding.id.kind != Kind::UnreadDeleted);
+        findings.extend(high_lags.into_iter().chain(forecasts));
+        if is_complete {
+            let with_partitions = groups.iter().filter(|group| !group.topics.is_empty()).map(|group| &*group.group);
+            let absent = group::absent_services(with_partitions, policy);
+            checks.iter_mut().for_each(|check| group::warn_of(check, &absent));
+            findings.extend(absent);
+        }
         GroupReport { groups, checks, findings }
     };
     let unchecked = |why: &str, groups: &[GroupVerdict]| {

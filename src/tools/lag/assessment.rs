@@ -63,7 +63,7 @@ pub struct Assessment {
     pub is_presumed: bool,
     /// Whether a few more seconds of polls are likely to change the condition.
     pub needs_sample: bool,
-    /// What would decide a pending condition.
+    /// What would decide a pending condition, or could explain a stall.
     pub gap: Option<Gap>,
     /// Whether it shows that an earlier problem in this partition is over.
     pub is_recovered: bool,
@@ -100,7 +100,7 @@ impl Assessment {
     pub fn status(&self) -> Status {
         match self.shown() {
             _ if self.failure.is_some() => Status::Fail,
-            Condition::PastEnd if !self.should_run => Status::Ok,
+            Condition::PastEnd | Condition::Rebalancing if !self.should_run => Status::Ok,
             condition => condition.status(),
         }
     }

@@ -58,9 +58,13 @@ pub(crate) struct Trends {
 pub(crate) struct Evidence {
     pub(crate) work: Work,
     pub(crate) duty: Duty,
+    /// The part of the latest run in which the group had no consumer.
+    pub(crate) paused_ms: i64,
     pub(crate) presence: Presence,
     /// Whether a member or a recent commit shows a consumer.
     pub(crate) has_consumer: bool,
+    /// Whether records are arriving.
+    pub(crate) has_traffic: bool,
     /// Whether its members come and go, as those of a frequent job do, and are not overdue.
     pub(crate) is_pausing: bool,
     /// The age of the oldest unread record, to show.
@@ -125,10 +129,16 @@ impl Evidence {
         Evidence {
             work,
             duty,
+            paused_ms: case.topic.runs.last(at).map_or(0, |run| run.paused_ms),
             presence,
             has_consumer: case.has_consumer(),
+            has_traffic: state.trend.first.end < offsets.end || seen.estimated_in_rate > Some(0.0),
             is_pausing: case.job_pause_ms.or(seen.logged.job_period_ms).is_some_and(|ms| idle_ms < MISSED_RUNS * ms),
-            age: if work == Work::None { seen.offsets.is_ok().then_some(Age::NONE) } else { age },
+            age: match work {
+                Work::None => seen.offsets.is_ok().then_some(Age::NONE),
+                Work::MaybeMarker => None,
+                Work::MaybeSkipped | Work::Records => age,
+            },
             wait_ms: if work == Work::Records { case.wait_ms(age) } else { 0 },
             is_wait_known: match offsets.committed {
                 Some(_) => age.is_some(),
@@ -199,7 +209,8 @@ impl Case<'_> {
         let (at, expectation, runs) = (self.poll.at, self.poll.expectation, &self.topic.runs);
         let run = runs.last(at);
         let was_evicted = self.presence == Presence::Left
-            && run.is_some_and(|run| idle_ms.min(run.started_ms) - run.seen_ms >= EVICTION_MS);
+            && run
+                .is_some_and(|run| idle_ms.min(run.started_ms) - run.seen_ms >= EVICTION_MS.min(expectation.limit_ms));
         let is_past_known =
             self.seen.logged.covered_ms >= Some(HISTORY_MS) || at - self.state.first_at >= expectation.window_ms();
         match expectation.role {
@@ -207,8 +218,8 @@ impl Case<'_> {
             Some(Role::Service) => Duty::Run { for_ms: i64::MAX },
             None if runs.is_service => Duty::Run { for_ms: i64::MAX },
             _ if self.has_consumer() => Duty::Run { for_ms: self.run_start_ms().unwrap_or(i64::MAX) },
+            _ if was_evicted => Duty::Run { for_ms: run.map_or(0, |run| run.started_ms) },
             Some(Role::Job) => Duty::Rest,
-            None if was_evicted => Duty::Run { for_ms: run.map_or(0, |run| run.started_ms) },
             None if is_past_known => Duty::Rest,
             None => Duty::Unknown,
         }

@@ -42,6 +42,10 @@ impl GroupState {
     /// Applies a poll. Returns the verdicts after it, as [`GroupState::assess`] does.
     pub fn observe(&mut self, poll: &GroupPoll<'_>) -> Vec<Assessment> {
         self.observe_members(poll);
+        // A group without commits shows no topics while it is empty or rebalances.
+        if poll.partitions.is_empty() {
+            return Vec::new();
+        }
         let overdue_ms = rhythm::overdue_ms(self.rhythm.interval_ms());
         let (mut earlier, mut commits) = (std::mem::take(&mut self.topics), Vec::new());
         for (partitions, membership) in self.by_topic(poll) {

@@ -343,11 +343,12 @@ impl GroupHistory {
         let until_ms = departed.map_or(now_ms, |member| member.left_ms);
         let with_members = self.runs.iter().map(|(start, end)| (*start, end.unwrap_or(now_ms).min(until_ms)));
         let commits = self.commits.get(topic).into_iter().flat_map(BTreeMap::values).flatten();
-        let mut spans = Vec::from_iter(with_members.filter(|(start, end)| start <= end));
-        spans.extend(commits.map(|commit| (commit.time_ms, commit.time_ms)));
+        let with_members = with_members.filter(|(start, end)| start <= end).map(|(start, end)| (start, end, true));
+        let mut spans =
+            Vec::from_iter(with_members.chain(commits.map(|commit| (commit.time_ms, commit.time_ms, false))));
         spans.sort_unstable();
         let mut runs = Runs::default();
-        spans.into_iter().for_each(|(from, to)| runs.add(from, to, limit_ms));
+        spans.into_iter().for_each(|(from, to, is_join)| runs.add(from, to, is_join, limit_ms));
         runs.last(now_ms)
     }
 }
@@ -386,7 +387,10 @@ impl Summary<'_> {
 
     fn assigned_ms(&self) -> Option<i64> {
         let GroupHistory { covered_from_ms, assigned_ms, left_ms, .. } = *self.history;
-        covered_from_ms.and(covered_from_ms.max(assigned_ms.or(left_ms)))
+        // Members that keep rejoining do not restart the clock.
+        let found = self.of_group.rebalance_loop.filter(|_| self.history.commits.is_empty());
+        let looping_from_ms = found.map(|found| self.now_ms - found.seconds as i64 * 1000);
+        covered_from_ms.and(covered_from_ms.max(looping_from_ms.or(assigned_ms).or(left_ms)))
     }
 
     fn commits(&self, topic: &str, partition: i32, committed: i64) -> Option<Commits> {

@@ -45,7 +45,7 @@ pub use logged::{Commits, LastRun, Logged, RebalanceLoop};
 pub use policy::{Expectation, Policy, Role};
 pub use poll::{GroupPoll, NextRecord, Offsets, Outage, PartitionPoll, is_rebalancing};
 pub use readers::Subscription;
-pub use rhythm::ASSUMED_INTERVAL_MS;
+use rhythm::ASSUMED_INTERVAL_MS;
 
 #[cfg(test)]
 mod tests;

@@ -38,7 +38,9 @@ pub struct LastRun {
     pub started_ms: i64,
     /// The time since a consumer was last seen.
     pub seen_ms: i64,
-    /// Whether this run or an earlier one lasted longer than the limit.
+    /// The time in which it had no consumer.
+    pub paused_ms: i64,
+    /// Whether this run or an earlier one had a consumer for longer than the limit.
     pub is_service: bool,
 }
 

@@ -94,6 +94,12 @@ impl Policy {
         is_console || self.ignored.iter().any(|glob| glob_matches(glob, group))
     }
 
+    /// Returns the globs of the declared services that match none of `groups`.
+    pub fn unmatched_services<'a>(&self, groups: impl Iterator<Item = &'a str> + Clone) -> Vec<&str> {
+        let services = self.roles.iter().filter(|(_, role)| *role == Role::Service).map(|(glob, _)| glob.as_str());
+        services.filter(|glob| !groups.clone().any(|group| glob_matches(glob, group))).collect()
+    }
+
     /// Returns whether a limit in time was set for a group.
     pub fn has_limit(&self, group: &str) -> bool {
         best_match(&self.limits, group).is_some()

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 /// The commit interval of a group that has not shown its own.
-pub const ASSUMED_INTERVAL_MS: i64 = 60_000;
+pub(crate) const ASSUMED_INTERVAL_MS: i64 = 60_000;
 /// A longer pause between two commits is idle time or an incident, not a commit interval.
 pub(crate) const MAX_INTERVAL_MS: i64 = 15 * 60_000;
 /// Records may always stay uncommitted for this time: several times the default `auto.commit.interval.ms`.

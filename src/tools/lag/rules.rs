@@ -5,8 +5,8 @@ use crate::partition::Work;
 use crate::rhythm::PROMPT_MS;
 use crate::trend::MIN_WINDOW_MS;
 use crate::{
-    ASSUMED_INTERVAL_MS, Assessment, Condition, Expectation, Failure, Gap, GroupPoll, NextRecord, Outage,
-    PartitionPoll, Role, is_rebalancing,
+    ASSUMED_INTERVAL_MS, Age, AgeSource, Assessment, Condition, Expectation, Failure, Gap, GroupPoll, NextRecord,
+    Outage, PartitionPoll, Role, is_rebalancing,
 };
 
 /// What all partitions of a group have in common.
@@ -67,8 +67,10 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
     let symptom = rules.condition();
     let should_run = matches!(evidence.duty, Duty::Run { .. });
     let condition = if rules.blames_rebalances(symptom) { Condition::Rebalancing } else { symptom };
-    let has_rates = matches!(symptom, Condition::Ok | Condition::CatchingUp | Condition::FallingBehind);
-    let rates = evidence.trends.filter(|_| has_rates && (symptom != Condition::Ok || !evidence.keeps_up()));
+    let rates = evidence.trends.filter(|trends| match symptom {
+        Condition::Ok => evidence.work == Work::Records && (trends.recent.shrinks() || !evidence.keeps_up()),
+        _ => matches!(symptom, Condition::CatchingUp | Condition::FallingBehind),
+    });
     let rates = rates.map(|trends| if rules.is_over_limit() { trends.lasting } else { trends.recent });
     Assessment {
         condition,
@@ -77,7 +79,7 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
         should_run,
         is_presumed: evidence.is_presumed,
         needs_sample: rules.needs_sample(symptom),
-        gap: rules.gap().filter(|_| condition == Condition::Pending),
+        gap: rules.gap(condition),
         is_recovered: rules.is_recovered(symptom),
         has_members: group.has_members,
         is_uncommitted: seen.offsets.is_ok_and(|offsets| offsets.committed.is_none()),
@@ -85,9 +87,9 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
             && evidence.presence == Presence::Member
             && evidence.assigned_ms >= ASSUMED_INTERVAL_MS
             && !consumer.is_busy,
-        awaits_turn: rules.awaits_turn(),
+        awaits_turn: consumer.is_busy,
         idle_ms: evidence.idle_ms,
-        age: evidence.age,
+        age: evidence.age.or(rules.is_over_limit().then_some(Age { ms: evidence.wait_ms, source: AgeSource::Arrival })),
         rates: rates.map(|rates| (rates.produced, rates.consumed)),
         rebalance_loop: seen.logged.rebalance_loop.filter(|_| condition == Condition::Rebalancing),
         rewound: evidence.rewound.filter(|_| should_run),
@@ -103,7 +105,9 @@ impl Rules<'_> {
         match condition {
             _ if self.seen.offsets.is_err() || condition == Condition::Unsubscribed => None,
             _ if evidence.idle_ms > limit_ms && !self.awaits_turn() => Some(Failure::Stuck),
-            _ if evidence.wait_ms.min(for_ms) > limit_ms && is_measured && !self.shrinks() => Some(Failure::Late),
+            _ if evidence.wait_ms.min(for_ms - evidence.paused_ms) > limit_ms && is_measured && !self.shrinks() => {
+                Some(Failure::Late)
+            }
             _ => None,
         }
     }
@@ -134,7 +138,8 @@ impl Rules<'_> {
             (_, _, Duty::Unknown) | (_, Work::MaybeMarker, _) => Condition::Pending,
             _ if evidence.presence == Presence::Left && self.is_between_runs() => Condition::BetweenRuns,
             _ if evidence.presence == Presence::Left => Condition::Stopped,
-            _ if !evidence.is_overdue() || self.awaits_turn() => self.with_progress(),
+            _ if !evidence.is_overdue() => self.with_progress(),
+            _ if self.awaits_turn() && evidence.idle_ms <= self.group.expectation.limit_ms => self.with_progress(),
             // A consumer that uses `assign()` may commit nothing while it waits for a transaction.
             _ if self.seen.is_held => Condition::HeldBack,
             _ if evidence.has_consumer => Condition::Stalled,
@@ -147,6 +152,10 @@ impl Rules<'_> {
             (Presence::Member, true, MIN_WINDOW_MS..) => Condition::Idle,
             (Presence::Member, false, ASSUMED_INTERVAL_MS..) => Condition::NoCommits,
             (Presence::Member, ..) => Condition::Pending,
+            // A consumer that uses `assign()` may have missed a new partition, or may not need it.
+            (Presence::OnlyCommits, ..) if self.evidence.has_consumer && self.evidence.has_traffic => {
+                Condition::NoCommits
+            }
             _ => Condition::Idle,
         }
     }
@@ -191,12 +200,15 @@ impl Rules<'_> {
     /// Returns whether rebalances explain a problem. They are never a problem by themselves.
     fn blames_rebalances(&self, condition: Condition) -> bool {
         let found = self.seen.logged.rebalance_loop;
+        let waited_ms = self.evidence.age.map_or(self.evidence.wait_ms, |age| age.ms);
+        let outlasts_rejoins = found.is_some_and(|found| waited_ms > found.previous_rejoin_ms);
         match condition {
             Condition::Stalled if self.group.is_rebalancing => true,
             Condition::Stalled | Condition::FallingBehind | Condition::NoCommits => found.is_some(),
             Condition::Pending => found.is_some() && self.group.has_members && !self.group.has_commits,
             // A job also joins again and again, but it reads all that is waiting each time.
-            Condition::Stopped => found.is_some_and(|found| self.evidence.wait_ms > found.previous_rejoin_ms),
+            Condition::Stopped | Condition::Inactive => outlasts_rejoins,
+            Condition::Idle => outlasts_rejoins && !self.group.has_commits,
             _ => false,
         }
     }
@@ -233,12 +245,16 @@ impl Rules<'_> {
         }
     }
 
-    fn gap(&self) -> Option<Gap> {
+    fn gap(&self, condition: Condition) -> Option<Gap> {
         let evidence = self.evidence;
         let lacks_record = self.seen.next == NextRecord::Unknown && evidence.work != Work::MaybeSkipped;
-        match evidence.duty {
-            Duty::Run { .. } if lacks_record => Some(Gap::Record),
-            _ => (self.seen.logged.covered_ms.is_none() && !self.group.is_share).then_some(Gap::History),
+        let lacks_history = self.seen.logged.covered_ms.is_none() && !self.group.is_share;
+        match (condition, evidence.duty) {
+            (Condition::Pending, Duty::Run { .. }) if lacks_record => Some(Gap::Record),
+            (Condition::Pending, _) if lacks_history => Some(Gap::History),
+            // Only aborted records may be left.
+            (Condition::Stalled, _) if lacks_record && evidence.deleted == 0 => Some(Gap::Record),
+            _ => None,
         }
     }
 }

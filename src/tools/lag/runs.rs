@@ -1,6 +1,6 @@
 //! Follows the runs of a topic's consumers. One that has run for longer than its limit is a service from then on.
 //!
-//! A pause within the limit does not end a run, so a crash loop and a frequent job are one long run.
+//! A pause within the limit does not end a run, so a crash loop has one clock. The pause does not count as running.
 
 use crate::LastRun;
 
@@ -9,33 +9,49 @@ pub(crate) fn job_pause_ms(pause_ms: i64, stay_ms: i64) -> Option<i64> {
     (stay_ms <= pause_ms / 2).then_some(pause_ms)
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Run {
+    start: i64,
+    end: i64,
+    paused_ms: i64,
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Runs {
-    /// The first and the last time at which the latest run was seen.
-    latest: Option<(i64, i64)>,
+    latest: Option<Run>,
     pub(crate) is_service: bool,
 }
 
 impl Runs {
-    /// Records that there was a consumer from `from` to `to`.
-    pub(crate) fn add(&mut self, from: i64, to: i64, limit_ms: i64) {
-        let (start, end) = match self.latest {
-            Some((start, end)) if start - to > limit_ms => (start, end),
-            Some((start, end)) if from - end <= limit_ms => (start.min(from), end.max(to)),
-            _ => (from, to),
-        };
-        self.latest = Some((start, end));
-        self.is_service |= end - start > limit_ms;
+    /// Records that there was a consumer from `from` to `to`, and since it was last seen unless `has_paused`.
+    pub(crate) fn add(&mut self, from: i64, to: i64, has_paused: bool, limit_ms: i64) {
+        let joined = self.latest.filter(|run| from - run.end <= limit_ms);
+        let paused_ms = joined.map_or(0, |run| run.paused_ms + if has_paused { (from - run.end).max(0) } else { 0 });
+        self.merge(Run { start: from, end: to, paused_ms }, limit_ms);
     }
 
     /// Adds what the offsets topic shows at time `at`.
     pub(crate) fn add_logged(&mut self, run: LastRun, at: i64, limit_ms: i64) {
-        self.add(at - run.started_ms, at - run.seen_ms, limit_ms);
+        self.merge(Run { start: at - run.started_ms, end: at - run.seen_ms, paused_ms: run.paused_ms }, limit_ms);
         self.is_service |= run.is_service;
     }
 
+    fn merge(&mut self, new: Run, limit_ms: i64) {
+        let run = match self.latest {
+            Some(known) if known.start - new.end > limit_ms => known,
+            Some(known) if new.start - known.end <= limit_ms => Run {
+                start: known.start.min(new.start),
+                end: known.end.max(new.end),
+                paused_ms: known.paused_ms.max(new.paused_ms),
+            },
+            _ => new,
+        };
+        self.latest = Some(run);
+        self.is_service |= run.end - run.start - run.paused_ms > limit_ms;
+    }
+
     pub(crate) fn last(&self, at: i64) -> Option<LastRun> {
-        let (start, end) = self.latest?;
-        Some(LastRun { started_ms: at - start, seen_ms: at - end, is_service: self.is_service })
+        let Run { start, end, paused_ms } = self.latest?;
+        Some(LastRun { started_ms: at - start, seen_ms: at - end, paused_ms, is_service: self.is_service })
     }
 }

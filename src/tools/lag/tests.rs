@@ -122,11 +122,38 @@ fn only_a_group_that_ran_for_longer_than_the_limit_should_be_running() {
 #[test]
 fn a_job_that_runs_every_minute_is_stopped_only_when_it_misses_two_runs() {
     let job = |ago: i64| {
-        let runs = Vec::from_iter((0..30).rev().map(|n| (ago + 60 * n + 5, ago + 60 * n)));
-        at_once(Group::Empty, &with_runs(regular(60, ago, 100), &runs), ago)
+        let runs = Vec::from_iter((0..50).rev().map(|n| (ago + 60 * n + 19, ago + 60 * n)));
+        at_once(Group::Empty, &with_runs(run(2_940, 60, ago, 100), &runs), ago)
     };
     assert_eq!([job(30).condition, job(200).condition], [BetweenRuns, Stopped]);
     assert_eq!(job(LIMIT + 1).failure, Some(Failure::Stuck));
+}
+
+#[test]
+fn a_few_short_runs_do_not_make_a_service() {
+    let runs = [2_400, 1_800, 1_200].map(|ago| (ago + 15, ago));
+    let history = with_runs(history(runs.map(|(_, left)| (left, COMMITTED - left + 1_200))), &runs);
+    assert_eq!(at_once(Group::Empty, &history, 1_200).condition, Inactive);
+}
+
+#[test]
+fn a_declared_job_that_was_evicted_should_be_running() {
+    let history = with_runs(run(20, 5, 1_000, 100), &[(1_020, 700)]);
+    let expectation = Expectation { role: Some(Role::Job), ..Expectation::default() };
+    let poll = GroupPoll { expectation, ..poll(0, vec![partition(Group::Empty, &history, 1_000)]) };
+    assert_eq!(GroupState::default().observe(&poll)[0].failure, Some(Failure::Stuck));
+}
+
+#[test]
+fn traffic_in_a_partition_that_a_consumer_with_assign_never_commits_is_a_warning() {
+    let verdict = |estimated_in_rate| {
+        let read = partition(Group::Standalone, &regular(5, 1, 100), 1);
+        let offsets = Result::Ok(Offsets { committed: None, start: 0, end: 20, lag: 20 });
+        let logged = Logged { commits: None, ..read.logged };
+        let unread = PartitionPoll { partition: 1, offsets, estimated_in_rate, logged, ..read };
+        GroupState::default().observe(&poll(0, vec![read, unread]))[1].condition
+    };
+    assert_eq!([verdict(Some(0.0)), verdict(Some(2.0))], [Idle, NoCommits]);
 }
 
 #[test]
@@ -216,6 +243,7 @@ fn one_offset_that_cannot_be_read_may_be_a_marker() {
     let seen = PartitionPoll { offsets, next: NextRecord::Unknown, ..partition(Group::Member, &history([]), 0) };
     let verdict = sampled(seen, HOUR * 1000, 0);
     assert_eq!((verdict.condition, verdict.failure, verdict.gap), (Pending, None, Some(Gap::Record)));
+    assert_eq!(verdict.age, None);
 }
 
 #[test]

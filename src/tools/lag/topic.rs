@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::partition::{PartitionState, SeenCommit};
 use crate::readers::{Membership, Readers};
 use crate::runs::Runs;
-use crate::{GroupPoll, PartitionPoll, Subscription};
+use crate::{ASSUMED_INTERVAL_MS, GroupPoll, PartitionPoll, Subscription};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TopicState {
@@ -13,6 +13,10 @@ pub(crate) struct TopicState {
     pub(crate) runs: Runs,
     /// The first poll.
     pub(crate) first_at: Option<i64>,
+    /// Whether the last poll saw a member that reads the topic.
+    had_member: bool,
+    /// Whether the group has no protocol type, so that its consumers use `assign()`.
+    is_standalone: bool,
     /// Sorted by index.
     pub(crate) partitions: Vec<(i32, PartitionState)>,
 }
@@ -31,18 +35,24 @@ impl TopicState {
         self.readers = self.readers.after(group, subscription(partitions), at);
         self.align(partitions);
         let has_member = poll.members > 0 && group.reads_topic != Some(false);
-        // A group that does not report its assignment, such as a share group, reads every partition.
-        let reports_owners = partitions.iter().any(|seen| seen.owner.is_some());
+        let last_run = self.runs.last(at);
+        // A share group has no owners, and polls may never see those of a crash loop.
+        let reads_all = has_member
+            && partitions.iter().all(|seen| seen.owner.is_none())
+            && (poll.state == "Stable" || last_run.is_some_and(|run| run.started_ms > ASSUMED_INTERVAL_MS));
         let observe = |((_, state), seen): (&mut (i32, PartitionState), &PartitionPoll<'_>)| {
-            let is_assigned = seen.owner.is_some() || has_member && !reports_owners && poll.state == "Stable";
-            state.observe(seen, is_assigned, poll, overdue_ms)
+            state.observe(seen, reads_all || seen.owner.is_some(), poll, overdue_ms)
         };
         let commits = Vec::from_iter(self.partitions.iter_mut().zip(partitions).filter_map(observe));
         if let Some(run) = partitions.iter().find_map(|seen| seen.logged.last_run) {
             self.runs.add_logged(run, at, limit_ms);
         }
+        self.is_standalone = !has_member && (self.is_standalone || partitions.iter().any(|p| p.logged.is_standalone));
+        let had_member = std::mem::replace(&mut self.had_member, has_member);
         if has_member || !commits.is_empty() {
-            self.runs.add(at, at, limit_ms);
+            let is_prompt = last_run.is_some_and(|run| run.seen_ms < overdue_ms);
+            let has_paused = !had_member && !self.is_standalone && (has_member || !is_prompt);
+            self.runs.add(at, at, has_paused, limit_ms);
         }
         commits
     }

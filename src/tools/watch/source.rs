@@ -334,7 +334,7 @@ impl ClusterSource {
         for (group, result) in described.into_iter().zip(results) {
             match result {
                 Ok(mut rows) => {
-                    let former_topics = self.uncommitted_groups.lock().update(&group.group, &rows, now_ms());
+                    let former_topics = self.uncommitted_groups.lock().update(&group.group, &rows);
                     if !former_topics.is_empty() && !group.is_share() {
                         rows = group.uncommitted_offsets(&self.cluster, &former_topics).await?;
                     }

@@ -3,35 +3,25 @@
 
 use std::collections::HashMap;
 
-use super::merge::find_group;
 use super::samples::GroupSample;
 use super::snapshot::ClusterSnapshot;
-use logbus_lag::{ASSUMED_INTERVAL_MS, Assessment, HISTORY_MS};
+use logbus_lag::{Assessment, HISTORY_MS};
 use logbus_ops::groups::PartitionLag;
 
 #[derive(Debug, Default)]
-pub(super) struct UncommittedGroups(HashMap<String, Uncommitted>);
-
-#[derive(Debug)]
-struct Uncommitted {
-    topics: Vec<String>,
-    first_seen: i64,
-    last_seen: i64,
-}
+pub(super) struct UncommittedGroups(HashMap<String, Vec<String>>);
 
 impl UncommittedGroups {
-    /// Adds a group's rows. If it has none, returns the topics that it had, unless it left before a commit was due.
-    pub(super) fn update(&mut self, group: &str, rows: &[PartitionLag], at: i64) -> Vec<String> {
+    /// Adds a group's rows. If it has none, returns the topics that it had.
+    pub(super) fn update(&mut self, group: &str, rows: &[PartitionLag]) -> Vec<String> {
+        if rows.is_empty() {
+            return self.0.get(group).cloned().unwrap_or_default();
+        }
         if rows.iter().any(|row| row.committed.is_some()) {
             self.0.remove(group);
-        } else if !rows.is_empty() {
+        } else {
             let topics = rows.chunk_by(|a, b| a.topic == b.topic).map(|topic| topic[0].topic.clone()).collect();
-            let first_seen = self.0.get(group).map_or(at, |known| known.first_seen);
-            self.0.insert(group.to_owned(), Uncommitted { topics, first_seen, last_seen: at });
-        } else if let Some(known) =
-            self.0.get(group).filter(|known| known.last_seen - known.first_seen >= ASSUMED_INTERVAL_MS)
-        {
-            return known.topics.clone();
+            self.0.insert(group.to_owned(), topics);
         }
         Vec::new()
     }
@@ -42,25 +32,28 @@ impl UncommittedGroups {
 }
 
 impl ClusterSnapshot {
-    /// Returns the groups that Kafka may delete although they should be running, until an hour after they fail.
+    /// Returns the groups that Kafka may delete although records wait for them, until an hour after they fail.
     pub(super) fn evicted_groups(&self) -> Vec<GroupSample> {
         let is_evicted = |group: &&GroupSample| {
-            let max_idle_ms = self.history.lag_policy.expectation(&group.id).limit_ms.saturating_add(HISTORY_MS);
-            let is_awaited = |verdict: &Assessment| verdict.should_run && (1..max_idle_ms).contains(&verdict.idle_ms);
+            let limit_ms = self.history.lag_policy.expectation(&group.id).limit_ms;
+            let is_awaited = |verdict: &Assessment| {
+                (1..limit_ms.saturating_add(if verdict.should_run { HISTORY_MS } else { 0 })).contains(&verdict.idle_ms)
+            };
             self.assessments(group).iter().any(is_awaited)
         };
         let is_bare = |group: &&GroupSample| group.offsets.iter().all(|offset| offset.committed.is_none());
         self.snapshot.groups.iter().filter(is_bare).filter(is_evicted).cloned().collect()
     }
 
-    /// Keeps those of `evicted` that the cluster no longer lists.
+    /// Keeps the last offsets of those of `evicted` for which the cluster reports none.
     pub(super) fn keep_groups(&mut self, evicted: Vec<GroupSample>) {
+        let groups = &mut self.snapshot.groups;
         for mut group in evicted {
-            let groups = &mut self.snapshot.groups;
-            if find_group(groups, &group.id).is_none() {
-                let slot = groups.partition_point(|known| known.id < group.id);
-                group.offsets.iter_mut().for_each(|offset| (offset.member, offset.client_id) = (None, None));
-                groups.insert(slot, GroupSample { state: "Dead".to_owned(), members: 0, ..group });
+            group.offsets.iter_mut().for_each(|offset| (offset.member, offset.client_id) = (None, None));
+            match groups.binary_search_by(|listed| listed.id.cmp(&group.id)) {
+                Ok(slot) if groups[slot].offsets.is_empty() => groups[slot].offsets = group.offsets,
+                Ok(_) => {}
+                Err(slot) => groups.insert(slot, GroupSample { state: "Dead".to_owned(), members: 0, ..group }),
             }
         }
     }

@@ -72,7 +72,10 @@ fn add_lagging_group(bootstrap: &str, records: usize) {
 fn lag_and_health_are_reported_in_the_words_of_health_and_vanish_with_the_cluster() {
     let mut broker = Broker::start();
     add_lagging_group(&broker.bootstrap(), 1_500);
-    let daemon = AdminDaemon::start(&["-b", &broker.bootstrap()]);
+    let client_file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(client_file.path(), "logbus.groups.services=billing").unwrap();
+    let client_file = client_file.path().to_str().unwrap();
+    let daemon = AdminDaemon::start(&["-b", &broker.bootstrap(), "--command-config", client_file]);
     let name = daemon.get("/metrics").body.split("cluster=").nth(1).unwrap().split('}').next().unwrap().to_owned();
     let expected = [
         "logbus_cluster_up{cluster=\"default\"} 1\n",

@@ -33,7 +33,9 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     assert!(fine, "{}", healthy.out);
 
     run(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
-    let warned = run(&broker, "health --sample 200ms --disk 100 -o json");
+    let inactive = run(&broker, "health --sample 200ms --disk 100 --strict");
+    assert!(inactive.code == 0 && inactive.out.contains("1 group inactive"), "{}", inactive.out);
+    let warned = run(&broker, "health --sample 200ms --disk 100 --lag-warn 1000 -o json");
     assert_eq!(warned.code, 0, "a warning is not a failure: {}", warned.err);
     let all = checks(&warned.out);
     let lag = check(&all, "consumer lag");
@@ -43,7 +45,7 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     assert_eq!(check(&all, "ISR changes")["level"], "ok");
     assert_eq!(check(&all, "network")["level"], "unknown");
 
-    let strict = run(&broker, "health --sample 0 --disk 100 --strict");
+    let strict = run(&broker, "health --sample 0 --disk 100 --lag-warn 1000 --strict");
     assert_eq!(strict.code, 5);
     let failed = run(&broker, "health --sample 0 --disk 100 --lag 1000");
     assert_eq!(failed.code, 5);

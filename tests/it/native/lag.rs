@@ -169,6 +169,8 @@ fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
     assert!(inactive.code == 0 && inactive.out.contains("1 group inactive"), "{}", inactive.out);
     assert_eq!(outcome("logbus.lag.max.time=1ms\nlogbus.groups.services=g").code, 5);
     assert_eq!(outcome("logbus.lag.max.time=g=1ms\nlogbus.groups.jobs=g").code, 0);
+    let absent = outcome("logbus.groups.services=ghost");
+    assert!(absent.code == 0 && absent.out.contains("WARN  ghost is declared a service"), "{}", absent.out);
     let ignored = outcome("logbus.lag.max.time=g=1ms\nlogbus.groups.ignore=g*");
     assert!(ignored.code == 0 && ignored.out.contains("1 group ignored"), "{}", ignored.out);
 }

@@ -96,8 +96,8 @@ impl Oracle {
         // Only a service has to run. A job is late from its own start on.
         let duty_from = match world.process {
             _ if self.setup.is_service() => self.setup.schedule().unwrap_or(0),
-            Process::Down => now,
-            Process::Running | Process::Hung => world.started,
+            Process::Down if !world.has_failed => now,
+            _ => world.started,
         };
         let wait =
             |p: &Partition, offset: i64| p.batch_of(offset).map_or(0, |batch| now - batch.arrival.max(duty_from));
@@ -141,7 +141,8 @@ impl Oracle {
         }
         let watched = now - self.daemon_started.max(self.last_outage);
         let must_page = (is_dead || is_slow) && watched > blind + DELAY + self.slack();
-        let is_well = world.has_read_everything() || world.process == Process::Down && !self.setup.is_service();
+        let is_well = world.has_read_everything()
+            || world.process == Process::Down && !world.has_failed && !self.setup.is_service();
         self.follow(About::Waiting, now, may_page, must_page, is_well && uncommitted_wait <= limit);
 
         let is_losing = needed().any(|p| p.position < p.start);

@@ -4,9 +4,10 @@ use super::Day;
 use super::oracle::About;
 use super::world::{Batch, Partition, Process, Style};
 
-pub(super) const NAMES: [&str; 28] = [
+pub(super) const NAMES: [&str; 30] = [
     "hang before the first commit",
     "be evicted before the first commit",
+    "crash in a loop before the first commit",
     "be abandoned",
     "deploy",
     "roll a deployment during a catch-up",
@@ -21,6 +22,7 @@ pub(super) const NAMES: [&str; 28] = [
     "rewind",
     "lose the ACL",
     "skip runs",
+    "debug again",
     "hang",
     "be evicted",
     "hang in one partition",
@@ -35,7 +37,7 @@ pub(super) const NAMES: [&str; 28] = [
     "go offline",
 ];
 /// The number of those that happen only at the start of a day.
-const OPENINGS: usize = 3;
+const OPENINGS: usize = 4;
 
 /// The default `max.poll.interval.ms`, after which a hung consumer leaves its group.
 const MAX_POLL_INTERVAL: i64 = 300;
@@ -47,13 +49,15 @@ impl Day {
         let setup = self.world.setup;
         match setup.style {
             Style::Subscribe if self.dice.one_in(2) => {
-                let name = self.dice.pick(&NAMES[..2]);
+                let name = self.dice.pick(&NAMES[..3]);
                 self.take(name);
             }
             Style::Debugging => self.take("be abandoned"),
             _ => {}
         }
-        self.run(setup.limit() + 2 * setup.period + setup.commit_seconds() + setup.schedule().unwrap_or(0));
+        // A frequent job needs many runs to show that it is a service.
+        let runs = setup.schedule().map_or(0, |period| if setup.is_service() { 10 * setup.limit() } else { period });
+        self.run(setup.limit() + 2 * setup.period + setup.commit_seconds() + runs);
         self.calm();
         while self.world.now < length {
             let name = self.dice.pick(&NAMES[OPENINGS..]);
@@ -71,6 +75,8 @@ impl Day {
             ("restart the daemon" | "lose the ACL", _) | ("skip runs", Style::Job(_)) | ("hang", Style::LongJob) => {
                 true
             }
+            ("debug again", style) => style == Style::Debugging,
+            ("be evicted", Style::LongJob) => true,
             ("skip runs", _) | (_, Style::Job(_) | Style::LongJob | Style::Debugging) => false,
             ("long transaction" | "open transaction", _) => setup.is_transactional,
             // Without the Read ACL on the topic, the daemon has no subscriptions for its partitions.
@@ -178,7 +184,16 @@ impl Day {
                 self.outlast(About::Waiting);
                 self.world.start();
             }
-            "crash in a loop" => self.crash_in_a_loop(),
+            "crash in a loop" | "crash in a loop before the first commit" => self.crash_in_a_loop(),
+            "debug again" => {
+                for _ in 0..4 {
+                    self.run_for_up_to(600);
+                    self.world.start();
+                    self.run_for_up_to(60);
+                    self.world.close();
+                }
+                return;
+            }
             "lose the member of one topic" => self.lose_member(),
             "slow down" | "read 97% of the traffic" => {
                 // Otherwise it would take most of the day to reach the limit.
@@ -250,6 +265,7 @@ impl Day {
     }
 
     fn be_evicted(&mut self) {
+        self.wait_for_a_run();
         self.world.process = Process::Hung;
         // It hangs on a record, so one has arrived.
         self.world.append(VICTIM, 2);
@@ -273,11 +289,12 @@ impl Day {
 
     fn crash_in_a_loop(&mut self) {
         while !self.oracle.is_page_due(About::Waiting) {
+            self.world.process = Process::Hung;
+            self.run(30);
+            self.run_for_up_to(30);
             self.world.stop();
             self.run_for_up_to(300);
             self.world.start();
-            self.world.process = Process::Hung;
-            self.run_for_up_to(40);
         }
         self.world.process = Process::Running;
     }

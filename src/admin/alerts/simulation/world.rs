@@ -186,6 +186,8 @@ pub(super) struct World {
     pub(super) has_own_member: bool,
     /// Whether Kafka has deleted the group, because it has neither members nor offsets.
     pub(super) is_forgotten: bool,
+    /// Whether the consumer last stopped because it hung.
+    pub(super) has_failed: bool,
     /// How many times the usual traffic arrives.
     pub(super) load: i64,
     /// When the consumer last started.
@@ -216,6 +218,7 @@ impl World {
             is_scheduled: true,
             is_hidden: false,
             is_forgotten: false,
+            has_failed: false,
             load: 1,
             started: 0,
             log: CommitLog::default(),
@@ -246,12 +249,14 @@ impl World {
 
     pub(super) fn start(&mut self) {
         (self.process, self.started, self.is_forgotten) = (Process::Running, self.now, false);
+        self.has_failed = false;
         self.next_commit = self.now + self.setup.commit_seconds();
         self.set_members(2);
     }
 
     /// Stops the consumer, which reads from its committed offsets when it starts again.
     pub(super) fn stop(&mut self) {
+        self.has_failed = self.process == Process::Hung;
         self.process = Process::Down;
         self.partitions.iter_mut().for_each(|p| p.position = p.committed.unwrap_or(p.position));
         self.set_members(0);
@@ -286,7 +291,11 @@ impl World {
             written.for_each(|p| p.append(batch * self.load, self.now, skew));
         }
         let schedule = self.setup.schedule();
-        if schedule.is_some_and(|every| self.now % every == 0) && self.is_scheduled && self.process == Process::Down {
+        if schedule.is_some_and(|every| self.now % every == 0)
+            && self.is_scheduled
+            && self.process == Process::Down
+            && !self.has_failed
+        {
             self.start();
         }
         if self.process != Process::Running {

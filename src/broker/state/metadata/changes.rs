@@ -327,6 +327,7 @@ mod tests {
             replicas: vec![1, 2],
             isr: vec![1, 2],
             leader: 1,
+            leader_epoch: 0,
             ..Default::default()
         };
         let election = PartitionChangeRecord { topic_id, partition_id: 0, leader: 2, ..Default::default() };

@@ -247,14 +247,10 @@ mod tests {
     fn a_partition_may_wait_while_its_consumer_drains_others() {
         let (still, read) = (facts(50_000, 50_000, 0.0, 0), facts(50_000, 47_000, 0.0, 3_000));
         assert_eq!(among(still, &[read]).0, Verdict::OthersFirst { seconds: 10 });
-        // After a minute, its turn should have come.
-        let long = |moved| Some(Watched { seconds: 60.0, moved, lag_before: 50_000 });
-        assert_eq!(
-            among(Facts { watched: long(0), ..still }, &[Facts { watched: long(18_000), ..read }]).0,
-            Verdict::Stalled
-        );
         // The other partitions have no backlog, so this one is stalled.
-        assert_eq!(among(still, &[facts(80, 90, 100.0, 1_000)]).0, Verdict::Stalled);
+        let old = Facts { waits_ms: Some(600_000), ..still };
+        assert_eq!(among(old, &[read]).0, Verdict::Ok);
+        assert_eq!(among(old, &[facts(80, 90, 100.0, 1_000)]).0, Verdict::Stalled);
         // The consumer will get to every partition eventually.
         let slow = facts(50_000, 50_900, 100.0, 100);
         assert_eq!(among(slow, &[read]).0, Verdict::Ok);

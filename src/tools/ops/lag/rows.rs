@@ -174,7 +174,8 @@ impl Measured {
         let lost = self.assessment.lost.filter(|_| row.committed.is_none()).unwrap_or(0);
         PartitionVerdict {
             standing: row.clone(),
-            lag_ms: if has_nothing { Some(0) } else { self.assessment.age.map(|age| age.ms) },
+            // Zero would mean that only markers are left.
+            lag_ms: if has_nothing { Some(0) } else { self.assessment.age.map(|age| age.ms.max(1)) },
             waiting_since_ms,
             deleted_unread: row.position().map_or(0, |position| position.deleted_unread()).max(lost),
             verdict: Verdict::of(&self.assessment, row.offsets().ok(), row.reason(), self.held_by.as_deref()),
@@ -256,8 +257,8 @@ impl AssessedLag {
 /// Names the ACL that would give the missing evidence about a group on a topic.
 pub fn gap_hint(gap: Gap, topic: &str) -> String {
     match gap {
-        Gap::Record => format!("its next record needs the Read ACL on topic {topic}"),
-        Gap::History => format!("its recent commits need the Read ACL on {OFFSETS_TOPIC}"),
+        Gap::Record => format!("inspecting its next record needs the Read ACL on topic {topic}"),
+        Gap::History => format!("inspecting its recent commits needs the Read ACL on {OFFSETS_TOPIC}"),
     }
 }
 

@@ -5,7 +5,7 @@ use crate::follow_up;
 use crate::style::Style;
 use crate::wrap::wrapped;
 use logbus_cli_common::terminal::cell;
-use logbus_findings::group::left_out;
+use logbus_findings::group::{left_out, undecided};
 use logbus_findings::{CheckId, Finding, Report, Severity};
 use logbus_model::plural;
 use logbus_ops::health::{Check, Level};
@@ -48,6 +48,10 @@ fn checks(report: &Report) -> String {
     let is_hidden_by_outage = |check: &&Check| check.level == Level::Unknown && !report.facts.evidence.is_complete();
     let (hidden, shown): (Vec<&Check>, Vec<&Check>) = unexplained.partition(is_hidden_by_outage);
     let mut text: String = shown.into_iter().map(line).collect();
+    let is_behind_findings = report.check(CheckId::Groups).is_some_and(|check| report.is_explained(check));
+    if let Some(groups) = undecided(&report.groups).filter(|_| is_behind_findings) {
+        text += &wrapped("?     ", &format!("groups without a verdict: {groups}"), INDENT);
+    }
     if !hidden.is_empty() {
         text += &format!("?     {} without a result while nodes do not respond\n", plural(hidden.len(), "check"));
     }
