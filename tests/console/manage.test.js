@@ -396,7 +396,8 @@ describe("whole clusters", () => {
 
   test("an incident is reported in the words of health, and its task and its leaders are restored", async (sandbox) => {
     const connect = await startConnect(sandbox, { "orders-to-warehouse": { type: "sink", tasks: 2, config: {} } });
-    const { run, json, createTopic } = await ownCluster(sandbox, 3, { profile: ["--connect-url", connect.url] });
+    const profile = ["--connect-url", connect.url, "--max-lag-time", "10s"];
+    const { run, json, createTopic } = await ownCluster(sandbox, 3, { profile });
     await createTopic("clicks", "--assignment 1:2,3:2");
     const consumer = consume(sandbox, "shop", "clicks", "click-analytics");
     const producer = sandbox.start("produce clicks -p 0 -C shop");

@@ -92,7 +92,8 @@ async function startClusters() {
   const listeners = addresses.slice(0, 3);
   const [brokers] = await Promise.all([startKafka(listeners, addresses.slice(3)), sandbox.cluster("logbus", 1)]);
   const client = writeProperties("client.properties", CLIENT);
-  await sandbox.run(`profiles create kafka -b ${listeners} --command-config ${client} --connect-url http://${connect}`);
+  const options = `--command-config ${client} --connect-url http://${connect} --max-lag-time 30s`;
+  await sandbox.run(`profiles create kafka -b ${listeners} ${options}`);
   // Kafka is still starting, which must not keep the daemon from starting.
   daemon = await sandbox.admin(["-C", "kafka", "-C", "logbus", "--probe"]);
   await until("Kafka is up", () => run("topics create orders -p 3").then(() => true), JVM_START_MS);
@@ -129,7 +130,7 @@ test("a killed broker, a stalled group and a failed connector show up in the wor
     await page.locator(".verdict").getByText(problem).waitFor({ state: "attached" });
   }
   const { data: checks } = JSON.parse(await run("health -o json").catch((failed) => failed.out));
-  for (const name of ["fenced brokers", "consumer lag", "failed connectors"]) {
+  for (const name of ["fenced brokers", "failed connectors"]) {
     const { detail, level } = checks.find((check) => check.check === name);
     assert.match(level, /warn|fail/, name);
     await page.locator(".checks").getByText(detail).waitFor();

@@ -99,7 +99,7 @@ export function consume(sandbox, profile, topic, group) {
   return sandbox.start(`consume ${topic} -g ${group} --from-beginning ${config} -C ${profile}`);
 }
 
-/** Waits until the daemon has seen a group commit repeatedly. Without that, it needs a minute to detect a stall. */
+/** Waits until the daemon has seen a group commit repeatedly. Without that, it needs three minutes to detect a stall. */
 export function waitForCommits(daemon, cluster, id) {
   const seen = new Set();
   return until(`the daemon has seen ${id} commit`, async () => {
@@ -116,7 +116,6 @@ async function addHostileNames(sandbox) {
     ["produce", "hostile", "--key", "=1+1", "-H", `<b>=${HOSTILE}`, "-C", "production"],
     `${JSON.stringify({ [HOSTILE]: HOSTILE }).replace("{", '{"big":12345678901234567890,')}\n`,
   );
-  // With a lag, these groups would be reported as stopped after five minutes.
   const options = "--topic hostile --to-latest --execute -C production".split(" ");
   for (const group of [HOSTILE, "g".repeat(240)]) await sandbox.run(["groups", "reset-offsets", group, ...options]);
 }

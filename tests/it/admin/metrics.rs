@@ -71,7 +71,9 @@ fn add_lagging_group(bootstrap: &str, records: usize) {
 #[test]
 fn lag_and_health_are_reported_in_the_words_of_health_and_vanish_with_the_cluster() {
     let mut broker = Broker::start();
-    add_lagging_group(&broker.bootstrap(), 1_500);
+    add_lagging_group(&broker.bootstrap(), 1_501);
+    // A service whose member has left is stopped at once.
+    run(&broker.bootstrap(), "consume orders -g billing -n 1", "");
     let client_file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(client_file.path(), "logbus.groups.services=billing").unwrap();
     let client_file = client_file.path().to_str().unwrap();

@@ -43,7 +43,7 @@ def get_health(c: Check) -> None:
     health = c.http("GET ~/health?disk_percent=100&p99_ms=60000")
     failed = {check["check"] for check in health["checks"] if check["level"] == "fail"}
     c.equal(health["level"] == "fail", bool(failed), "a failure")
-    # The fixtures' members never commit, so their groups count as stalled after a minute.
+    # The fixtures' members never commit, so their groups fail after 15 minutes.
     c.equal(bool(failed - {"groups not keeping up"}), c.down, "a failed check")
     c.equal(f"broker-down:{STOPPED_BROKER}" in pick(health["findings"], "id"), c.down, "a finding")
     c.equal(one(health["checks"], check="fenced brokers")["value"] or 0, 1 if c.down else 0)
