@@ -204,9 +204,6 @@ mod tests {
         let mut saved = example();
         let (service_topics, abandoned_topics) = (vec!["orders".into(), "refunds".into()], vec!["refunds".into()]);
         saved.groups.insert("shop".into(), SavedGroup { waits_ms: Vec::new(), service_topics, abandoned_topics });
-        if !path.exists() {
-            std::fs::write(&path, encoded(&saved)).unwrap();
-        } // ONCE
         assert_eq!(read(&path).unwrap(), saved);
         assert_eq!(decode(&encoded(&saved)[..]).unwrap(), saved);
     }
