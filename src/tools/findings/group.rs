@@ -156,7 +156,7 @@ impl<'a> Worst<'a> {
         Some(Finding { evidence, effects, ..about(group, kind, severity, cause) })
     }
 
-    /// Returns what a reader needs to judge the finding without a terminal.
+    /// Returns what a reader needs to assess the finding without a terminal.
     fn effects(&self, states: &[PartitionState<'_>], expectation: Expectation) -> Vec<String> {
         let PartitionState { topic, assessment, verdict, .. } = self.example;
         let unread = total_lag(states.iter().filter(|state| state.topic == *topic));

@@ -37,7 +37,7 @@ struct ClusterProblem {
     next: String,
     /// The group that the problem is about.
     group: Option<String>,
-    /// The number of findings that this line stands for.
+    /// The number of findings that this line represents.
     count: usize,
 }
 
